@@ -11,6 +11,7 @@
 //! | large files with checksums, as streams | [`snapshot`] |
 //! | small files that are replaced atomically | [`file`](mod@file) |
 //! | connections that refuse foreign, duplicate, rolled-back and replaced nodes | [`peer`] |
+//! | whether a group can commit, and whether a node may be stopped | [`health`] |
 //! | an operator's passwords and certificates, as editors save them | [`text`] |
 //!
 //! The features `tcp` and `tokio` add the TCP transports, `tls` adds mutual TLS, and `testing` a
@@ -24,6 +25,7 @@ mod complaints;
 mod directory;
 mod error;
 pub mod file;
+pub mod health;
 mod identity;
 pub mod journal;
 pub mod peer;

@@ -115,8 +115,9 @@ pub mod server {
 
     pub use raft_driver::server::{
         Alarm, Call, Commands, Context, Counters, Digest, Error, Event, Events, Frozen, Handle,
-        InMemory, Inbox, MemberStatus, Position, Refusal, Settings, SnapshotReader, StateMachine,
-        Status, Stop, Streamed, Survivor, Transport, Verification, Waiting, resume,
+        Health, InMemory, Inbox, MemberStatus, Position, Refusal, Settings, SmallGroups,
+        SnapshotReader, StateMachine, Status, Stop, Streamed, Survivor, Transport, Verification,
+        Waiting, resume,
     };
 
     /// Describes a node, and starts it. See [`raft_driver::protocol::Builder`] for its methods.

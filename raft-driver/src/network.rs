@@ -57,6 +57,11 @@ pub(crate) trait Link {
     fn backlog(&self, _to: NodeId) -> usize {
         0
     }
+
+    /// Whether those bytes wait behind a long transfer of another group.
+    fn is_delayed(&self, _to: NodeId) -> bool {
+        false
+    }
 }
 
 pub(crate) enum Protocol {

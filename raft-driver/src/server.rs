@@ -78,6 +78,7 @@ pub use digest::{Digest, Verification};
 pub use error::{Error, Refusal, Stop};
 pub use event::{Event, Events};
 pub use handle::Handle;
+pub use node_io::health::{Health, SmallGroups};
 pub use offline::resume;
 pub use position::Position;
 pub use raft_core::Survivor;

@@ -2,6 +2,7 @@
 
 mod catalog;
 mod fixtures;
+mod health;
 mod isolation;
 mod journal;
 mod memory;
@@ -11,4 +12,5 @@ mod repairs;
 mod simulation;
 mod storage;
 mod threads;
+mod truth;
 mod world;

@@ -13,6 +13,7 @@ mod keys;
 mod ledger;
 mod limits;
 mod membership;
+mod ok_to_stop;
 mod on_disk;
 mod origin;
 mod slow_links;

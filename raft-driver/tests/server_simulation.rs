@@ -10,6 +10,7 @@
 mod bundles;
 mod clients;
 mod failover;
+mod health;
 mod ledger;
 mod operator;
 mod regressions;
@@ -52,6 +53,12 @@ enum Invariant {
     /// A node that stays ready on a healthy network answers its calls. With a majority of healthy
     /// voters, only a node that has a fault of its own may report a reason for waiting instead.
     Answers,
+    /// No node reports better health than is true, for longer than it takes to notice a fault.
+    HonestHealth,
+    /// Without faults all voters are sound again, and `ok_to_stop` says yes.
+    HealthReturns,
+    /// A majority of the voters keeps its data, although the operator empties all that it may.
+    Majority,
     /// The first of several initial members applies no command while it is the only voter.
     Formed,
     /// Slow links alone cause no election.
@@ -103,11 +110,13 @@ enum Operation {
     SlowLinks,
     /// The transport says that a node's process has ended, which is mostly false.
     Refusals,
+    /// The operator stops or empties the nodes that `ok_to_stop` allows.
+    Retirements,
 }
 
 impl Operation {
     /// Each operation, with the runs per thousand that include it. The rarest are costly.
-    const ALL: [(Self, u64); 11] = [
+    const ALL: [(Self, u64); 12] = [
         (Self::Snapshots, 300),
         (Self::InterruptBootstrap, 150),
         (Self::Origins, 300),
@@ -119,6 +128,7 @@ impl Operation {
         (Self::SlowLinks, 15),
         (Self::Sessions, 400),
         (Self::Refusals, 200),
+        (Self::Retirements, 300),
     ];
 
     fn draw(seed: u64) -> Vec<Self> {
@@ -144,6 +154,7 @@ impl Operation {
                 &[]
             }
             Self::Refusals => &[Action::Refuse; 3],
+            Self::Retirements => &[Action::Retire; 8],
         }
     }
 }
@@ -165,6 +176,12 @@ enum Flaw {
     EarlyRead,
     /// A watch looks only once.
     OneLook,
+    /// Each status calls all voters sound.
+    AllSound,
+    /// Each status calls no voter sound.
+    NoneSound,
+    /// `ok_to_stop` answers from the status, and does not ask the members.
+    OldAnswer,
 }
 
 #[derive(Default)]
@@ -247,6 +264,9 @@ const REQUIRED: &[&str] = &[
     "slow links",
     "reported as down",
     "timeout with a reason",
+    "health with an unsound voter",
+    "not ok to stop",
+    "emptied when allowed",
 ];
 
 fn variable(name: &str) -> Option<u64> {
@@ -357,6 +377,19 @@ fn a_read_that_misses_its_own_write_is_caught() {
 #[test]
 fn a_watch_that_misses_a_change_is_caught() {
     assert_catches(Invariant::Notified, Flaw::OneLook, Operation::Sessions);
+}
+
+#[slow]
+#[test]
+fn false_health_and_health_that_does_not_return_are_caught() {
+    assert_catches(Invariant::HonestHealth, Flaw::AllSound, Operation::Hang);
+    assert_catches(Invariant::HealthReturns, Flaw::NoneSound, Operation::Hang);
+}
+
+#[slow]
+#[test]
+fn an_old_yes_that_costs_the_majority_is_caught() {
+    assert_catches(Invariant::Majority, Flaw::OldAnswer, Operation::Retirements);
 }
 
 /// In this run a member is wiped twice, and a request of its first new incarnation arrives late.

@@ -75,8 +75,8 @@ pub(super) enum Verdict {
     Accepted = 0,
     /// It needs a voter that does not answer.
     Refused = 1,
-    /// The next leader lags, so the caller's node proposes the transfer again later. Releases up to
-    /// commit 639d299d ignore the verdict on a transfer.
+    /// It needs a voter that answers but is not sound, so the caller's node proposes it again later.
+    /// Releases up to commit 639d299d take this for a refusal, and ignore any verdict on a transfer.
     Postponed = 2,
 }
 
@@ -241,4 +241,12 @@ pub(super) fn set_clocks(payload: &mut [u8], wall: u64, monotonic: u64) {
 pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, verdict: Verdict) {
     put(payload, HEADER_BYTES, &group.value().to_le_bytes());
     put(payload, HEADER_BYTES + 8, &[verdict as u8]);
+}
+
+#[test]
+fn a_postponed_change_keeps_its_bytes() {
+    let (mut payload, group) = (change(&Change::Remove(5)), GroupId::new(7));
+    set_verdict(&mut payload, group, Verdict::Postponed);
+    assert_eq!(payload[HEADER_BYTES..], [7, 0, 0, 0, 0, 0, 0, 0, 2, 4, 5]);
+    assert!(change_in(&payload) == Some((Change::Remove(5), group, Verdict::Postponed)));
 }

@@ -57,6 +57,8 @@ pub enum Error {
         /// The index up to which the node had applied the log.
         applied_index: u64,
     },
+    /// The answer of [`ok_to_stop`](super::Handle::ok_to_stop) is no, for this reason.
+    NotOkToStop(String),
 }
 
 impl Error {
@@ -96,6 +98,7 @@ impl fmt::Display for Error {
             }
             Error::Invalid(why) => f.write_str(why),
             Error::Refused(refusal) => refusal.fmt(f),
+            Error::NotOkToStop(why) => write!(f, "leave it running: {why}"),
             Error::Backup(why) => write!(f, "the backup was not written: {why}"),
             Error::Snapshot(why) => write!(f, "the snapshot was not saved: {why}"),
             Error::Stopped(stop) => write!(f, "the node has stopped: {stop}"),

@@ -75,6 +75,22 @@ pub enum Event {
 }
 
 impl Event {
+    /// Whether the failure or the replacement of one host causes it in all groups of that host.
+    pub(super) const fn is_routine(&self) -> bool {
+        matches!(
+            self,
+            Event::LeaderChanged { .. }
+                | Event::MembersChanged { .. }
+                | Event::Waiting(_)
+                | Event::MemberUnreachable(_)
+                | Event::MemberReachable(_)
+                | Event::SnapshotSaved { .. }
+                | Event::SnapshotSent { .. }
+                | Event::SnapshotInstalled { .. }
+                | Event::Stopped(Stop::Shutdown | Stop::Gone)
+        )
+    }
+
     pub(super) fn log(&self, node: NodeId) {
         let node = node.value();
         match self {

@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{any, fmt, panic};
 
+use quorum::NodeId;
+
 use super::applier::{Deferred, Look};
 use super::bundle::Draft;
 use super::call::{Pending as _, Slot};
@@ -17,8 +19,8 @@ use super::runtime::Running;
 use super::shared::{Mail, Request, Shared};
 use super::storage::backup::Backup;
 use super::{
-    Call, Error, Events, Position, Settings, StateMachine, Status, Stop, Verification, codec,
-    envelope,
+    Call, Error, Events, Position, Settings, SmallGroups, StateMachine, Status, Stop, Verification,
+    codec, envelope,
 };
 use crate::book::ADDRESS_BYTES_MAX;
 
@@ -235,7 +237,7 @@ impl<S: StateMachine> Handle<S> {
     }
 
     /// Makes this voter the leader, or with `None` any other voter. One that does not answer the
-    /// leader is refused. While it lags, the call waits and commands go on.
+    /// leader is refused. While it lags or is not ready, the call waits and commands go on.
     #[doc(alias = "transfer_leader")]
     pub fn transfer(&self, to: Option<u64>) -> Call<()> {
         self.change(&Change::Transfer(to))
@@ -266,6 +268,18 @@ impl<S: StateMachine> Handle<S> {
     #[doc(alias("hashkv", "corruption", "consistency_check"))]
     pub fn verify(&self) -> Call<Verification> {
         self.call(|_| Request::Verify)
+    }
+
+    /// Succeeds if the member `id` may be stopped or emptied now. **Any error means no.**
+    ///
+    /// It commits an empty entry, and succeeds once a majority without that member has stored and
+    /// applied it. During a change of the members that must hold before and after the change. Ask
+    /// any member that works; one of commit 14c6d6c0 is counted only by the leader.
+    ///
+    /// A yes reserves nothing, so stop one member at a time and ask before each.
+    #[doc(alias("safe_to_stop", "drain", "preStop"))]
+    pub fn ok_to_stop(&self, id: u64, small_groups: SmallGroups) -> Call<()> {
+        self.call(|_| Request::Probe(NodeId::new(id), small_groups))
     }
 
     /// The node's current status.

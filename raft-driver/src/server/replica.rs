@@ -30,6 +30,7 @@ mod reads;
 mod rebuilt;
 mod report;
 mod runs;
+mod soundness;
 mod store;
 mod transfer;
 mod verify;
@@ -59,7 +60,7 @@ use closing::Closing;
 use deadlines::Deadlines;
 use env::Env;
 use floor::Floor;
-use health::Health;
+use health::Vitals;
 use incoming::Incoming;
 use membership::Membership;
 use origin::Origin;
@@ -68,6 +69,7 @@ use pacing::Pacing;
 use proposals::Proposals;
 use reads::Reads;
 use report::Report;
+use soundness::Probe;
 use store::Store;
 use verify::Verifier;
 
@@ -103,7 +105,8 @@ pub(crate) struct Replica {
     membership: Membership,
     floor: Floor,
     verifier: Verifier,
-    health: Health,
+    vitals: Vitals,
+    probes: Vec<Probe>,
     report: Report,
     pacing: Pacing,
     closing: Option<Closing>,
@@ -199,6 +202,10 @@ impl Replica {
             }
             Request::Verify => {
                 self.verifier.request(reply);
+                self.report.next_review = now;
+            }
+            Request::Probe(node, small_groups) => {
+                self.probes.push(Probe::new(node, small_groups, reply));
                 self.report.next_review = now;
             }
             Request::Operate(operate) => {
@@ -387,7 +394,7 @@ impl Replica {
             if let Some(list) = self.membership.list(raft) {
                 self.floor.review(env, raft, list, proposals);
                 self.verifier.propose(env, raft, proposals);
-                if self.store.quota.poll_expiry(env) {
+                if self.store.quota.poll_expiry(env) || self.store.needs_entry(env, raft) {
                     let no_op = envelope::note(Note::Floor(0), Readers::All);
                     proposals.push(no_op, Slot::<()>::new(None));
                 }
@@ -401,6 +408,7 @@ impl Replica {
             self.verifier.compare(&self.env, raft)?;
         }
         self.review_health();
+        self.review_probes();
         self.publish();
         self.store.answer_requests();
         let Some(raft) = self.machine.raft() else {

@@ -132,8 +132,10 @@ impl Roster {
                 if known.is_voter && voters == 1 {
                     return Err(Refusal::LastVoter);
                 }
-                if verdict == Verdict::Refused {
-                    return Err(Refusal::NoQuorum);
+                match verdict {
+                    Verdict::Accepted => {}
+                    Verdict::Refused => return Err(Refusal::NoQuorum),
+                    Verdict::Postponed => return Ok(()),
                 }
                 known.is_voter = false;
                 if let Change::Remove(_) = change {

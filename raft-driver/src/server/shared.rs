@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use clocks::Instant;
+use node_io::health::{Health, SmallGroups};
 use node_io::peer::Security;
 use quorum::NodeId;
 
@@ -22,6 +23,8 @@ use crate::server::Machine;
 /// The accounted overhead of a call, in bytes.
 pub(super) const OVERHEAD_BYTES: usize = 256;
 const EVENTS_MAX: usize = 256;
+/// What the log calls the catalog of a host of many groups.
+pub(super) const CATALOG_NAME: &str = "(catalog)";
 
 pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
 
@@ -37,6 +40,8 @@ pub(crate) enum Request {
     Operate(Operation),
     Snapshot,
     Verify,
+    /// Whether this member may be stopped.
+    Probe(NodeId, SmallGroups),
 }
 
 pub(crate) enum Mail {
@@ -314,7 +319,11 @@ impl Shared {
     fn log(&self, event: &Event) {
         let group = self.hosting.as_ref().map(|it| it.group.as_str());
         let _span = group.map(|name| tracing::error_span!("group", name).entered());
-        event.log(self.id);
+        if group.is_some_and(|name| name != CATALOG_NAME) && event.is_routine() {
+            tracing::debug!(node = self.id.value(), "{event}");
+        } else {
+            event.log(self.id);
+        }
     }
 
     pub(super) fn report(&self, event: Event) {
@@ -330,6 +339,7 @@ impl Shared {
         let mut board = lock(&self.board);
         board.status.stop = Some(stop.clone());
         board.status.waiting = None;
+        board.status.health = Health::default();
         board.status.revision += 1;
         let (of_events, of_status) = (board.push(event), board.of_status.take());
         let status = board.status.clone();

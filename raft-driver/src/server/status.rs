@@ -7,7 +7,7 @@ use quorum::NodeId;
 use raft_core::{GroupId, Incarnation, Role};
 
 use super::prelude::*;
-use super::{Alarm, Stop, Verification};
+use super::{Alarm, Health, Stop, Verification};
 
 /// A node at one moment. The leader, the members and the reason for waiting are current; the
 /// numbers may be one heartbeat interval old.
@@ -29,6 +29,9 @@ pub struct Status {
     pub waiting: Option<Waiting>,
     /// Why it has stopped, if it has.
     pub stop: Option<Stop>,
+    /// Whether the group can commit and how many failures it can take, as far as this node knows.
+    /// It may be a few seconds old, so ask [`ok_to_stop`](super::Handle::ok_to_stop) before a stop.
+    pub health: Health,
     /// The conditions that need an operator, also those in which the node is still ready.
     pub alarms: Vec<Alarm>,
     /// The latest comparison of states in which this node has taken part since its start.
@@ -272,6 +275,7 @@ impl Status {
             leader: None,
             waiting: Some(Waiting::Leader),
             stop: None,
+            health: Health::default(),
             alarms: Vec::new(),
             verification: None,
             members: Vec::new(),
@@ -308,7 +312,7 @@ impl Status {
         let seat = |it: &MemberStatus| (it.id, it.incarnation, it.is_voter, it.address.clone());
         key(self) == key(other)
             && (&self.waiting, &self.stop) == (&other.waiting, &other.stop)
-            && self.alarms == other.alarms
+            && (&self.alarms, &self.health) == (&other.alarms, &other.health)
             && (self.members.iter().map(seat)).eq(other.members.iter().map(seat))
     }
 
@@ -367,7 +371,7 @@ impl Status {
             format!("# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}\n")
         };
         // Writing to a string does not fail.
-        let mut text = String::new();
+        let mut text = self.health.gauges(self.id).to_string();
         for (name, help, value) in gauges {
             let _ = writeln!(text, "{}raft_{name} {value}", head(name, help, "gauge"));
         }

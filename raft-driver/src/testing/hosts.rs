@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use std::{fmt, mem};
 
 use clocks::Instant;
+use node_io::peer::Contact;
 use node_io::testing::{Fault, SimulatedDirectory};
 use quorum::NodeId;
 
@@ -74,7 +75,7 @@ impl Process {
         self.busy_until = now.get();
         while let Some(task) = self.node.poll_task() {
             let is_hung = task.seat().is_some_and(|it| self.hung.0.contains(&it));
-            match is_hung && (task.lane() == Lane::Apply || matches!(task, Task::Open(..))) {
+            match is_hung && matches!(task.lane(), Lane::Apply | Lane::Open) {
                 true => self.hung.1.push(task),
                 false => self.give_out(task, false, network),
             }
@@ -295,7 +296,7 @@ impl Hosts {
     /// `until`, it goes there instead, and returns `false`.
     fn step(&mut self, until: u64) -> bool {
         let network = &mut self.network;
-        let mut next = network.next_arrival();
+        let mut next = network.next_arrival().min(network.next_contact);
         for process in self
             .machines
             .values_mut()
@@ -310,6 +311,17 @@ impl Hosts {
         network.now = next.min(until).max(network.now);
         if next > until {
             return false;
+        }
+        for (from, to) in network.poll_contacts() {
+            for (id, peer, contact) in
+                [(to, from, Contact::Sending), (from, to, Contact::Receiving)]
+            {
+                let machine = self.machines.get_mut(&id.value());
+                if let Some(process) = machine.and_then(|it| it.process.as_mut()) {
+                    let now = process.clock(network.now);
+                    process.node.handle_contact(now, peer, contact);
+                }
+            }
         }
         while let Some(frame) = network.poll() {
             let machine = self.machines.get_mut(&frame.to.value());
@@ -383,6 +395,11 @@ impl Hosts {
     pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
         let frames = self.network.in_flight.iter();
         frames.map(|it| (it.0.from.value(), it.0.to.value(), it.0.bytes.as_slice()))
+    }
+
+    #[must_use]
+    pub fn connects(&self, from: u64, to: u64) -> bool {
+        self.network.connects(NodeId::new(from), NodeId::new(to))
     }
 
     pub fn inject(&mut self, from: u64, to: u64, frame: &[u8]) {

@@ -88,6 +88,8 @@ pub(super) struct Network {
     pub(super) partitions: Vec<Vec<NodeId>>,
     /// Senders and receivers between which nothing arrives.
     pub(super) cuts: BTreeSet<(NodeId, NodeId)>,
+    /// A node whose frames with this first byte are dropped.
+    pub(super) dropped: Option<(NodeId, u8)>,
     /// The node whose turn it is.
     pub(super) sender: NodeId,
     pub(super) is_congested: bool,
@@ -110,6 +112,7 @@ impl Network {
             next_contact: u64::MAX,
             partitions: Vec::new(),
             cuts: BTreeSet::new(),
+            dropped: None,
             sender: NodeId::new(0),
             is_congested: false,
             in_flight: BinaryHeap::new(),
@@ -184,7 +187,10 @@ impl Network {
 
     /// The frame leaves after `wait`.
     fn carry(&mut self, to: NodeId, frame: &[u8], wait: u64) {
-        if !self.connects(self.sender, to) || self.random.happens(self.loss) {
+        let is_dropped = self
+            .dropped
+            .is_some_and(|(node, kind)| node == self.sender && frame.first() == Some(&kind));
+        if is_dropped || !self.connects(self.sender, to) || self.random.happens(self.loss) {
             return;
         }
         let delay = self.latency.0 + self.random.up_to(self.latency.1 - self.latency.0);

@@ -8,7 +8,7 @@ use super::catalog::{refuse, succeed};
 use super::world::{Ledger, SECOND, SETTINGS, World, names, push};
 
 /// The group "a" has the numbers 1 to 3. Only the hosts 1 to 5 have members of the catalog.
-fn with_group(hosts: u64, members: &[u64]) -> World {
+pub(super) fn with_group(hosts: u64, members: &[u64]) -> World {
     let mut world = World::new(hosts);
     world.create(&["a"], &Placement::on(members));
     world.push(members[0], "a", 1..=3, 0);
@@ -28,7 +28,7 @@ fn replace_disk(world: &mut World, id: u64) {
     world.run_for(2 * SECOND);
 }
 
-fn has_metric(world: &World, id: u64, line: &str) -> bool {
+pub(super) fn has_metric(world: &World, id: u64, line: &str) -> bool {
     let text = world.host(id).status().to_prometheus();
     text.contains(&format!("\nraft_host_{line}\n"))
 }

@@ -6,9 +6,13 @@
 //! - Each acknowledged command is where its answer says, none is there twice, and none whose error
 //!   said that it had no effect. A read has seen all that was acknowledged before it.
 //! - A group keeps its id unless it was destroyed, and no replica has stopped without a cause.
+//! - No group loses its majority, although the operator empties and replaces all that it may.
+//! - No [health](super::truth) is better than is true, and in the end all are sound again.
 //! - Every placement is reached, all groups fall asleep, and nothing is left of removed replicas.
 //!
 //! `SEEDS=N` runs the seeds up to N, from `FIRST_SEED` on. `SEED=N` runs one, and prints its trace.
+
+mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
@@ -19,16 +23,13 @@ use proof_kit::random::Stream;
 use raft_driver::GroupId;
 use raft_driver::server::host::{Host, Placement};
 use raft_driver::server::{Call, Error, Status, Stop};
-use raft_driver::testing::{Chaos, Fault, SimulatedDirectory};
+use raft_driver::testing::{Chaos, SimulatedDirectory};
 
+use super::truth::{Flaw, Truth};
 use super::world::{LOG_BYTES_MAX, Ledger, SECOND, World, push};
 
 const SEEDS: u64 = 8;
 const GROUPS: [&str; 5] = ["idle", "snapshots", "phoenix", "disk", "plain"];
-/// Some are here more than once, to be more likely.
-const ACTIONS: &str = "kill, power cut, restart, restart, restart all, shutdown, wipe, wipe, mount, \
-    mount, partition, heal, heal, hang, break, move, move, move, destroy, create, create, add, \
-    drain, remove, rebalance, evidence";
 const INITIAL_HOSTS: u64 = 4;
 const HOSTS: u64 = 6;
 
@@ -66,6 +67,11 @@ struct Run {
     /// A host has lost its disk, and not all groups may have replaced it yet.
     is_degraded: bool,
     lost: Option<(u64, SimulatedDirectory)>,
+    /// An open `ok_to_stop`, and the host that it is about.
+    retiring: Option<(Call<()>, u64)>,
+    /// A yes reserves nothing, so a run deletes either single members or whole disks.
+    renews: bool,
+    truth: Truth,
     coverage: BTreeMap<&'static str, u64>,
 }
 
@@ -77,7 +83,7 @@ fn create(host: &Host, name: &str) -> Call<()> {
 }
 
 impl Run {
-    fn new(seed: u64, is_traced: bool) -> Self {
+    fn new(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> Self {
         let mut random = Random::new(seed, Stream::Faults);
         let budget = random.pick(&[0, 100 << 10, 64 << 20]);
         let mut world = World::with(INITIAL_HOSTS, seed, move |it| it.memory_bytes_max(budget));
@@ -92,12 +98,14 @@ impl Run {
             random.pick(&[None, Some(2 << 20)]),
         );
         world.set_links((latency / 10, latency), loss, bandwidth);
-        world.set_chaos(Chaos {
+        let chaos = Chaos {
             job_delay_max: Duration::from_millis(random.pick(&[0, 5, 200])),
             duplication: random.pick(&[0.0, 0.02]),
             duplicate_delay_max: 10 * SECOND,
             congestion: random.pick(&[0.0, 0.1]),
-        });
+        };
+        world.set_chaos(chaos);
+        let frame_delay_max = chaos.duplicate_delay_max * u32::from(chaos.duplication > 0.0);
         Run {
             world,
             random,
@@ -109,6 +117,9 @@ impl Run {
             started: (1..=INITIAL_HOSTS).collect(),
             is_degraded: false,
             lost: None,
+            retiring: None,
+            renews: seed % 3 == 2,
+            truth: Truth::new(frame_delay_max, flaw),
             coverage: BTreeMap::new(),
         }
     }
@@ -224,81 +235,6 @@ impl Run {
         }
     }
 
-    fn operate(&mut self) {
-        let started: Vec<u64> = self.started.iter().copied().collect();
-        let (id, other) = (self.random.pick(&started), self.random.between(1, HOSTS));
-        let (name, host) = (self.random.pick(&GROUPS), self.any_host());
-        let number = self
-            .world
-            .outside
-            .lock()
-            .unwrap()
-            .numbers
-            .get(&(id, name.into()))
-            .copied();
-        self.is_degraded &= !self.is_whole();
-        let actions: Vec<&str> = ACTIONS.split(", ").collect();
-        let action = self.random.pick(&actions);
-        if self.is_traced {
-            println!("{:?}: {action} {id} {other} {name}", self.world.elapsed());
-        }
-        match (action, host) {
-            ("kill", _) => {
-                self.note_counters(id);
-                self.world.kill(id);
-            }
-            ("power cut", _) => {
-                (self.world.directory(id)).inject(self.random.below(30), Fault::PowerCut);
-            }
-            ("restart", _) => self.restart(id),
-            ("restart all", _) => {
-                let down = started
-                    .iter()
-                    .filter(|it| !self.world.running().contains(it));
-                (down.collect::<Vec<_>>().into_iter()).for_each(|id| self.restart(*id));
-            }
-            ("shutdown", Some(host)) => drop(host.shutdown()),
-            ("wipe", _) if !self.is_degraded && self.is_whole() => {
-                self.lost = Some((id, self.world.directory(id)));
-                self.world.wipe(id);
-                self.world.restart(id);
-                self.is_degraded = true;
-            }
-            // The others have not lost their disks since.
-            ("mount", _)
-                if self.is_degraded
-                    && let Some((id, disk)) = self.lost.take() =>
-            {
-                self.world.mount(id, disk);
-                self.world.restart(id);
-            }
-            ("partition", _) => self.world.partition(&[id, other]),
-            ("heal", _) => {
-                self.world.heal();
-                started.iter().for_each(|id| self.world.hang(*id, &[]));
-            }
-            ("hang", _) => self.world.hang(id, number.as_slice()),
-            ("break", _) => self.world.outside.lock().unwrap().broken.extend(number),
-            ("move", Some(host)) if id != other => drop(host.move_member(name, id, other)),
-            ("destroy", Some(host)) => drop(host.destroy("phoenix")),
-            ("create", Some(host)) => drop(create(&host, "phoenix")),
-            ("add", Some(host)) => {
-                if self.started.insert(other) {
-                    self.world.restart(other);
-                }
-                drop(host.add_host(other, &format!("host-{other}:1")));
-            }
-            ("drain", Some(host)) => drop(host.drain(id)),
-            ("remove", Some(host)) => drop(host.remove_host(id)),
-            ("rebalance", Some(host)) => drop(host.rebalance()),
-            ("evidence", _) => started
-                .iter()
-                .for_each(|it| self.world.report_down(*it, id)),
-            _ => return,
-        }
-        self.count(action, 1);
-    }
-
     fn restart(&mut self, id: u64) {
         self.note_counters(id);
         self.world.kill(id);
@@ -324,7 +260,7 @@ impl Run {
             }
             self.world.run_for(SECOND / 4);
         }
-        assert!(self.is_whole(), "{:?}", *self.world);
+        assert!(self.is_whole(), "no recovery {:?}", *self.world);
         self.world.fall_asleep();
     }
 
@@ -389,8 +325,8 @@ impl Run {
     }
 }
 
-fn run(seed: u64, is_traced: bool) -> BTreeMap<&'static str, u64> {
-    let mut run = Run::new(seed, is_traced);
+fn run(seed: u64, is_traced: bool, flaw: Option<Flaw>) -> BTreeMap<&'static str, u64> {
+    let mut run = Run::new(seed, is_traced, flaw);
     let pace = run.random.pick(&[30, 80, 200]);
     for _ in 0..400 {
         (0..run.random.below(4)).for_each(|_| run.call());
@@ -402,9 +338,13 @@ fn run(seed: u64, is_traced: bool) -> BTreeMap<&'static str, u64> {
         run.world
             .run_for(Duration::from_millis(run.random.below(pause)));
         run.collect();
+        let is_degraded = run.truth.check(&run.world);
+        run.count("unsound voter", is_degraded.into());
+        run.attend_retirement();
     }
     run.recover();
     run.check();
+    run.truth.check_return(&mut run.world);
     run.coverage
 }
 
@@ -417,14 +357,14 @@ fn hosts_keep_their_invariants_under_faults() {
             .map(|it| it.parse::<u64>().unwrap())
     };
     if let Some(seed) = variable("SEED") {
-        return println!("{:?}", run(seed, true));
+        return println!("{:?}", run(seed, true, None));
     }
     let mut reached = BTreeSet::new();
     let seeds = variable("FIRST_SEED").unwrap_or(0)..variable("SEEDS").unwrap_or(SEEDS);
     for seed in harness::soak::seeds(seeds) {
         let replay = "cargo test-all -p raft-driver --test all hosts_keep -- --nocapture";
-        let coverage =
-            catch_unwind(|| run(seed, false)).unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
+        let coverage = catch_unwind(|| run(seed, false, None))
+            .unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
         reached.extend(coverage.into_iter().filter(|it| it.1 > 0).map(|it| it.0));
     }
     for case in [
@@ -435,7 +375,25 @@ fn hosts_keep_their_invariants_under_faults() {
         "wipe",
         "move",
         "destroy",
+        "unsound voter",
+        "emptied when allowed",
+        "renew",
     ] {
         assert!(reached.contains(case), "no run has reached {case:?}");
+    }
+}
+
+#[slow]
+#[test]
+fn false_health_and_a_guard_that_trusts_the_catalog_are_caught() {
+    for (flaw, expected) in [
+        (Flaw::AllSound, "false health"),
+        (Flaw::NoneSound, "no health"),
+        (Flaw::TrustsTheCatalog, "no recovery"),
+    ] {
+        let failure =
+            (0..4 * SEEDS).find_map(|seed| catch_unwind(|| run(seed, false, Some(flaw))).err());
+        let text = failure.expect(expected).downcast::<String>().unwrap();
+        assert!(text.starts_with(expected), "{text}");
     }
 }

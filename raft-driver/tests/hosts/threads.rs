@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, Mutex, RwLock, mpsc};
 use std::time::Duration;
 
 use raft_driver::server::host::{Builder, Host, Placement};
@@ -93,15 +93,38 @@ fn threads_that_hang_in_states_are_replaced_and_a_destroyed_state_loses_its_dire
         wait_for(|| inside.try_recv().ok());
         (release, read)
     };
-    let hung = ["a", "b", "c"].map(hang);
+    let names = names(40);
+    let hung: Vec<_> = names
+        .iter()
+        .map(String::as_str)
+        .chain(["a"])
+        .map(hang)
+        .collect();
     group("d").execute(&()).wait().unwrap();
 
-    let (old, directory) = (group("a"), directories.lock().unwrap()[0].clone());
+    let (old, directory) = (group("a"), directories.lock().unwrap()[40].clone());
     host.destroy("a").wait().unwrap();
     assert!(directory.join("data").exists(), "its state is still in use");
     drop(hung);
     old.stopped().wait().unwrap();
     assert!(!directory.exists());
+}
+
+#[test]
+fn states_that_are_slow_to_open_keep_no_other_group_from_starting() {
+    let (root, gate) = (tempfile::tempdir().unwrap(), Arc::new(RwLock::new(())));
+    let (closed, shared) = (gate.write().unwrap(), Arc::clone(&gate));
+    let builder = builder(root.path(), 1).kind("nothing", move |_| {
+        Ok(shared.read().map(|_| Nothing).unwrap())
+    });
+    let host = builder.bootstrap(&addresses(1)).unwrap();
+    let create = |name: &String| host.create::<Nothing>(name, Placement::any(1));
+    let slow: Vec<_> = names(12).iter().map(create).collect();
+    host.create::<Ledger>("a", Placement::any(1))
+        .wait()
+        .unwrap();
+    drop(closed);
+    slow.into_iter().for_each(|call| call.wait().unwrap());
 }
 
 #[slow]

@@ -8,20 +8,20 @@ use raft_driver::testing::Cluster;
 use super::cluster::{assert_says, padding};
 use super::ledger::{Command, Ledger};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// A cluster, its leader and the two followers.
-fn trio() -> (Cluster<Ledger>, [u64; 3]) {
+pub(super) fn trio() -> (Cluster<Ledger>, [u64; 3]) {
     let mut cluster = Cluster::new(3, |_| Ledger::default());
     let leader = cluster.leader();
     (cluster, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
 }
 
-fn status(cluster: &Cluster<Ledger>, id: u64) -> Status {
+pub(super) fn status(cluster: &Cluster<Ledger>, id: u64) -> Status {
     cluster.handle(id).status()
 }
 
-fn push(cluster: &mut Cluster<Ledger>, id: u64) {
+pub(super) fn push(cluster: &mut Cluster<Ledger>, id: u64) {
     let call = cluster.handle(id).execute(&Command::Push(1));
     cluster.block_on(call).unwrap();
 }

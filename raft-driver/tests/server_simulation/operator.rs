@@ -2,9 +2,10 @@
 //!
 //! The operator never risks the permanent loss of a majority: it wipes a member only while the
 //! configuration is stable, and changes the configuration only once the wiped member has been
-//! replaced.
+//! replaced. Only with the leave of `ok_to_stop` does it wipe members at any time.
 
 mod rebuild;
+mod retire;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,6 +43,7 @@ pub(super) enum Action {
     Backup,
     Hang,
     Refuse,
+    Retire,
 }
 
 #[derive(Default)]
@@ -69,8 +71,12 @@ pub(super) struct Operator {
     leaving: Vec<u64>,
     /// Until this time a membership change may still reach the log.
     quiet_at: Duration,
-    /// A wiped incarnation that may still be in the configuration.
-    lost: Option<Identity>,
+    /// The same, without the time after a wipe.
+    changed_until: Duration,
+    /// The wiped incarnations that may still be in the configuration.
+    lost: Vec<Identity>,
+    /// An open `ok_to_stop`, and the node that it is about.
+    retiring: Option<(Timed<()>, u64)>,
     has_removed: bool,
     /// The node whose `apply` hangs, and until when.
     hung: Option<(u64, Duration)>,
@@ -90,7 +96,9 @@ impl Operator {
             changes: Vec::new(),
             leaving: Vec::new(),
             quiet_at: Duration::ZERO,
-            lost: None,
+            changed_until: Duration::ZERO,
+            lost: Vec::new(),
+            retiring: None,
             has_removed: false,
             hung: None,
         }
@@ -98,7 +106,7 @@ impl Operator {
 
     pub(super) fn is_idle(&self) -> bool {
         let is_up = |node: &Node| node.process.is_some() && node.shutdown.is_none();
-        self.changes.is_empty() && self.nodes.values().all(is_up)
+        self.changes.is_empty() && self.retiring.is_none() && self.nodes.values().all(is_up)
     }
 
     fn node(&mut self, id: u64) -> &mut Node {
@@ -172,6 +180,7 @@ impl Operator {
             Action::Backup => self.backups.take(world, id),
             Action::Hang if self.hung.is_none() => self.hang(world, id, later + 24 * ELECTION_MIN),
             Action::Hang => {}
+            Action::Retire => self.ask_to_retire(world, id, other),
             Action::Refuse => {
                 for observer in running.into_iter().filter(|_| self.random.chance(800)) {
                     world.cluster.report_down(observer, id);
@@ -186,12 +195,14 @@ impl Operator {
         world.cluster.delay_jobs(id, "apply", Duration::MAX);
         world.coverage.add("hung apply", 1);
         self.hung = Some((id, until));
+        world.watch.hung = Some(id);
     }
 
     pub(super) fn end_hang(&mut self, world: &mut World) {
         if let Some((id, _)) = self.hung.take() {
             world.trace(format_args!("`apply` goes on at node {id}"));
             world.cluster.delay_jobs(id, "apply", Duration::ZERO);
+            world.watch.hung = None;
         }
     }
 
@@ -221,7 +232,7 @@ impl Operator {
     }
 
     fn change(&mut self, world: &mut World, member: u64, at: u64) {
-        if self.lost.is_some() || world.leader().is_none() {
+        if !self.lost.is_empty() || self.retiring.is_some() || world.leader().is_none() {
             return;
         }
         let any = self.random.between(1, NODES_MAX);
@@ -244,6 +255,7 @@ impl Operator {
         node.may_be_removed |= name == "remove";
         self.has_removed |= name == "remove";
         self.quiet_at = (self.quiet_at).max(world.cluster.elapsed() + timeout + FRAME_DELAY_MAX);
+        self.changed_until = self.quiet_at;
         (self.changes).push((Timed::new(world, at, timeout, call), name, id));
         self.leaving.extend(takes_a_vote(name).then_some(id));
         world.watch.needs_two_voters &= matches!(name, "add" | "promote");
@@ -269,10 +281,10 @@ impl Operator {
         };
         let voters = leader.members().filter(|it| it.standing == Standing::Voter);
         let staying = voters.filter(|it| !self.leaving.contains(&it.identity.node.value()));
-        if self.lost.is_some() || staying.count() < 3 {
+        if !self.lost.is_empty() || self.retiring.is_some() || staying.count() < 3 {
             return;
         }
-        self.lost = Some(raft.identity());
+        self.lost.push(raft.identity());
         self.quiet_at = world.cluster.elapsed() + FRAME_DELAY_MAX;
         world.coverage.add("wiped voter", raft.is_voter().into());
         self.kill(world, id);
@@ -396,6 +408,7 @@ impl Operator {
             self.end_hang(world);
         }
         self.backups.attend(world);
+        self.attend_retirement(world);
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             self.read_events(world, id);
             if self.node(id).process.is_some()
@@ -436,10 +449,9 @@ impl Operator {
             world.trace(format_args!("{name} at node {}: {result:?}", call.node));
             false
         });
-        if let (Some(lost), Some(leader)) = (self.lost, self.lost.and_then(|_| self.settled(world)))
-            && leader.members().all(|seat| seat.identity != lost)
-        {
-            self.lost = None;
+        if let Some(leader) = self.lost.first().and_then(|_| self.settled(world)) {
+            self.lost
+                .retain(|lost| leader.members().any(|seat| seat.identity == *lost));
         }
     }
 

@@ -210,6 +210,7 @@ pub(super) fn run(seed: u64, options: &Options) -> Coverage {
     run.heal();
     let mut members = run.recover();
     run.serve(&members);
+    run.world.check_health_returns(&members);
     if run.random.chance(500) {
         run.add_all();
         members = run.recover();

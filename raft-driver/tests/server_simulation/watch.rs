@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_driver::server::{Error, Status};
 
+use super::health::Truth;
 use super::ledger::State;
 use super::run::World;
 use super::{Flaw, Invariant};
@@ -29,6 +30,9 @@ pub(super) struct Watch {
     pub(super) needs_two_voters: bool,
     /// The commands that the initial members have from a backup.
     pub(super) restored_count: u64,
+    /// The node whose `apply` hangs.
+    pub(super) hung: Option<u64>,
+    pub(super) truth: Truth,
     /// What was observed of each node's latest start.
     seen: BTreeMap<u64, Seen>,
     /// The nodes whose directory is known to hold a log.
@@ -49,6 +53,7 @@ impl Watch {
 
     pub(super) fn note_started(&mut self, id: u64) {
         self.seen.remove(&id);
+        self.truth.forget(id);
     }
 
     pub(super) fn forget_data(&mut self, id: u64) {
@@ -80,6 +85,7 @@ impl World {
             let state = self.oracle.history().states[&id];
             self.check_equal(id, &status, state);
             self.check_formed(id, state);
+            self.check_health(id, &status);
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io, mem};
 
+use super::checks::Order;
 use super::{Host, Placement};
 use crate::network::lock;
 use crate::server::applier::Look;
@@ -210,7 +211,7 @@ impl Host {
                     "the backup of {name:?} is of the kind {kind:?}, which this host does not have"
                 )),
             };
-            self.post(command, tally.reply(name, || {}));
+            self.post(command.map(Order::Change), tally.reply(name, || {}));
         }
         call
     }

@@ -11,7 +11,7 @@ use super::super::call::Reply;
 use super::super::shared::Shared;
 use super::super::sync::{Mutex, lock};
 use super::Status;
-use super::catalog::Command;
+use super::checks::Order;
 use super::task::Task;
 use crate::server::Error;
 use crate::server::prelude::*;
@@ -21,7 +21,7 @@ pub(super) struct Mail {
     /// The seats of replicas that have mail of their own.
     pub(super) woken: Vec<u32>,
     pub(super) done: Vec<Task>,
-    pub(super) calls: Vec<(Command, Reply, Duration)>,
+    pub(super) calls: Vec<(Order, Reply, Duration)>,
     /// The cluster whose backups are being restored.
     pub(super) predecessor: Option<Predecessor>,
 }
@@ -97,8 +97,8 @@ impl Board {
         self.post(|mail| mail.done.push(task));
     }
 
-    pub(super) fn post_call(&self, command: Command, reply: Reply, timeout: Duration) {
-        self.post(|mail| mail.calls.push((command, reply, timeout)));
+    pub(super) fn post_call(&self, order: Order, reply: Reply, timeout: Duration) {
+        self.post(|mail| mail.calls.push((order, reply, timeout)));
         // The loop has set the reason before it looked for the last time.
         self.fail_calls();
     }

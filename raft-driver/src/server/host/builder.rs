@@ -139,7 +139,7 @@ impl Builder {
     }
 
     /// How many threads apply commands and serve reads: 2 by default, and at most 256. While all are
-    /// stuck in slow states, the host adds up to 32.
+    /// stuck in slow states, the host adds up to 1,024.
     pub const fn apply_threads(mut self, threads: usize) -> Self {
         self.threads = threads;
         self

@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use super::placement::Choice;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Progress;
+pub(super) use placing::describe;
 
 /// The id of the catalog's own group. Its name is empty.
 pub(super) const CATALOG: u32 = 0;
@@ -161,6 +162,9 @@ pub(super) enum Command {
     Rejoin(u32, u32),
     /// In place of `Drain` and `Rebalance`, once all hosts read it.
     Apply(plan::Plan),
+    /// In place of a `Move` within one host, once all hosts read it: a group, the epoch in which it
+    /// was found to have a majority without one of its seats, and that seat.
+    Renew(u32, u64, u32),
 }
 
 /// The address and the directory of each initial host.
@@ -185,7 +189,7 @@ pub(super) struct Catalog {
 /// The ids of the groups that a command has changed, or why it has changed nothing.
 type Applied = Result<Vec<u32>, String>;
 
-fn unknown_host(host: u64) -> String {
+pub(super) fn unknown_host(host: u64) -> String {
     format!("host {host} is not in the cluster; call `add_host` first")
 }
 
@@ -269,6 +273,7 @@ impl Catalog {
                 *self = changed;
                 ids
             }
+            Command::Renew(id, epoch, number) => self.renew_checked(*id, *epoch, *number)?,
             Command::Rejoin(id, number) => match self.may_rejoin(*id, *number) {
                 Some(host) => self.renew(*id, host).into(),
                 None => Vec::new(),

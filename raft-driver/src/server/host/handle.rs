@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::board::Board;
 use super::catalog::{Command, Duty};
+use super::checks::{Order, Purpose};
 use super::setup::{Setup, check_name};
 use super::{Builder, Group, Placement, Status};
 use crate::book::is_address;
@@ -18,7 +19,7 @@ use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::runtime::Running;
 use crate::server::shared::Shared;
-use crate::server::{Call, Error, Handle, StateMachine, Stop};
+use crate::server::{Call, Error, Handle, SmallGroups, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.
 ///
@@ -159,16 +160,30 @@ impl Host {
     /// waits, and a move in the other direction undoes it.
     ///
     /// If `from` and `to` are the same, that member is deleted and then copied from the others. That
-    /// cures one that is damaged or has diverged. It is refused unless the others are a
-    /// majority that is up and has settled. While the member is copied, the same call only waits.
+    /// cures one that is damaged or has diverged. It is refused unless the others are a majority, as
+    /// [`ok_to_stop`](Self::ok_to_stop) finds that. While the member is copied and has not stopped,
+    /// the same call only waits.
     pub fn move_member(&self, name: &str, from: u64, to: u64) -> Call<()> {
         let (name, down) = (check_name("group", name).map(|()| name.into()), Vec::new());
+        if from == to {
+            return self.order(name.map(|name| Order::Check(from, Purpose::Renew(name))));
+        }
         self.call(name.map(|name| Command::Move {
             name,
             from,
             to,
             down,
         }))
+    }
+
+    /// Succeeds if the host `id` may be stopped or emptied now. **Any error means no.**
+    ///
+    /// It is [`Handle::ok_to_stop`] for the catalog and for every group with a member there, so it
+    /// wakes those groups. Ask any host that works, with more time for thousands of groups. A group
+    /// whose hosts are all of commit 639d299d cannot answer.
+    #[doc(alias("safe_to_stop", "preStop"))]
+    pub fn ok_to_stop(&self, id: u64, small_groups: SmallGroups) -> Call<()> {
+        self.order(Ok(Order::Check(id, Purpose::Stop(small_groups))))
     }
 
     /// Adds a host, and ends when it has joined. Start it with [`Builder::join`], before or after this
@@ -264,18 +279,22 @@ impl Host {
     }
 
     fn call(&self, command: Result<Command, String>) -> Call<()> {
+        self.order(command.map(Order::Change))
+    }
+
+    fn order(&self, order: Result<Order, String>) -> Call<()> {
         let Some(charge) = self.board.life.charge(0) else {
             return failed(Error::Busy);
         };
         let slot = Slot::new(Some(charge));
         let call = slot.call();
-        self.post(command, slot);
+        self.post(order, slot);
         call
     }
 
-    pub(super) fn post(&self, command: Result<Command, String>, reply: Reply) {
-        match command {
-            Ok(command) => self.board.post_call(command, reply, self.timeout),
+    pub(super) fn post(&self, order: Result<Order, String>, reply: Reply) {
+        match order {
+            Ok(order) => self.board.post_call(order, reply, self.timeout),
             Err(why) => reply.fail(Error::Invalid(why)),
         }
     }

@@ -11,10 +11,12 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
+use clocks::Instant;
 use quorum::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::Command;
+use super::checks::{Findings, Question};
 use super::peers::Heartbeat;
 use super::view::{Answer, Update};
 use crate::network::Link;
@@ -43,6 +45,9 @@ pub(super) enum Message {
     Answer(u64, u64, Answer),
     /// How much the sender needs the clocks [to be slowed](super::pace).
     Slowdown(u8),
+    /// Commit 639d299d drops these two.
+    Question(Question),
+    Findings((u64, u64), Findings),
 }
 
 pub(super) enum Packet<'a> {
@@ -87,6 +92,8 @@ pub(super) struct Links {
     pub(super) cluster: Option<u64>,
     /// For each link, the bytes so far that could not overtake.
     queued: BTreeMap<NodeId, u64>,
+    /// The links that carry a long transfer, and when each was last seen to.
+    pub(super) slow: BTreeMap<NodeId, Instant>,
     buffer: Vec<u8>,
 }
 
@@ -165,6 +172,11 @@ impl Link for GroupLink<'_> {
         is_busy
     }
 
+    /// The group's frames may be short, and still wait behind the long ones of other groups.
+    fn is_delayed(&self, to: NodeId) -> bool {
+        self.links.slow.contains_key(&to) && self.backlog(to) > 0
+    }
+
     fn backlog(&self, to: NodeId) -> usize {
         let Some(flight) = self.flights.iter().find(|flight| flight.to == to) else {
             return 0;
@@ -173,4 +185,20 @@ impl Link for GroupLink<'_> {
         let behind = usize::try_from(behind).unwrap_or(usize::MAX);
         (self.link.backlog(to).saturating_sub(behind)).min(flight.bytes)
     }
+}
+
+#[test]
+fn questions_and_findings_keep_their_bytes() {
+    use super::checks::Finding::{Safe, Stopped, Unsafe};
+    let question = Question {
+        call: (1, 2),
+        host: 3,
+        allows_outage: true,
+        groups: vec![(4, 5)],
+    };
+    let bytes = |message: Message| postcard::to_allocvec(&message).unwrap();
+    assert_eq!(bytes(Message::Question(question)), [6, 1, 2, 3, 1, 1, 4, 5]);
+    let findings = vec![(4, 5, Safe), (4, 5, Unsafe("a".into())), (4, 5, Stopped)];
+    let expected = [7, 1, 2, 3, 4, 5, 0, 4, 5, 1, 1, b'a', 4, 5, 2];
+    assert_eq!(bytes(Message::Findings((1, 2), findings)), expected);
 }

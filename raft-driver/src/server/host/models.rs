@@ -5,8 +5,8 @@ mod board;
 #[path = "pool.rs"]
 mod pool;
 
-mod catalog {
-    pub(super) type Command = ();
+mod checks {
+    pub(super) type Order = ();
 }
 
 mod task {

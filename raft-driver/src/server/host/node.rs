@@ -5,6 +5,8 @@
 //! the runtime [halts](Node::halt) it.
 
 mod cluster;
+mod fetches;
+mod health;
 mod replicas;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,45 +17,37 @@ use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
-use node_io::peer::Predecessor;
+use node_io::peer::{Contact, Predecessor};
 use quorum::NodeId;
 use raft_core::GroupId;
 
 use super::board::{Board, Mail};
 use super::catalog::CATALOG;
+use super::checks::{Checks, Order};
 use super::files::Files;
 use super::journal::{Commit, Journal, Usage};
 use super::links::{HEADER_BYTES, Packet};
 use super::pace::IDLE_TURN_WEIGHT;
 use super::peers::Peers;
+use super::probes::Probes;
 use super::requests::Requests;
 use super::setup::Setup;
 use super::table::{BUSY_PAUSE, Table};
-use super::task::Task;
+use super::task::{Lane, Task};
 use super::view::{Feed, View};
 use crate::network::Link;
 use crate::server::Stop;
 use crate::server::call::Reply;
-use crate::server::job::{Job, Work};
+use crate::server::job::Work;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Progress, Turn};
 use crate::server::shared::{self, Shared};
 use crate::server::storage::Storage;
+use fetches::{Fetches, fetched_for};
 
 /// After this many replicas, or a quarter of a heartbeat interval, a turn ends, so that their records
 /// are written and frames are read.
 const TURNS_MAX: usize = 256;
-/// For one host, this many jobs read old entries or snapshots at a time, and none begins while its
-/// link has this backlog. So members catch up in turns, and leave room for the other groups.
-const FETCHES_MAX: usize = 2;
-const FETCH_BACKLOG_BYTES_MAX: usize = 512 << 10;
-
-/// The jobs that read for one other host.
-#[derive(Default)]
-struct Fetches {
-    waiting: VecDeque<(u32, Job)>,
-    running: usize,
-}
 
 pub(crate) struct Node {
     setup: Arc<Setup>,
@@ -76,6 +70,9 @@ pub(crate) struct Node {
     feed: Feed,
     peers: Peers,
     requests: Requests,
+    checks: Checks,
+    probes: Probes,
+    summary: health::Summary,
     /// The progress of groups that this host leads, until it is reported.
     progress: BTreeMap<u32, (u64, Progress)>,
     /// The groups and seats of replicas that have stopped because they were removed.
@@ -134,6 +131,9 @@ impl Node {
             feed: Feed::default(),
             peers: Peers::new(random.next_u64() | 1, settings.election_timeout_min.into()),
             requests: Requests::default(),
+            checks: Checks::default(),
+            probes: Probes::default(),
+            summary: health::Summary::default(),
             progress: BTreeMap::new(),
             removed: Vec::new(),
             is_in_step: false,
@@ -183,6 +183,14 @@ impl Node {
         self.tasks.pop_front()
     }
 
+    /// The catalog has a lane of its own, so that it can destroy or move the groups that hang.
+    pub(crate) fn lane_of(&self, task: &Task) -> Lane {
+        match task.seat() {
+            Some(seat) if self.table.seats.get(&CATALOG) == Some(&seat) => Lane::Catalog,
+            Some(_) | None => task.lane(),
+        }
+    }
+
     pub(crate) fn poll_timeout(&self) -> Instant {
         let waking = Some(self.timers.waking).filter(|_| !self.waking.is_empty());
         let timers = [waking, self.timers.fetches];
@@ -220,10 +228,14 @@ impl Node {
         }
     }
 
-    /// A long frame is arriving from a host.
-    pub(crate) fn handle_contact(&mut self, now: Instant, host: NodeId) {
+    /// A long transfer has advanced. It is not known whose, so it must not count as contact within
+    /// any group. Instead the heartbeats of the groups that wait for the link overtake it.
+    pub(crate) fn handle_contact(&mut self, now: Instant, host: NodeId, contact: Contact) {
         let now = self.set_time(now);
         self.peers.note_heard(now, host);
+        if contact == Contact::Receiving {
+            self.table.links.slow.insert(host, now);
+        }
     }
 
     fn set_time(&mut self, real: Instant) -> Instant {
@@ -276,8 +288,13 @@ impl Node {
             (self.table.schedule(seat).into_iter()).for_each(|entry| entry.has_mail = true);
         }
         self.predecessor = self.predecessor.take().or(self.mail.predecessor.take());
-        for (command, reply, timeout) in mem::take(&mut self.mail.calls) {
-            self.request(command, reply, timeout.into());
+        for (order, reply, timeout) in mem::take(&mut self.mail.calls) {
+            match order {
+                Order::Change(command) => self.request(command, reply, timeout.into()),
+                Order::Check(host, purpose) => {
+                    self.begin_check(host, purpose, reply, timeout.into(), link)
+                }
+            }
         }
         while let Some(task) = self.mail.done.pop() {
             match task {
@@ -379,22 +396,6 @@ impl Node {
         }
     }
 
-    fn start_fetches(&mut self, link: &dyn Link) {
-        self.timers.fetches = None;
-        (self.fetches).retain(|_, it| it.running > 0 || !it.waiting.is_empty());
-        for (to, fetches) in &mut self.fetches {
-            while fetches.running < FETCHES_MAX && !fetches.waiting.is_empty() {
-                if link.backlog(*to) >= FETCH_BACKLOG_BYTES_MAX {
-                    self.timers.fetches = Some(self.now.saturating_add(BUSY_PAUSE));
-                    break;
-                }
-                fetches.running += 1;
-                let next = fetches.waiting.pop_front();
-                (self.tasks).extend(next.map(|(seat, job)| Task::Job(seat, job)));
-            }
-        }
-    }
-
     fn start_journal(&mut self) {
         let Some(journal) = &mut self.journal else {
             return;
@@ -420,7 +421,7 @@ impl Node {
                 Ok(())
             }
             Some(until) if real >= until => Err(Stop::Shutdown),
-            Some(_) if self.table.counts[0] == 0 => match self.table.of_group(CATALOG) {
+            Some(_) if self.table.counts.running == 0 => match self.table.of_group(CATALOG) {
                 Some((_, entry)) if entry.replica.is_some() => Ok(()),
                 Some(_) | None => Err(Stop::Shutdown),
             },
@@ -436,6 +437,7 @@ impl Node {
             reply.fail(crate::server::Error::Stopped(stop.clone()));
         }
         self.requests.fail(None, stop);
+        self.checks.fail(stop);
         for seat in self.table.entries.keys().copied().collect::<Vec<_>>() {
             self.table.stop(seat, stop.clone());
         }
@@ -466,13 +468,5 @@ impl Node {
             Task::discard(entry.remains);
             entry.shared.finish();
         }
-    }
-}
-
-/// The host for which a job reads.
-fn fetched_for(job: &Job) -> Option<NodeId> {
-    match &job.work {
-        Work::Fetch(fetcher) => fetcher.task.as_ref().map(|task| task.to()),
-        Work::Journal(_) | Work::Apply(_) | Work::Save(_) | Work::Receive(_) => None,
     }
 }

@@ -81,7 +81,12 @@ impl Pool {
         if grows {
             let (shared, board) = (Arc::clone(&self.shared), Arc::clone(&self.board));
             self.threads.retain(|thread| !thread.is_finished());
-            (self.threads).push(spawn(self.name, move || work(&shared, &board, usual))?);
+            match spawn(self.name, move || work(&shared, &board, usual)) {
+                Ok(thread) => self.threads.push(thread),
+                Err(error) if self.threads.is_empty() => return Err(error),
+                // The process has reached its limit of threads, so the tasks have to wait.
+                Err(_) => lock(&self.shared.0).threads -= 1,
+            }
         }
         Ok(())
     }

@@ -52,6 +52,10 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
     Ok(match command {
         Command::Create { name, .. } => group(name)?.is_formed(),
         Command::Move { name, from, to, .. } if from == to => group(name)?.is_settled,
+        Command::Renew(id, ..) => {
+            let gone = || Error::Invalid("the group was destroyed meanwhile".into());
+            catalog.groups.get(id).ok_or_else(gone)?.is_settled
+        }
         Command::Move { name, .. } => group(name).map(|it| it.is_formed() && !it.is_moving())?,
         Command::AddHost(id, _) => catalog.hosts.get(id).is_some_and(|it| it.disk.is_some()),
         Command::Drain { host: id, .. } => match catalog.hosts.get(id) {
@@ -211,10 +215,12 @@ impl Request {
     }
 
     const fn is_internal(&self) -> bool {
-        matches!(
-            self.command,
-            Command::Register { .. } | Command::Report(_) | Command::Rejoin(..)
-        )
+        match &self.command {
+            Command::Register { .. } | Command::Rejoin(..) => true,
+            // An empty report is the barrier of a user's call.
+            Command::Report(groups) => !groups.is_empty(),
+            _ => false,
+        }
     }
 
     /// Ends the call if the catalog shows its result, and otherwise returns true.

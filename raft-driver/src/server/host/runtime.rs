@@ -23,8 +23,9 @@ use crate::server::runtime::{open_network, spawn};
 use crate::server::storage::Storage;
 use crate::server::watchdog::Watchdog;
 
-/// How many threads replace those that hang in a state's code, and those that write or read files.
-const HUNG_THREADS_MAX: usize = 32;
+/// How many threads of a lane replace those that hang in a state's code.
+const HUNG_THREADS_MAX: usize = 1024;
+/// The usual and the most threads of a lane that reads or writes files.
 const FILE_THREADS: (usize, usize) = (1, 8);
 
 /// Starts a host whose directory is locked.
@@ -45,6 +46,8 @@ pub(super) fn start(
         pools: [
             Pool::new("journal", (1, 1), &board),
             Pool::new("apply", (threads, threads + HUNG_THREADS_MAX), &board),
+            Pool::new("catalog", FILE_THREADS, &board),
+            Pool::new("open", (1, HUNG_THREADS_MAX), &board),
             Pool::new("save", FILE_THREADS, &board),
             Pool::new("transfer", FILE_THREADS, &board),
         ],
@@ -63,7 +66,7 @@ struct Loop {
     node: Node,
     network: Network,
     data: Data,
-    pools: [Pool; 4],
+    pools: [Pool; 6],
     began: time::Instant,
     inbound: Inbound,
     /// The operator has named the cluster that a restore replaces.
@@ -88,11 +91,13 @@ impl Loop {
         }
         self.follow_restore();
         self.network.flush();
-        let [journal, apply, save, transfer] = &mut self.pools;
+        let [journal, apply, catalog, open, save, transfer] = &mut self.pools;
         while let Some(task) = self.node.poll_task() {
-            match task.lane() {
+            match self.node.lane_of(&task) {
                 Lane::Journal => journal.new.push(task),
                 Lane::Apply => apply.new.push(task),
+                Lane::Catalog => catalog.new.push(task),
+                Lane::Open => open.new.push(task),
                 Lane::Save => save.new.push(task),
                 Lane::Transfer => transfer.new.push(task),
             }
@@ -112,8 +117,8 @@ impl Loop {
             return Err(network_error(self.data.note_stop(stop)));
         }
         let now = clock();
-        for &(peer, _) in &self.inbound.contacts {
-            self.node.handle_contact(now, peer);
+        for &(peer, contact) in &self.inbound.contacts {
+            self.node.handle_contact(now, peer, contact);
         }
         for (from, packet) in self.inbound.iter() {
             (self.node).handle_packet(now, from, packet, &mut self.network);

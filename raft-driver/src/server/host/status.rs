@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use node_io::health::Gauges;
 use raft_core::GroupId;
 
 use crate::server::prelude::*;
@@ -21,7 +22,8 @@ pub struct Status {
     /// Whether the cluster's bootstrap has ended. If the lowest initial host loses its directory
     /// before that, empty all directories and begin again.
     pub is_formed: bool,
-    /// Whether all members of the catalog's own group vote, and none is moving.
+    /// Whether all members of the catalog's own group have got their votes, and none is moving.
+    /// They may have failed since, so ask [`ok_to_stop`](super::Host::ok_to_stop) before a stop.
     pub is_settled: bool,
     /// The version of its copy of the catalog, which grows with each change.
     pub version: u64,
@@ -29,6 +31,10 @@ pub struct Status {
     pub catalog: Option<server::Status>,
     /// Why it has stopped, if it has.
     pub stop: Option<Stop>,
+    /// The worst health of the catalog and of the groups with a member here. A group that another
+    /// host leads is reported there, and counts here only if its member has stopped or knows no
+    /// leader. `failure_tolerance` leaves out groups of one or two members.
+    pub health: Gauges,
     /// All hosts, by id.
     pub hosts: Vec<Peer>,
     /// The groups in the cluster.
@@ -41,6 +47,10 @@ pub struct Status {
     pub running: usize,
     /// Those that know a leader. If that stays below `replicas`, some take no calls.
     pub with_leader: usize,
+    /// Those that are [ready](server::Status::is_ready).
+    pub ready: usize,
+    /// Those that have an [alarm](server::Alarm).
+    pub alarmed: usize,
     /// Those that lead.
     pub leading: usize,
     /// Those that are idle, and cost no time.
@@ -95,7 +105,7 @@ pub struct Group {
     pub kind: String,
     /// The hosts of its members, in the order in which they lead. Those that it is leaving come last.
     pub hosts: Vec<u64>,
-    /// Whether all its members vote, and none is moving.
+    /// Whether all its members have got their votes, and none is moving. They may have failed since.
     pub is_settled: bool,
     /// Its member on this host, if it has one.
     pub status: Option<server::Status>,
@@ -125,7 +135,7 @@ impl Status {
             && self.catalog.as_ref().is_none_or(server::Status::is_ready)
     }
 
-    /// The numbers in the text format of Prometheus, with names that begin with `raft_host_`.
+    /// The numbers in the text format of Prometheus. All but the health begin with `raft_host_`.
     #[must_use]
     pub fn to_prometheus(&self) -> String {
         let counts = [
@@ -151,6 +161,16 @@ impl Status {
                 "replicas_with_leader",
                 "The members that know a leader.",
                 self.with_leader,
+            ),
+            (
+                "replicas_ready",
+                "The members that serve calls.",
+                self.ready,
+            ),
+            (
+                "replicas_alarmed",
+                "The members with an alarm.",
+                self.alarmed,
             ),
             ("replicas_leading", "The members that lead.", self.leading),
             ("replicas_asleep", "The members that are idle.", self.asleep),
@@ -183,7 +203,11 @@ impl Status {
             ),
         ];
         let counts = counts.map(|(name, help, value)| (name, help, value as u64));
-        let mut text = String::new();
+        let mut text = self.health.to_string();
+        let leads =
+            self.leading > 0 || self.catalog.as_ref().is_some_and(server::Status::is_leader);
+        text += "# HELP raft_is_leader Whether the host leads any group.\n# TYPE raft_is_leader gauge\n";
+        let _ = writeln!(text, "raft_is_leader {}", u8::from(leads));
         for (name, help, value) in counts.into_iter().chain(sizes) {
             let kind = if name.ends_with("_total") {
                 "counter"

@@ -14,6 +14,8 @@ use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
 
+use super::catalog::CATALOG;
+use super::counts::{Counts, Share};
 use super::links::{Flight, GroupLink, Links};
 use super::pace::Pace;
 use crate::data::REJOIN;
@@ -45,8 +47,8 @@ pub(super) struct Entry {
     due: Instant,
     scheduled: Instant,
     flights: Vec<Flight>,
-    /// Whether it is in each of the table's counts.
-    counted: [bool; 4],
+    /// Its part of the table's counts.
+    counted: Share,
 }
 
 pub(super) struct Table {
@@ -60,8 +62,7 @@ pub(super) struct Table {
     timers: BinaryHeap<Reverse<(Instant, u32)>>,
     /// The seats of the replicas that have stopped since the host last looked.
     pub(super) stopped: Vec<u32>,
-    /// How many replicas run, lead, sleep and know a leader.
-    pub(super) counts: [usize; 4],
+    pub(super) counts: Counts,
     pub(super) links: Links,
     pub(super) budget: Budget,
     pub(super) pace: Pace,
@@ -79,7 +80,7 @@ impl Table {
             ready: VecDeque::new(),
             timers: BinaryHeap::new(),
             stopped: Vec::new(),
-            counts: [0; 4],
+            counts: Counts::default(),
             links: Links::default(),
             budget,
             pace: Pace::new(),
@@ -104,7 +105,7 @@ impl Table {
             due: Instant::MAX,
             scheduled: Instant::MAX,
             flights: Vec::new(),
-            counted: [false; 4],
+            counted: Share::default(),
         };
         self.entries.insert(seat, entry);
         self.seats.insert(group, seat);
@@ -125,6 +126,11 @@ impl Table {
     pub(super) fn of_group(&self, group: u32) -> Option<(u32, &Entry)> {
         let seat = *self.seats.get(&group)?;
         Some((seat, self.entries.get(&seat)?))
+    }
+
+    /// How many of the users' groups have a member here.
+    pub(super) fn replicas(&self) -> usize {
+        self.seats.len() - usize::from(self.seats.contains_key(&CATALOG))
     }
 
     /// Gives a replica a turn soon.
@@ -250,18 +256,11 @@ impl Table {
 }
 
 impl Entry {
-    fn count(&mut self, counts: &mut [usize; 4]) {
-        let replica = self.replica.as_deref();
-        let raft = replica.and_then(Hosted::raft);
-        let leads = raft.is_some_and(|it| it.is_leader());
-        let has_leader = raft.is_some_and(|it| it.leader().is_some());
-        let is_asleep = replica.is_some_and(Hosted::is_asleep);
-        let new = [replica.is_some(), leads, is_asleep, has_leader];
-        // The catalog's replica is not the user's.
-        let new = new.map(|it| it && self.group != super::catalog::CATALOG);
-        let old = mem::replace(&mut self.counted, new);
-        for ((count, old), new) in counts.iter_mut().zip(old).zip(new) {
-            *count = *count + usize::from(new) - usize::from(old);
+    fn count(&mut self, counts: &mut Counts) {
+        let share = |replica| Share::of(replica, self.group != CATALOG);
+        let new = self.replica.as_deref().map(share).unwrap_or_default();
+        if new != self.counted {
+            counts.replace(mem::replace(&mut self.counted, new), new);
         }
     }
 }

@@ -27,7 +27,10 @@ pub(crate) enum Task {
 pub(crate) enum Lane {
     Journal,
     Apply,
-    /// Saving snapshots, and opening and closing replicas.
+    /// All tasks of the catalog's member.
+    Catalog,
+    Open,
+    /// Saving snapshots, and closing replicas.
     Save,
     /// Reading and writing for a member that catches up.
     Transfer,
@@ -52,7 +55,8 @@ impl Task {
                 Work::Save(_) => Lane::Save,
                 Work::Receive(_) | Work::Fetch(_) => Lane::Transfer,
             },
-            Task::Open(..) | Task::Opened(..) | Task::Close(..) | Task::Closed(_) => Lane::Save,
+            Task::Open(..) | Task::Opened(..) => Lane::Open,
+            Task::Close(..) | Task::Closed(_) => Lane::Save,
         }
     }
 

@@ -32,6 +32,7 @@ impl Replica {
                             Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
                             Note::Floor(version) => {
                                 self.membership.roster.raise_floor(version);
+                                env.peers.awaited = entry.id.index;
                                 reply.iter().for_each(|reply| answer(reply, ()));
                             }
                         }

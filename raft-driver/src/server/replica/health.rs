@@ -15,7 +15,7 @@ use crate::server::prelude::*;
 use crate::server::{Alarm, Machine};
 
 #[derive(Default)]
-pub(super) struct Health {
+pub(super) struct Vitals {
     /// At a leader with uncommitted entries: its commit index, and since when it has had it.
     uncommitted: Option<(LogIndex, Instant)>,
     /// No transfer of the leadership begins before this.
@@ -23,7 +23,7 @@ pub(super) struct Health {
     pub(super) alarms: Vec<Alarm>,
 }
 
-impl Health {
+impl Vitals {
     pub(super) fn is_commit_stalled(&self, env: &Env) -> bool {
         (self.uncommitted).is_some_and(|(_, since)| env.since(since) > env.stall_timeout())
     }
@@ -40,14 +40,14 @@ fn blocked_members(env: &Env, raft: &Machine) -> impl Iterator<Item = (NodeId, L
 
 impl Replica {
     pub(super) fn review_health(&mut self) {
-        let (env, health) = (&self.env, &mut self.health);
+        let (env, vitals) = (&self.env, &mut self.vitals);
         let Some(raft) = self.machine.raft_mut() else {
             return;
         };
         let commit = raft.commit();
-        let before = health.uncommitted.filter(|(index, _)| *index == commit);
+        let before = vitals.uncommitted.filter(|(index, _)| *index == commit);
         let is_waiting = raft.is_leader() && raft.last().index > commit;
-        health.uncommitted = is_waiting.then(|| before.unwrap_or((commit, env.now)));
+        vitals.uncommitted = is_waiting.then(|| before.unwrap_or((commit, env.now)));
 
         let mut alarms = Vec::new();
         if let Some(index) = self.applying.stalled_at(env) {
@@ -60,13 +60,13 @@ impl Replica {
             let voters = raft.members().filter(|it| it.standing == Standing::Voter);
             let able = (voters.map(|it| it.identity.node)).filter(|it| is_further(*it));
             if let Some(to) = able.max_by_key(|it| raft.matched(*it))
-                && env.now >= health.next_transfer
+                && env.now >= vitals.next_transfer
                 && raft.is_leader()
                 && raft.transfer(env.now, to).is_ok()
             {
                 tracing::warn!("this leader cannot apply commands, and hands over to node {to}");
                 // A transfer holds up commands, so one that fails is not repeated at once.
-                health.next_transfer = env.now.saturating_add(env.stall_timeout());
+                vitals.next_transfer = env.now.saturating_add(env.stall_timeout());
             }
         }
         for (node, index) in blocked_members(env, raft) {
@@ -80,9 +80,9 @@ impl Replica {
         if (self.verifier.latest.as_ref()).is_some_and(|it| !it.differing.is_empty()) {
             alarms.push(Alarm::StatesDiffer);
         }
-        for alarm in alarms.iter().filter(|it| !health.alarms.contains(it)) {
+        for alarm in alarms.iter().filter(|it| !vitals.alarms.contains(it)) {
             tracing::warn!(node = env.shared.id.value(), "{alarm}");
         }
-        health.alarms = alarms;
+        vitals.alarms = alarms;
     }
 }

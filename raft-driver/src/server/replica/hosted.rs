@@ -5,6 +5,8 @@
 //! to [wake](Hosted::wake) it when another host fails or returns.
 
 mod clock;
+mod condition;
+mod exports;
 mod placement;
 mod window;
 
@@ -31,6 +33,8 @@ use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::stream::{OVERHEAD_BYTES, Place, Records, Stream};
 use crate::server::{Machine, Stop};
 use clock::Clock;
+pub(crate) use condition::Condition;
+use exports::Export;
 pub(crate) use placement::Progress;
 use placement::Steering;
 pub(crate) use window::Budget;
@@ -57,6 +61,7 @@ pub(crate) struct Hosted {
     is_first: Option<bool>,
     window: Window,
     steering: Steering,
+    export: Export,
     was_quiet: bool,
     is_asleep: bool,
 }
@@ -109,6 +114,8 @@ impl Hosted {
         let window = Window::new(seat, bytes, parts.settings.window());
         let mut replica = Replica::open(parts, storage, found, seed)?;
         replica.outgoing.takes_turns = true;
+        replica.store.may_export = false;
+        replica.store.replaces_copies = true;
         replica.store.drop_unindexed();
         Ok(Box::new(Hosted {
             replica,
@@ -117,6 +124,7 @@ impl Hosted {
             is_first: None,
             window,
             steering: Steering::new(seat),
+            export: Export::None,
             was_quiet: false,
             is_asleep: false,
         }))
@@ -206,7 +214,10 @@ impl Hosted {
             mail,
             Mail::Commands(..)
                 | Mail::Call(
-                    Request::Command(_) | Request::AboveQuota(_) | Request::Verify,
+                    Request::Command(_)
+                        | Request::AboveQuota(_)
+                        | Request::Verify
+                        | Request::Probe(..),
                     ..
                 )
         );
@@ -277,12 +288,18 @@ impl Hosted {
                 raft.set_idle_heartbeats(count);
             }
         }
+        if reviews || replica.store.is_wanted {
+            self.export.review(replica, &mut turn.budget.exports);
+        }
         self.window.fit(replica, turn.budget);
         mem::swap(&mut replica.env.frame, turn.frame);
         let served = replica.serve(now, turn.link);
         mem::swap(&mut replica.env.frame, turn.frame);
         served?;
         self.window.count_queues(replica, turn.budget);
+        if reviews && self.needs_news() {
+            self.wake(turn.now)?;
+        }
         self.is_asleep = reviews && self.fall_asleep();
         Ok(match self.is_asleep {
             true => self.next_verification(turn.now),
@@ -339,9 +356,10 @@ impl Hosted {
             && replica.report.next_review > replica.env.now
             && replica.env.jobs.is_empty()
             && replica.deadlines.is_empty()
-            && replica.health.alarms.is_empty()
+            && replica.vitals.alarms.is_empty()
             && replica.closing.is_none()
             && !self.steering.is_busy
+            && matches!(self.export, Export::None)
             && self.window.is_smallest()
             && replica.waiting().is_none()
             && replica.proposals.trim()
@@ -368,6 +386,7 @@ impl Hosted {
             mem::swap(&mut self.replica.env.frame, frame);
         }
         self.window.leave(budget);
+        self.export.end(&mut budget.exports);
         self.replica.halt(stop);
     }
 }

@@ -12,6 +12,7 @@ use raft_core::{Change as Step, Entry, Identity, LogIndex, Seat, Standing, Term}
 use super::env::Env;
 use super::floor;
 use super::proposals::{Proposal, Proposals};
+use super::soundness::is_sound;
 use crate::admission::{self, Admission};
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
@@ -39,7 +40,7 @@ pub(super) struct Membership {
     transfer: Option<(Option<NodeId>, Term)>,
     /// The term in which this node has proposed the first list.
     begun: Term,
-    /// Transfers to members that lag, and when each is proposed again.
+    /// Changes that need a member that is not sound, and when each is proposed again.
     postponed: Vec<(Instant, Proposal)>,
     /// The leader's last refusal to admit this node, and when it expires.
     refusal: Option<(u8, Instant)>,
@@ -65,11 +66,17 @@ pub(super) fn is_settled(raft: &Machine) -> bool {
     raft.configuration_index() <= raft.commit() && !raft.is_joint()
 }
 
-/// At the leader: the other voter with the longest log, of those that answer.
+/// At the leader: the other voter with the longest log, of those that answer. Sound ones come first.
 pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
     let may_lead = |node| seat(raft, node).is_some_and(|it| it.standing == Standing::Voter);
     let voters = Env::followers(raft).filter(|(it, _)| may_lead(*it) && env.is_heard(raft, *it));
-    let best = voters.max_by_key(|(_, progress)| (progress.matched, progress.contact));
+    let best = voters.max_by_key(|(node, progress)| {
+        (
+            is_sound(env, raft, *node),
+            progress.matched,
+            progress.contact,
+        )
+    });
     best.map(|(node, _)| node)
 }
 
@@ -82,13 +89,20 @@ pub(super) fn judge(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
             if 2 * heard.count() <= others().count() {
                 return Verdict::Refused;
             }
+            // A voter whose disk or state hangs still answers.
+            let own = raft.identity().node;
+            let sound = others().filter(|node| *node == own || is_sound(env, raft, *node));
+            if 2 * sound.count() <= others().count() {
+                return Verdict::Postponed;
+            }
         }
         // The leader takes no commands until its successor has the whole log.
         Some((Change::Transfer(Some(id)), ..)) if id != raft.identity().node.value() => {
             if !env.is_heard(raft, NodeId::new(id)) {
                 return Verdict::Refused;
             }
-            if raft.matched(NodeId::new(id)) < Some(env.caught_up()) {
+            let lags = raft.matched(NodeId::new(id)) < Some(env.caught_up());
+            if lags || !is_sound(env, raft, NodeId::new(id)) {
                 return Verdict::Postponed;
             }
         }
@@ -174,7 +188,7 @@ impl Membership {
         None
     }
 
-    /// The calls that wait for the next leader to catch up.
+    /// The calls that wait for a member to become sound.
     pub(super) fn postponed(&self) -> impl Iterator<Item = &Reply> {
         self.postponed.iter().map(|(_, proposal)| &proposal.reply)
     }

@@ -75,6 +75,10 @@ impl Outgoing {
         (self.transfers.get(&node)).map(|it| (it.acknowledged, it.name.size))
     }
 
+    pub(super) fn acknowledged_bytes(&self) -> u64 {
+        self.transfers.values().map(|it| it.acknowledged).sum()
+    }
+
     pub(super) fn want_snapshot(&mut self, to: NodeId) {
         self.wanting.insert(to);
     }

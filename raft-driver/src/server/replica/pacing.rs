@@ -24,7 +24,7 @@ const COMMIT_DELAY: Duration = Duration::from_millis(2);
 const CONGESTED_BYTES: usize = 64 << 10;
 
 pub(super) fn is_congested(link: &dyn Link, to: NodeId) -> bool {
-    link.backlog(to) > CONGESTED_BYTES
+    link.backlog(to) > CONGESTED_BYTES || link.is_delayed(to)
 }
 
 /// The time of each node's last activity, if that was recent.

@@ -1,13 +1,15 @@
 //! The status summaries that members exchange, once per election timeout and on every change.
 //!
-//! The message is `11 | postcard`, and may grow at its end. Members of commit 14c6d6c0 drop it and
-//! send none, so a member without a summary may be down or of that release.
+//! The message is `11 | postcard | unheard members, if any`, and may grow at its end. Members of
+//! commit 14c6d6c0 drop it and send none, so a member without a summary may be down or of that
+//! release.
 
 use std::collections::BTreeMap;
 use std::mem;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
 use super::Replica;
@@ -24,6 +26,7 @@ pub(super) const KIND: u8 = 11;
 #[derive(Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
     cluster: u64,
+    /// See [`Peers::stored`].
     pub(super) applied: u64,
     /// Its [`VERSION`](crate::server::StateMachine::VERSION).
     pub(super) version: u8,
@@ -33,6 +36,9 @@ pub(super) struct Summary {
     /// Its latest digest, and whether it is computing a later one.
     pub(super) digested: Digested,
     pub(super) is_digesting: bool,
+    /// The [bits](bit_of) of the members whose summaries it lacks. Commit 639d299d sends none.
+    #[serde(skip)]
+    pub(super) unheard: u64,
 }
 
 #[derive(Default)]
@@ -41,6 +47,13 @@ pub(super) struct Peers {
     heard: BTreeMap<NodeId, (Summary, Instant)>,
     /// The last summary of this node, and when the next one is due.
     sent: (Summary, Instant),
+    /// An applied index that the journal has kept up with. Paxos applies entries before it has
+    /// stored them, so the applied index alone would hide a disk that hangs.
+    pub(super) stored: LogIndex,
+    /// The applied index at the last review, and the number of journal writes until then.
+    reviewed: (LogIndex, u64),
+    /// A probe may be waiting to hear that this node has reached this index.
+    pub(super) awaited: LogIndex,
 }
 
 impl Peers {
@@ -75,9 +88,42 @@ pub(super) fn others(raft: &Machine) -> impl Iterator<Item = NodeId> {
     nodes.filter(|node| *node != raft.identity().node)
 }
 
+/// A member's bit in a set of members, by the order of their ids.
+pub(super) fn bit_of(raft: &Machine, node: NodeId) -> u64 {
+    1 << raft.members().filter(|it| it.identity.node < node).count()
+}
+
+impl Summary {
+    fn read(bytes: &[u8]) -> Option<Self> {
+        let (mut summary, rest) = postcard::take_from_bytes::<Summary>(bytes).ok()?;
+        summary.unheard = postcard::from_bytes(rest).unwrap_or(0);
+        Some(summary)
+    }
+
+    fn to_bytes(self) -> Vec<u8> {
+        // A summary has no part that postcard cannot write.
+        let written = match self.unheard {
+            0 => postcard::to_extend(&self, vec![KIND]),
+            unheard => postcard::to_extend(&(self, unheard), vec![KIND]),
+        };
+        written.unwrap_or_default()
+    }
+}
+
 impl Replica {
+    fn review_stored(&mut self) {
+        let (applied, writes) = (self.applying.applied, self.env.counters.journal_writes);
+        let peers = &mut self.env.peers;
+        let (applied_before, writes_before) = mem::replace(&mut peers.reviewed, (applied, writes));
+        if self.store.log.is_some() {
+            peers.stored = applied;
+        } else if writes > writes_before {
+            peers.stored = applied_before;
+        }
+    }
+
     pub(super) fn handle_summary(&mut self, from: NodeId, bytes: &[u8]) {
-        if let (Some(raft), Ok(mut summary)) = (self.raft(), postcard::from_bytes::<Summary>(bytes))
+        if let (Some(raft), Some(mut summary)) = (self.raft(), Summary::read(bytes))
             && summary.cluster == raft.group().value()
             && others(raft).any(|node| node == from)
         {
@@ -89,21 +135,24 @@ impl Replica {
                 summary.digested = earlier.digested;
             }
             let before = env.peers.heard.insert(from, (summary, env.now));
-            if before.is_none_or(|(it, _)| it.digested != summary.digested) {
+            let essence = |it: Summary| (it.digested, it.is_ready);
+            if before.is_none_or(|(it, _)| essence(it) != essence(summary)) {
                 self.report.next_review = env.now;
             }
         }
     }
 
     pub(super) fn send_summary(&mut self, link: &mut dyn Link) {
+        self.review_stored();
         let is_ready = self.waiting().is_none();
         let (env, Some(raft)) = (&mut self.env, self.machine.raft()) else {
             return;
         };
         (env.peers.heard).retain(|node, _| others(raft).any(|other| other == *node));
+        let unheard = others(raft).filter(|node| env.summary(*node).is_none());
         let summary = Summary {
             cluster: raft.group().value(),
-            applied: self.applying.applied.value(),
+            applied: env.peers.stored.value(),
             version: env.format.version,
             is_ready,
             // The protocol's limit is that of this node until it has heard of a smaller one.
@@ -111,15 +160,18 @@ impl Replica {
                 .max(env.peers.sent.0.payload_bytes_max),
             digested: self.verifier.digested,
             is_digesting: self.verifier.is_digesting(),
+            unheard: unheard.fold(0, |bits, node| bits | bit_of(raft, node)),
         };
         let (sent, due) = &mut env.peers.sent;
-        sent.applied = summary.applied;
+        // The index changes with each command, so only a probe makes it news.
+        if sent.applied >= env.peers.awaited.value() {
+            sent.applied = summary.applied;
+        }
         if mem::replace(sent, summary) == summary && (env.now < *due || raft.is_quiet()) {
             return;
         }
         *due = env.now.saturating_add(env.election_min);
-        // A summary has no part that postcard cannot write.
-        let bytes = postcard::to_extend(&summary, vec![KIND]).unwrap_or_default();
+        let bytes = summary.to_bytes();
         others(raft).for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
     }
 }
@@ -127,7 +179,7 @@ impl Replica {
 /// `tests/server/verify.rs` has the bytes of a digest.
 #[test]
 fn a_summary_keeps_its_bytes() {
-    let summary = Summary {
+    let mut summary = Summary {
         cluster: 300,
         applied: 4,
         version: 5,
@@ -135,7 +187,10 @@ fn a_summary_keeps_its_bytes() {
         payload_bytes_max: 6,
         digested: Digested::default(),
         is_digesting: false,
+        unheard: 0,
     };
-    let bytes = postcard::to_extend(&summary, vec![KIND]).unwrap();
-    assert_eq!(bytes, [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0]);
+    assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0]);
+    summary.unheard = 5;
+    assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0, 5]);
+    assert!(Summary::read(&summary.to_bytes()[1..]) == Some(summary));
 }

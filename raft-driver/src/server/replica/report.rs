@@ -8,9 +8,10 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::{LogIndex, Role, Seat, Standing};
 
-use super::Replica;
 use super::env::Env;
+use super::hosted::Condition;
 use super::membership::voters;
+use super::{Replica, soundness};
 use crate::server::Machine;
 use crate::server::prelude::*;
 use crate::server::{Event, MemberStatus, Status, Waiting};
@@ -54,6 +55,8 @@ impl PreVotes {
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) next_review: Instant,
+    /// On a host of many groups: the essence of the latest status.
+    pub(super) condition: Condition,
     view: View,
     /// When each other seed was heard last.
     seeds: BTreeMap<NodeId, Option<Instant>>,
@@ -183,7 +186,7 @@ impl Replica {
                 silent: silent().collect(),
             },
             _ if self.applying.is_full() || self.applying.is_late(env) => Waiting::Backlog,
-            Role::Leader if self.health.is_commit_stalled(env) => Waiting::Backlog,
+            Role::Leader if self.vitals.is_commit_stalled(env) => Waiting::Backlog,
             // It is in the log's configuration, but the list of members has not been delivered yet.
             Role::Follower
                 if !raft.is_voter() && env.format.has_envelopes && listing().is_none() =>
@@ -243,13 +246,14 @@ impl Replica {
             (status.cluster, status.role) = (Some(raft.group()), raft.role());
             (status.term, status.leader) = (raft.term().value().into(), self.env.live_leader(raft));
             status.members = self.members(raft);
+            status.health = soundness::health(&self.env, raft, status.waiting.is_none());
             status.last_index = raft.last().index.value();
             status.last_term = raft.last().term.value().into();
             status.commit_index = raft.commit().value();
         }
         status.common_version = self.membership.roster.floor;
         status.state_bytes = self.store.quota.state_bytes();
-        status.alarms.clone_from(&self.health.alarms);
+        status.alarms.clone_from(&self.vitals.alarms);
         status.verification.clone_from(&self.verifier.latest);
         let env = &mut self.env;
         self.report.view = view(self.machine.raft());
@@ -257,6 +261,9 @@ impl Replica {
             .now
             .saturating_add(env.heartbeat.min(REVIEW_INTERVAL_MAX));
         self.report.note_changes(env, &status);
+        if env.is_hosted() {
+            self.report.condition = Condition::of(&status);
+        }
         env.counters.calls_refused = env.shared.refused.load(Ordering::Relaxed);
         status.counters = env.counters;
         let waiting = status.waiting.clone();

@@ -71,6 +71,12 @@ pub(super) struct Store {
     contained: Option<LogIndex>,
     /// A member needs a snapshot, and none that exists will do.
     pub(super) is_wanted: bool,
+    /// A host of many groups lets only a few of them make such a snapshot at a time.
+    pub(super) may_export: bool,
+    /// The snapshot was being sent at the last review.
+    is_sending: bool,
+    /// On a host of many groups: a checkpoint replaces the snapshot of a state on disk at once.
+    pub(super) replaces_copies: bool,
     /// Callers that wait for a snapshot at or after an index.
     requests: Vec<(LogIndex, Reply)>,
     /// An entry has found no room in the window.
@@ -109,6 +115,9 @@ impl Store {
             log_bytes_min,
             contained,
             is_wanted: false,
+            may_export: true,
+            is_sending: false,
+            replaces_copies: false,
             requests: Vec::new(),
             is_cramped: false,
             is_disk_full: false,
@@ -125,9 +134,35 @@ impl Store {
         let is_idle = matches!(self.saving, Saving::Idle)
             && self.saver.is_some()
             && (self.planned, self.chores) == Default::default()
-            && !(self.is_wanted || self.is_shedding);
+            && !(self.is_exporting() || self.is_shedding);
         let idle = self.log.as_mut().filter(|_| is_idle);
         idle.map(|log| log.batch = Default::default()).is_some()
+    }
+
+    /// Whether a snapshot holds a second copy of a state on disk, and is to be replaced.
+    fn has_copy(&self) -> bool {
+        self.replaces_copies
+            && self.contained.is_some()
+            && self.snapshot.is_some_and(|kept| kept.is_sendable)
+    }
+
+    /// Whether a snapshot for a member is wanted, or still takes extra room.
+    pub(super) fn is_exporting(&self) -> bool {
+        self.is_wanted || self.has_copy() || (self.is_sending && self.contained.is_some())
+    }
+
+    pub(super) const fn is_writing(&self) -> bool {
+        matches!(self.saving, Saving::Writing(_))
+    }
+
+    /// Whether the leader has to append an entry, because a checkpoint needs a later index than
+    /// the copy that it replaces. That entry serves the member that has received the copy too.
+    pub(super) fn needs_entry(&self, env: &Env, raft: &Machine) -> bool {
+        self.has_copy()
+            && !self.is_sending
+            && self.backoff.is_over(env)
+            && raft.is_established()
+            && raft.last().index <= self.snapshot_index()
     }
 
     pub(super) fn is_stalled(&self, env: &Env) -> bool {
@@ -226,9 +261,9 @@ impl Store {
         let log_bytes = self.index.bytes_since(last);
         let is_long =
             log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
-        let is_long = is_long || self.is_shedding;
+        let is_long = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
         let content = match self.contained {
-            _ if self.is_wanted => Content::Full,
+            _ if self.is_wanted && self.may_export => Content::Full,
             _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
                 return None;
             }
@@ -395,6 +430,11 @@ impl Store {
                 .saturating_sub(index.bytes_since(last))
         };
         let kept: Vec<Snapshot> = sent.chain([name]).collect();
+        self.is_sending = kept.len() > 1;
+        if self.is_sending && self.has_copy() {
+            // The pause after `adopt` has served its purpose.
+            self.backoff = Backoff::default();
+        }
         let sizes = kept.iter().map(|name| name.size);
         let retained_max = match self.quota.state_bytes() {
             0 if self.contained.is_some() => RETAINED_BYTES_UNSIZED,

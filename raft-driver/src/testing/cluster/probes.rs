@@ -59,6 +59,19 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.node(id).raft()
     }
 
+    /// Whether frames of one node reach the other.
+    #[must_use]
+    pub fn connects(&self, from: u64, to: u64) -> bool {
+        self.host
+            .network
+            .connects(NodeId::new(from), NodeId::new(to))
+    }
+
+    /// Drops a node's frames of one kind, as if it ran a release without them.
+    pub const fn drop_frames(&mut self, id: u64, kind: u8) {
+        self.host.network.dropped = Some((NodeId::new(id), kind));
+    }
+
     /// Gives a node these bytes as a frame from another, when the cluster runs next.
     pub fn inject(&mut self, from: u64, to: u64, frame: &[u8]) {
         (self.host.network).push(NodeId::new(from), NodeId::new(to), frame, 0);

@@ -91,7 +91,7 @@ impl Operator {
         }
         world.cluster.directory(id).set_capacity(None);
         (1..=NODES_MAX).for_each(|node| self.starts.set_origin(node, Origin::Join));
-        (self.starts.lost, self.lost) = (Some(lost), None);
+        (self.starts.lost, self.lost) = (Some(lost), Vec::new());
         self.changes.clear();
         self.leaving.clear();
         if let Origin::BootstrapFrom(_) = origin {
@@ -167,7 +167,7 @@ impl Operator {
             return false;
         }
         self.wipe_member(world, id);
-        if self.lost.is_none() {
+        if self.lost.is_empty() {
             return false;
         }
         self.starts.set_origin(id, origin);

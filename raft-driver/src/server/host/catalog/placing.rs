@@ -65,6 +65,20 @@ impl Catalog {
         })
     }
 
+    /// The group with this name, if it has a member that stays on this host.
+    pub(in crate::server::host) fn find_member(
+        &self,
+        name: &str,
+        host: u64,
+    ) -> Result<(u32, &Group), String> {
+        match self.find(name) {
+            Some((id, group)) if group.stays(host) => Ok((id, group)),
+            Some(_) => Err(format!("the group {name:?} has no member on host {host}")),
+            None => Err(format!("there is no group {name:?}")),
+        }
+    }
+
+    /// Stored commands replay this, so its guard stays as it is. The real one is in `checks`.
     pub(super) fn move_member(&mut self, name: &str, from: u64, to: u64, down: &[u64]) -> Applied {
         let unknown = || format!("there is no group {name:?}");
         let (id, group) = self.find(name).ok_or_else(unknown)?;
@@ -94,7 +108,7 @@ impl Catalog {
     }
 }
 
-pub(super) fn describe(group: &Group) -> String {
+pub(in crate::server::host) fn describe(group: &Group) -> String {
     match group.name.as_str() {
         "" => "the catalog".into(),
         name => format!("the group {name:?}"),

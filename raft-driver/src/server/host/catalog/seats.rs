@@ -1,6 +1,6 @@
 //! Gives members new seats on their hosts, and records how far groups have got with theirs.
 
-use super::{Applied, Catalog, Group, unknown_host};
+use super::{Applied, Catalog, Group, describe, unknown_host};
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Progress;
 
@@ -43,6 +43,21 @@ impl Catalog {
             let own = seats.iter_mut().filter(|seat| seat.host == host);
             own.for_each(|seat| (seat.number, seat.is_new) = (catalog.draw(), true));
         })
+    }
+
+    /// Two members must not both be deleted on the strength of one epoch's majority.
+    pub(super) fn renew_checked(&mut self, id: u32, epoch: u64, number: u32) -> Applied {
+        // Without the seat, the same call has come before.
+        let (Some(group), Some(host)) = (self.groups.get(&id), self.may_rejoin(id, number)) else {
+            return Ok(Vec::new());
+        };
+        if group.epoch != epoch {
+            let group = describe(group);
+            return Err(format!(
+                "{group} could lose its majority: its members have just changed; call again"
+            ));
+        }
+        Ok(self.renew(id, host).into())
     }
 
     pub(super) fn report(&mut self, id: u32, epoch: u64, progress: Progress) -> Option<u32> {

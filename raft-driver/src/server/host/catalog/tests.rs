@@ -143,7 +143,7 @@ fn a_stored_choice_places_groups_as_the_released_rule_does() {
 }
 
 #[test]
-fn a_plan_keeps_its_bytes() {
+fn a_plan_and_a_renewal_keep_their_bytes() {
     let genesis = (1..=2).map(|id| (id, (String::new(), id)));
     let (host, duty, down) = (2, Duty::Drained, Vec::new());
     let plan = Catalog::new(7, genesis.collect()).plan_moves(&Command::Drain { host, duty, down });
@@ -151,4 +151,6 @@ fn a_plan_keeps_its_bytes() {
         postcard::to_allocvec(&plan.unwrap()).unwrap(),
         [9, 1, 2, 1, 1, 0, 1, 1, 1]
     );
+    let renewal = postcard::to_allocvec(&Command::Renew(1, 2, 3));
+    assert_eq!(renewal.unwrap(), [10, 1, 2, 3]);
 }

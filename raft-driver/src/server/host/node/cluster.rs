@@ -32,7 +32,7 @@ impl Node {
     }
 
     /// The real time after which a request is repeated.
-    fn request_pause(&self) -> Duration {
+    pub(super) fn request_pause(&self) -> Duration {
         (self.election_max()).saturating_mul(self.table.pace.slowdown.into())
     }
 
@@ -45,6 +45,15 @@ impl Node {
 
     fn send(&mut self, link: &mut dyn Link, to: NodeId, message: &Message) {
         self.table.links.send(link, to, message);
+    }
+
+    /// Sends a message to any host, which may be this one.
+    pub(super) fn deliver(&mut self, link: &mut dyn Link, to: NodeId, message: Message) {
+        if to == self.setup.id {
+            self.handle_message(to, self.view.cluster(), message, link);
+        } else {
+            self.send(link, to, &message);
+        }
     }
 
     pub(super) fn handle_message(
@@ -86,7 +95,15 @@ impl Node {
                 let until = self.now.saturating_add(self.election_max());
                 self.table.pace.handle_slowdown(from, slowdown, until);
             }
-            Message::Request(..) if cluster.is_none() => {}
+            Message::Request(..) | Message::Question(_) if cluster.is_none() => {}
+            Message::Question(question) if self.view.catalog.is_some() => {
+                self.probes.push(self.table.pace.real(), from, &question)
+            }
+            Message::Findings((start, number), findings) if start == self.peers.start => {
+                self.checks
+                    .handle_findings(self.table.pace.real(), number, findings);
+            }
+            Message::Question(_) | Message::Findings(..) => {}
             Message::Request(start, number, command) => {
                 self.requests.propose(from, start, number, &command);
             }
@@ -118,9 +135,9 @@ impl Node {
         if self.now >= self.timers.heartbeat {
             let interval = self.setup.settings.heartbeat_interval.into();
             self.peers.handle_timeout(self.now);
-            let ([running, _, asleep, _], pace) = (self.table.counts, &mut self.table.pace);
+            let (counts, pace) = (&self.table.counts, &mut self.table.pace);
             let is_heard = |host| self.peers.heard().any(|it| it == host);
-            pace.review(running - asleep, interval, is_heard);
+            pace.review(counts.running - counts.asleep, interval, is_heard);
             let (real, slowdown) = (pace.real(), u64::from(pace.slowdown));
             self.timers.heartbeat = self.now.saturating_add(interval.saturating_div(slowdown));
             self.bootstrap();
@@ -128,13 +145,24 @@ impl Node {
             for (number, command) in self.requests.handle_timeout(real, self.request_pause()) {
                 self.send_request(number, command, link);
             }
+            self.review_checks(link);
+            self.review_probes(link);
+            let recent = self
+                .now
+                .saturating_sub(self.setup.settings.election_timeout_min.into());
+            self.table.links.slow.retain(|_, at| *at >= recent);
             self.table.expire_early_calls();
             self.shed_logs(link);
             self.publish();
+            self.log_summary();
+        }
+        if self.checks.has_news {
+            self.review_checks(link);
         }
         let changed = self.peers.poll_changed();
         if !changed.is_empty() {
             self.wake_groups_of(&changed);
+            self.checks.forget_findings();
         }
         if !self.waking.is_empty() && self.now >= self.timers.waking {
             self.wake_next(link);
@@ -271,11 +299,7 @@ impl Node {
             self.view.receive(update);
         }
         while let Some(((to, start, number), answer)) = self.requests.poll_answer() {
-            let message = Message::Answer(start, number, answer);
-            match to == self.setup.id {
-                true => self.handle_message(to, self.view.cluster(), message, link),
-                false => self.send(link, to, &message),
-            }
+            self.deliver(link, to, Message::Answer(start, number, answer));
         }
         if self.own_request.as_ref().is_none_or(|it| it.is_done())
             && let Some(command) = self.own_command()
@@ -334,7 +358,10 @@ impl Node {
                 replicas: (host.seats as usize).saturating_sub(has_catalog.into()),
             }
         });
-        let [running, leading, asleep, with_leader] = self.table.counts;
+        let counts = &self.table.counts;
+        // A host that is out of step with the catalog may lack members.
+        let is_informed = self.view.own(me.value()).is_some() && self.board.life.stop().is_none();
+        let health = is_informed.then(|| counts.health(self.table.seats.len()));
         let replica = self.table.of_group(CATALOG);
         *lock(&self.board.status) = Status {
             id: me.value(),
@@ -348,11 +375,14 @@ impl Node {
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |it| it.groups.len().saturating_sub(1)),
             unsettled: catalog.map_or(0, |it| it.unsettled as usize),
-            replicas: self.table.seats.len() - usize::from(replica.is_some()),
-            running,
-            with_leader,
-            leading,
-            asleep,
+            health: health.unwrap_or_default(),
+            replicas: self.table.replicas(),
+            running: counts.running,
+            with_leader: counts.with_leader,
+            ready: counts.ready,
+            alarmed: counts.alarmed,
+            leading: counts.leading,
+            asleep: counts.asleep,
             slowdown: self.table.pace.slowdown.into(),
             window_bytes: self.table.budget.used_bytes as u64,
             queued_bytes: self.table.budget.queued_bytes as u64,

@@ -22,7 +22,7 @@ use crate::server::prelude::*;
 use crate::server::replica::hosted::Hosted;
 use crate::server::replica::open::{Begin, Parts};
 use crate::server::runtime::Running;
-use crate::server::shared::{Hosting, Mail, Shared};
+use crate::server::shared::{CATALOG_NAME, Hosting, Mail, Shared};
 use crate::server::typed::Typed;
 use crate::server::{Handle, Stop};
 
@@ -177,7 +177,7 @@ impl Node {
         let mut shared = Shared::new(me, queue_bytes);
         shared.hosting = Some(Hosting {
             group: if id == CATALOG {
-                "(catalog)"
+                CATALOG_NAME
             } else {
                 &group.name
             }

@@ -22,6 +22,7 @@ use crate::server::envelope;
 use crate::server::host::catalog::{Group, Seat};
 use crate::server::prelude::*;
 use crate::server::replica::membership::is_settled;
+use crate::server::replica::soundness::Placement;
 use crate::server::roster::Change;
 
 /// Begins a claim. Only a runner has another message of this kind.
@@ -91,6 +92,33 @@ impl Hosted {
         }
     }
 
+    /// Tells the probes which members the catalog has. Only a leader gets claims, so a follower
+    /// doubts every member that has a new seat.
+    fn place_probes(&mut self, group: &Group) {
+        let (steering, replica) = (&self.steering, &mut self.replica);
+        let Some(raft) = replica
+            .machine
+            .raft()
+            .filter(|_| !replica.probes.is_empty())
+        else {
+            return;
+        };
+        let holds_seat = |member: Identity| match group.seat(member.node.value()) {
+            Some(seat) if member == raft.identity() => seat.number == steering.seat,
+            Some(seat) => !seat.is_new || steering.claims.contains(&(member, seat.number)),
+            None => false,
+        };
+        let members = raft.members().map(|member| member.identity);
+        let doubtful = members.filter(|member| !holds_seat(*member));
+        let placement = Placement {
+            voters: group.staying().collect(),
+            doubtful: doubtful.map(|member| member.node).collect(),
+        };
+        for probe in &mut replica.probes {
+            probe.placement = Some(placement.clone());
+        }
+    }
+
     /// Takes the next step, before a turn. Returns progress that the catalog may not have yet.
     pub(crate) fn steer(
         &mut self,
@@ -103,6 +131,7 @@ impl Hosted {
             return Ok(None);
         };
         self.steering.is_busy = !group.is_settled;
+        self.place_probes(group);
         // An old directory that has got its seat back may have been replaced meanwhile.
         let (replica, own) = (&mut self.replica, self.steering.seat);
         replica.membership.is_in_doubt = !leads

@@ -17,6 +17,7 @@ use std::mem;
 use clocks::Instant;
 use raft_core::LogIndex;
 
+use super::exports::Exports;
 use crate::server::prelude::*;
 use crate::server::replica::Replica;
 use crate::server::replica::env::Env;
@@ -33,6 +34,8 @@ pub(crate) struct Budget {
     pub(crate) used_bytes: usize,
     /// What other hosts have sent, and waits for a window or for the disk.
     pub(crate) queued_bytes: usize,
+    /// The groups that make or keep a [snapshot for a member](super::exports).
+    pub(super) exports: Exports,
     bytes_max: usize,
     /// The replica that exceeds the budget, and the entry that it does so for.
     borrower: Option<(u32, LogIndex)>,
@@ -43,6 +46,7 @@ impl Budget {
         Budget {
             used_bytes: 0,
             queued_bytes: 0,
+            exports: Exports::NONE,
             bytes_max,
             borrower: None,
         }

@@ -1,0 +1,120 @@
+//! Answers the [questions](super::checks) of hosts, by probing the groups that this host leads.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use clocks::{Duration, Instant};
+use node_io::health::SmallGroups;
+use quorum::NodeId;
+
+use super::catalog::Catalog;
+use super::checks::{Finding, Findings, Question};
+use super::table::Table;
+use crate::server::call::Slot;
+use crate::server::prelude::*;
+use crate::server::shared::{Mail, Request};
+use crate::server::{Call, Error, Stop};
+
+/// A probe wakes its group, so only this many run at a time.
+const RUNNING_MAX: usize = 256;
+
+/// The asking host, its start, and the number of its call.
+pub(super) type Asker = (NodeId, (u64, u64));
+
+struct Probe {
+    asker: Asker,
+    group: u32,
+    epoch: u64,
+    host: NodeId,
+    small_groups: SmallGroups,
+}
+
+#[derive(Default)]
+pub(super) struct Probes {
+    waiting: VecDeque<Probe>,
+    running: Vec<(Probe, Call<()>)>,
+    /// The groups of both lists, since a question is repeated until it is answered.
+    known: BTreeSet<(Asker, u32)>,
+    /// When each call last asked. The probes of one that has ended are not started.
+    asked: BTreeMap<Asker, Instant>,
+}
+
+impl Probes {
+    pub(super) fn push(&mut self, now: Instant, from: NodeId, question: &Question) {
+        let asker = (from, question.call);
+        self.asked.insert(asker, now);
+        let small_groups = match question.allows_outage {
+            true => SmallGroups::AllowOutage,
+            false => SmallGroups::Protect,
+        };
+        for &(group, epoch) in &question.groups {
+            if self.known.insert((asker, group)) {
+                self.waiting.push_back(Probe {
+                    asker,
+                    group,
+                    epoch,
+                    host: NodeId::new(question.host),
+                    small_groups,
+                });
+            }
+        }
+    }
+
+    /// Starts probes, and returns the findings of those that have ended. A follower probes only if
+    /// `answers` denies that its leader's host does.
+    pub(super) fn review(
+        &mut self,
+        (catalog, table): (&Catalog, &Table),
+        timeout: Duration,
+        answers: impl Fn(NodeId) -> bool,
+    ) -> BTreeMap<Asker, Findings> {
+        let now = table.pace.real();
+        self.asked
+            .retain(|_, at| now.saturating_since(*at) < timeout);
+        let mut findings = BTreeMap::<Asker, Findings>::new();
+        let is_current = |probe: &Probe| {
+            let group = catalog.groups.get(&probe.group);
+            group.is_some_and(|group| group.epoch == probe.epoch)
+        };
+        let mut end = |probe: &Probe, finding: Option<Finding>| {
+            self.known.remove(&(probe.asker, probe.group));
+            if let Some(finding) = finding.filter(|_| is_current(probe)) {
+                let list = findings.entry(probe.asker).or_default();
+                list.push((probe.group, probe.epoch, finding));
+            }
+        };
+        for (probe, call) in self.running.extract_if(.., |(_, call)| call.is_finished()) {
+            let finding = match call.wait() {
+                Ok(()) => Some(Finding::Safe),
+                Err(Error::NotOkToStop(why)) => Some(Finding::Unsafe(why)),
+                // The group has no leader, or another one. The question comes again.
+                Err(_) => None,
+            };
+            end(&probe, finding);
+        }
+        while self.running.len() < RUNNING_MAX
+            && let Some(probe) = self.waiting.pop_front()
+        {
+            let is_wanted = self.asked.contains_key(&probe.asker) && is_current(&probe);
+            let Some((_, entry)) = table.of_group(probe.group).filter(|_| is_wanted) else {
+                end(&probe, None);
+                continue;
+            };
+            let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
+            let leader = raft.and_then(|raft| raft.leader());
+            if leader.is_some_and(|leader| leader == entry.shared.id || !answers(leader)) {
+                let slot = Slot::<()>::new(None);
+                let (call, request) = (slot.call(), Request::Probe(probe.host, probe.small_groups));
+                entry.shared.post(Mail::Call(request, slot, timeout.into()));
+                self.running.push((probe, call));
+            } else {
+                let has_stopped = entry.stop.as_ref().is_some_and(|stop| *stop != Stop::Gone);
+                let is_meant = probe.host == entry.shared.id;
+                end(
+                    &probe,
+                    (has_stopped && is_meant).then_some(Finding::Stopped),
+                );
+            }
+        }
+        findings
+    }
+}

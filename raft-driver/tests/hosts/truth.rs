@@ -1,0 +1,119 @@
+//! Compares the health that hosts and their members report with the simulation's faults.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_driver::server::{Health, SmallGroups, Status};
+
+use super::world::{SECOND, World};
+
+/// A planted bug, which a check has to catch.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Flaw {
+    AllSound,
+    NoneSound,
+    /// The operator empties a disk whenever a host says that all groups have settled.
+    TrustsTheCatalog,
+}
+
+pub(super) struct Truth {
+    /// For how long a yes may be wrong.
+    time_max: Duration,
+    pub(super) flaw: Option<Flaw>,
+    /// By observer, group and member: since when the member has been stopped or out of reach.
+    unsound: BTreeMap<(u64, String, u64), Duration>,
+}
+
+/// The status of each member that is open or has stopped, by its host and its group.
+fn members(world: &World) -> BTreeMap<(u64, String), Status> {
+    let mut all = BTreeMap::new();
+    for id in world.running() {
+        let groups = world
+            .host(id)
+            .groups()
+            .into_iter()
+            .map(|it| (it.name, it.status));
+        for (name, status) in groups.chain([(String::new(), world.host(id).status().catalog)]) {
+            all.extend(status.map(|status| ((id, name), status)));
+        }
+    }
+    all
+}
+
+impl Truth {
+    /// A sleeping group is woken after one election timeout, and then judges within two of the longest.
+    pub(super) fn new(frame_delay_max: Duration, flaw: Option<Flaw>) -> Self {
+        Truth {
+            time_max: 4 * SECOND + frame_delay_max,
+            flaw,
+            unsound: BTreeMap::new(),
+        }
+    }
+
+    fn reported(&self, status: &Status) -> Health {
+        let voters = status.health.voters().iter();
+        match self.flaw {
+            Some(Flaw::AllSound) => Health::new(voters.map(|(id, _)| (*id, true))),
+            Some(Flaw::NoneSound) => Health::new(voters.map(|(id, _)| (*id, false))),
+            Some(Flaw::TrustsTheCatalog) | None => status.health.clone(),
+        }
+    }
+
+    /// Returns whether some voter has been unsound for long enough to matter.
+    pub(super) fn check(&mut self, world: &World) -> bool {
+        let (members, now) = (members(world), world.elapsed());
+        let (before, mut has_unsound) = (std::mem::take(&mut self.unsound), false);
+        for ((id, name), status) in &members {
+            let health = self.reported(status);
+            let truth = health.voters().iter().map(|&(voter, _)| {
+                let (other, key) = (voter.value(), (*id, name.clone(), voter.value()));
+                let runs = members
+                    .get(&(other, name.clone()))
+                    .is_some_and(|it| it.stop.is_none());
+                if runs && world.connects(other, *id) {
+                    return (voter, true);
+                }
+                let since = before.get(&key).copied().unwrap_or(now);
+                self.unsound.insert(key, since);
+                (voter, now - since < self.time_max)
+            });
+            let truth = Health::new(truth);
+            let (said, best) = (health.gauges(status.id), truth.gauges(status.id));
+            let host = world.host(*id).status().health;
+            // A host's status is older than its members', so only a lasting fault counts against it.
+            let is_degraded = truth.voters().iter().any(|(_, is_sound)| !is_sound);
+            let is_reported_here = is_degraded && status.is_leader() && status.members.len() > 2;
+            assert!(
+                (best.can_commit
+                    || !(said.can_commit || host.can_commit)
+                    || health.voters().is_empty())
+                    && (best.is_ok_to_stop || !said.is_ok_to_stop)
+                    && said.failure_tolerance <= best.failure_tolerance
+                    && (!is_reported_here || host.failure_tolerance <= best.failure_tolerance),
+                "false health: host {id} reports {host:?}, and {health:?} of {name:?}; at best {truth:?} is true {:?}",
+                **world
+            );
+            has_unsound |= is_degraded;
+        }
+        has_unsound
+    }
+
+    /// After the faults, every answer has to be yes again.
+    pub(super) fn check_return(&self, world: &mut World) {
+        for (key, status) in members(world)
+            .iter()
+            .filter(|(_, status)| status.is_leader())
+        {
+            let health = self.reported(status);
+            assert!(
+                health.voters().iter().all(|it| it.1),
+                "no health: {key:?} reports {health:?}"
+            );
+        }
+        let first = world.host(1);
+        for id in first.status().hosts.iter().map(|host| host.id) {
+            let answer = world.block_on(first.ok_to_stop(id, SmallGroups::AllowOutage));
+            assert_eq!(answer, Ok(()), "no health: host {id} {:?}", **world);
+        }
+    }
+}
