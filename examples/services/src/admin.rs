@@ -14,11 +14,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::Failure;
+use crate::http::Stopping;
 
 pub(crate) fn routes<S: StateMachine>(node: Handle<S>, backups: Option<PathBuf>) -> Router {
     Router::new()
         .route("/status", get(status))
         .route("/ready", get(ready))
+        .route("/ok-to-stop", get(ok_to_stop))
         .route("/metrics", get(metrics))
         .route("/members", get(members))
         .route("/members/{id}", put(add).delete(remove))
@@ -36,6 +38,8 @@ async fn status<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
         "leader": status.leader.map(|id| id.value()),
         "term": status.term,
         "waiting": status.waiting.map(|why| why.to_string()),
+        "can_commit": status.health.can_commit(),
+        "failure_tolerance": status.health.failure_tolerance(),
         "alarms": status.alarms.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "commit_index": status.commit_index,
         "applied_index": status.applied_index,
@@ -50,6 +54,15 @@ async fn ready<S: StateMachine>(State(node): State<Handle<S>>) -> Result<&'stati
         (None, Some(why)) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)),
         (None, None) => Ok("ready\n"),
     }
+}
+
+async fn ok_to_stop<S: StateMachine>(
+    State(node): State<Handle<S>>,
+    Query(query): Query<Stopping>,
+) -> Result<&'static str, Failure> {
+    let id = query.id.unwrap_or_else(|| node.status().id.value());
+    node.ok_to_stop(id, query.small_groups()).await?;
+    Ok("ok\n")
 }
 
 async fn metrics<S: StateMachine>(State(node): State<Handle<S>>) -> impl IntoResponse {

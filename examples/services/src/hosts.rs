@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
@@ -16,6 +16,7 @@ use raft_driver::server::host::{Builder, Group, Host, Peer, Placement};
 use serde_json::{Value, json};
 
 use crate::admin::backup_path;
+use crate::http::Stopping;
 use crate::{Failure, Options, Ports, Routes};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -114,8 +115,10 @@ fn admin_routes(host: Host, backups: Option<PathBuf>) -> Router {
     Router::new()
         .route("/status", get(status))
         .route("/ready", get(ready))
+        .route("/ok-to-stop", get(ok_to_stop))
         .route("/metrics", get(metrics))
         .route("/groups", get(groups))
+        .route("/groups/{name}/replace/{id}", post(replace))
         .route("/hosts", get(hosts))
         .route("/hosts/{id}", put(add).delete(remove))
         .route("/rebalance", post(rebalance))
@@ -134,6 +137,21 @@ async fn ready(host: State<Host>) -> Result<&'static str, Failure> {
     let why = "the host has not joined its cluster; start the initial hosts, or add this one";
     let ready = host.status().is_ready().then_some("ready\n");
     ready.ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, why))
+}
+
+async fn ok_to_stop(
+    host: State<Host>,
+    Query(query): Query<Stopping>,
+) -> Result<&'static str, Failure> {
+    let id = query.id.unwrap_or_else(|| host.status().id);
+    host.ok_to_stop(id, query.small_groups()).await?;
+    Ok("ok\n")
+}
+
+/// Deletes a group's member on a host, and copies it from the others.
+async fn replace(host: State<Host>, Path((name, id)): Path<(String, u64)>) -> Reply {
+    host.move_member(&name, id, id).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn groups(host: State<Host>) -> Json<Value> {

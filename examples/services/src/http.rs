@@ -3,7 +3,7 @@
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use raft_driver::server::{Call, Error, Handle, Refusal, StateMachine};
+use raft_driver::server::{Call, Error, Handle, Refusal, SmallGroups, StateMachine};
 use serde::Deserialize;
 
 /// An error response: its status, and a line that says what to do.
@@ -33,7 +33,9 @@ impl From<Error> for Failure {
             Error::AnswerLost => StatusCode::GONE,
             Error::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Error::Busy => StatusCode::TOO_MANY_REQUESTS,
-            Error::Unavailable(_) | Error::Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Error::Unavailable(_) | Error::Stopped(_) | Error::NotOkToStop(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             _ if error.may_have_applied() => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
@@ -70,6 +72,25 @@ impl Consistency {
         match self.local {
             true => node.read_local(look),
             false => node.read(look),
+        }
+    }
+}
+
+/// The query of `/ok-to-stop`, which is about this node unless it has an `id`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Stopping {
+    pub(crate) id: Option<u64>,
+    #[serde(default)]
+    allow_outage: bool,
+}
+
+impl Stopping {
+    pub(crate) fn small_groups(&self) -> SmallGroups {
+        if self.allow_outage {
+            SmallGroups::AllowOutage
+        } else {
+            SmallGroups::Protect
         }
     }
 }

@@ -88,7 +88,8 @@ impl Node {
         command
             .args(["--protocol", self.protocol, "--dir"])
             .arg(self.directory())
-            .env_remove("RUST_LOG");
+            // A host logs the events of its groups only at that level.
+            .env("RUST_LOG", "info,raft_driver=debug");
         command
     }
 

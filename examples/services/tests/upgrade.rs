@@ -107,6 +107,9 @@ fn hosts_exchange_snapshots_and_lose_no_acknowledged_write() {
         hosts.replace(first, TODAY);
         // Both other hosts run the release.
         hosts.replace_disk(first, TODAY);
+        // The upgraded host answers for the groups that the others lead.
+        let request = format!("GET /ok-to-stop?id={}", hosts.nodes[second].id);
+        until(|| hosts.nodes[first].operate(&request, "").text().ok());
         hosts.replace(second, TODAY);
         // Both other hosts run today's program. The release follows them from its own directory,
         // and then from an empty one, as a host does that is rolled back.

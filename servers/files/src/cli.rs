@@ -46,6 +46,8 @@ enum Command {
     Serve(Box<Options>),
     /// Show the servers, and how many chunks lack copies. Fail if an object cannot be read.
     Status(Remote<operate::Show>),
+    /// Exit with 0 only if a server may be stopped or emptied now. Ask before each, one at a time.
+    OkToStop(Remote<operate::OkToStop>),
     /// Add, list and remove access keys.
     Key(Remote<keys::Keys>),
     /// Move all copies away from a running or lost server, and remove it.
@@ -126,6 +128,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Join(it) => it.what.join(&it.at.client()?).await,
         Command::Serve(options) => server::serve(*options).await,
         Command::Status(it) => it.what.run(&it.at.client()?).await,
+        Command::OkToStop(it) => it.what.run(&it.at.client()?).await,
         Command::Key(it) => it.what.run(it.at).await,
         Command::Drain(it) => it.what.run(&it.at.client()?).await,
         Command::Check(at) => operate::check(&at.client()?).await,

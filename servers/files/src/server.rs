@@ -13,6 +13,7 @@ mod io;
 mod leader;
 mod metrics;
 mod network;
+mod ok_to_stop;
 pub(crate) mod options;
 mod rescue;
 mod scrub;
@@ -356,7 +357,8 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
             _ => None,
         };
         tokio::task::spawn_local(front.serve(port, move |request| {
-            std::future::ready(metrics::answer(&node, request.uri().path()))
+            let node = Arc::clone(&node);
+            async move { metrics::answer(&node, request.uri()).await }
         }));
     }
     let gate = crate::s3::Gate::new(&node);

@@ -212,6 +212,36 @@ async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<
     Ok(())
 }
 
+#[tokio::test]
+async fn a_server_may_stop_only_while_the_names_and_the_chunks_can_do_without_it() -> Result<()> {
+    let mut cluster = start(4, "").await?;
+    for key in 0..12 {
+        put(&cluster.servers[&1], &key.to_string(), random(100_000)).await?;
+    }
+    for id in [1, 4] {
+        cluster
+            .until(async || cluster.run(&format!("ok-to-stop {id}")).await)
+            .await?;
+    }
+    assert!(cluster.run("ok-to-stop 9").await.is_err());
+    // The zones of the servers 1 and 4 are the same, so server 2 has a copy of every chunk.
+    cluster.kill(2).await?;
+    for (id, why) in [(3, "voters [2]"), (4, "chunks would keep fewer")] {
+        let is_refused = async || {
+            let answer = cluster.run(&format!("ok-to-stop {id}")).await;
+            holds(
+                answer
+                    .expect_err("it may be stopped")
+                    .to_string()
+                    .contains(why),
+            )
+        };
+        cluster.until(is_refused).await?;
+    }
+    assert!(monitor(&cluster.servers[&1], "/ok-to-stop").await.is_err());
+    Ok(())
+}
+
 /// Two servers with a bucket. This line of shell runs before `serve`; its command line is `$@`.
 async fn start_behind(line: &str) -> Result<(Cluster, TempDir)> {
     let scratch = tempfile::tempdir()?;

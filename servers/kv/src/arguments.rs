@@ -18,6 +18,7 @@ use kv::chaos;
 use kv::io::access::Access;
 use kv::io::settings::{Settings, Timing};
 use server_kit::completions::Completions;
+use server_kit::health::Outage;
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -55,7 +56,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "MEGABYTES", default_value_t = 64,
               value_parser = clap::value_parser!(u16).range(4..=2048))]
         window: u16,
-        /// Where to serve `/metrics`, `/livez` and `/readyz` over HTTP.
+        /// Where to serve `/metrics`, `/livez`, `/readyz` and `/ok-to-stop` over HTTP.
         #[arg(long, value_name = "ADDRESS")]
         metrics: Option<SocketAddr>,
         /// Serve reads from a leader lease, assuming that no member's clock drifts by more than this
@@ -152,6 +153,18 @@ pub(crate) enum Command {
     Status {
         #[command(flatten)]
         member: Member,
+    },
+    /// Exit with 0 only if a node may be stopped or emptied now.
+    ///
+    /// That takes a majority of sound voters without it. A yes reserves nothing, so stop one node at
+    /// a time, and ask before each.
+    OkToStop {
+        #[command(flatten)]
+        member: Member,
+        /// The node [default: the one at --member].
+        id: Option<u64>,
+        #[command(flatten)]
+        outage: Outage,
     },
     /// Shard the keys over several groups, and move them while clients go on.
     #[command(subcommand)]

@@ -8,10 +8,12 @@ use core::time::Duration;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use arguments::{Arguments, Command};
 use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
 use kv::io::access::Access;
+use kv::io::ok_to_stop;
 use kv::io::settings::{Changes, Timing};
 use kv::{chaos, replicate::setup, run::server, state::archive};
 
@@ -139,6 +141,15 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let access = member.access()?;
             let table = overview::table(&member.member, &access);
             print!("{}", tokio::runtime::Runtime::new()?.block_on(table)?);
+        }
+        Command::OkToStop { member, id, outage } => {
+            let access = member.access()?;
+            let asking = ok_to_stop::ask(&member.member, &access, id, outage.small_groups());
+            let answer = tokio::runtime::Runtime::new()?.block_on(asking);
+            println!(
+                "node {} may be stopped",
+                answer.context("leave the node running")?
+            );
         }
         Command::Cluster(command) => tokio::runtime::Runtime::new()?.block_on(command.run())?,
         Command::Demo(demo) => {

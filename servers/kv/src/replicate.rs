@@ -26,3 +26,4 @@ pub mod paxos;
 pub(crate) mod quota;
 pub mod replica;
 pub mod setup;
+mod soundness;

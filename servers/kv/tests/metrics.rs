@@ -7,7 +7,7 @@ use std::path::Path;
 use harness::monitoring::{Server, missing};
 
 use crate::support::{
-    Node, expect, free_addresses, remove, set_at_leader, wait_for, with_one_leader,
+    Node, expect, free_addresses, remove, run, set_at_leader, wait_for, with_one_leader,
 };
 
 /// Sends bytes and returns everything that comes back.
@@ -40,6 +40,14 @@ pub(crate) fn sample(address: SocketAddr, name: &str) -> Option<f64> {
 fn value(scrape: &str, name: &str) -> Option<f64> {
     let mut lines = scrape.lines();
     lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
+}
+
+/// By the exit code of today's `kv ok-to-stop`.
+pub(crate) fn is_ok_to_stop(member: &Node, id: u64) -> bool {
+    let (member, id) = (member.client.to_string(), id.to_string());
+    run(&["ok-to-stop", "--member", &member, &id])
+        .status
+        .success()
 }
 
 fn node(root: &Path, id: u64) -> (Node, SocketAddr) {
@@ -101,15 +109,22 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
     // The dashboard and the alerts name nothing else, and a renamed metric or label is noticed.
     let with_tls = ["kv_certificate_expiry_timestamp_seconds"];
     assert_eq!(missing(Server::Kv, &scrape, &with_tls), [""; 0]);
-    for name in ["kv_write_error", "peer=", "\"leader\"", "{le="] {
+    for name in ["kv_write_error", "peer=", "member=", "{le="] {
         let renamed = scrape.replace(name, "{other");
         assert_ne!(missing(Server::Kv, &renamed, &with_tls), [""; 0], "{name}");
     }
 
     // A restarted follower is ready again when it has what was written meanwhile.
     let other = (first + 1) % 3;
+    wait_for("leave to stop", || {
+        (fetch(metrics[first], "/ok-to-stop")?.0 == 200).then_some(())
+    });
     nodes[other].kill();
+    assert!(!is_ok_to_stop(&nodes[first], nodes[first].id));
     set_at_leader(&nodes, "meanwhile", "y");
+    wait_for("leave to stop the dead node", || {
+        is_ok_to_stop(&nodes[first], nodes[other].id).then_some(())
+    });
     nodes[other].start();
     wait_for("readiness again", || {
         let (status, _) = fetch(metrics[other], "/readyz")?;

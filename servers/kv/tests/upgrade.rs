@@ -353,6 +353,10 @@ fn replace_in_order(protocol: &str, order: &[usize]) {
         (Program::Today, order),
     ] {
         for (step, index) in order.iter().copied().enumerate() {
+            let node = &nodes[index];
+            wait_for("leave to stop", || {
+                crate::metrics::is_ok_to_stop(node, node.id).then_some(())
+            });
             match (program, step) {
                 // Only at the first step is the leader sure to run the other release.
                 (Program::Today, 0) => upgrade_with_snapshot(&mut nodes, index),

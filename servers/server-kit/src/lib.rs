@@ -3,7 +3,8 @@
 //! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
 //! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
 //! matches the patterns of `SCAN`. The feature `port` adds a bounded port, a password for it, and
-//! a guard against HTTP requests. The feature `completions` adds shell completions.
+//! a guard against HTTP requests. The feature `completions` adds shell completions, and `health`
+//! the option of `ok-to-stop`.
 
 #![forbid(unsafe_code)]
 
@@ -11,6 +12,8 @@ pub mod client;
 #[cfg(feature = "completions")]
 pub mod completions;
 pub mod glob;
+#[cfg(feature = "health")]
+pub mod health;
 #[cfg(feature = "port")]
 pub mod http;
 #[cfg(feature = "kv")]

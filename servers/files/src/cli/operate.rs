@@ -10,6 +10,7 @@ use clap::Args;
 use http_body_util::BodyExt as _;
 use indicatif::{HumanBytes, HumanDuration};
 use node_io::{Directory as _, Folder};
+use server_kit::health::Outage;
 use tokio::time::sleep;
 
 use super::progress;
@@ -77,6 +78,9 @@ pub(super) fn show(status: &Status) -> Result<()> {
     say!(
         "chunks: {three} with three copies, {two} with two, {one} with one, {none} with none; {pending} to repair or move"
     );
+    if let Some(health) = &status.health {
+        say!("names: {health}");
+    }
     show_disks(status)?;
     super::recover::show_losses(status)?;
     let holders = status
@@ -179,6 +183,29 @@ pub(super) async fn check(client: &Client) -> Result<()> {
         "some chunks lack copies; start or replace the servers that are not up, and put lost objects again"
     );
     Ok(())
+}
+
+#[derive(Args)]
+pub(super) struct OkToStop {
+    /// The id of the server.
+    server: u64,
+    #[command(flatten)]
+    outage: Outage,
+}
+
+impl OkToStop {
+    pub(super) async fn run(self, client: &Client) -> Result<()> {
+        let (server, allows_outage) = (self.server, self.outage.allow_outage);
+        let answer = client
+            .order::<()>(&Order::OkToStop {
+                server,
+                allows_outage,
+            })
+            .await;
+        answer.with_context(|| format!("leave server {server} running"))?;
+        say!("Server {server} may be stopped.");
+        Ok(())
+    }
 }
 
 #[derive(Args)]

@@ -9,10 +9,11 @@ use futures::future::{join, join_all};
 use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
+use server_kit::health::Outage;
 
 use super::io::within;
 use super::metrics::Report;
-use super::{Node, TICK, blocking};
+use super::{Node, TICK, blocking, ok_to_stop};
 use crate::chunk::ServerId;
 use crate::names::{
     AccessKey, Answer, Change, Command, Condition, Found, Name, Names, PAGE_MAX, Profile, Query,
@@ -40,6 +41,10 @@ pub enum Order {
     PurgeKey(Name),
     /// Answers with a page of the lost objects after this one.
     Lost(Name),
+    OkToStop {
+        server: ServerId,
+        allows_outage: bool,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,6 +75,9 @@ pub struct Status {
     /// From the servers that have answered in time, and are not of an earlier release.
     #[serde(default)]
     pub reports: BTreeMap<ServerId, Report>,
+    /// Whether the names can commit and how many failures they can take, in words.
+    #[serde(default)]
+    pub health: Option<String>,
 }
 
 fn json(value: &impl Serialize) -> Result<Body> {
@@ -130,6 +138,16 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
             names.view.ensure_all_counted().map_err(advise)?;
             let page = move || names.unreadable(&after).take(PAGE_MAX).collect::<Vec<_>>();
             return json(&blocking(page).await);
+        }
+        Order::OkToStop {
+            server,
+            allows_outage,
+        } => {
+            let small_groups = Outage {
+                allow_outage: allows_outage,
+            }
+            .small_groups();
+            return json(&ok_to_stop::ask(node, server, small_groups).await?);
         }
         Order::Backup => return backup(node).await.map_err(Error::unavailable),
         Order::Key(id, key) => Change::Key(id, key),
@@ -204,6 +222,7 @@ fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> St
         awaited: view.awaited().map(|it| it.profile.id).collect(),
         trash_bytes: names.trash_bytes(),
         reports: BTreeMap::new(),
+        health: Some(raft.health.to_string()),
     }
 }
 

@@ -1,19 +1,19 @@
-//! `/metrics`, `/livez` and `/readyz`, and what a server reports for `files status`.
+//! The routes of the port for monitoring, and what a server reports for `files status`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::{Response, StatusCode};
+use hyper::{Response, StatusCode, Uri};
 use s3s::Body;
 use serde::{Deserialize, Serialize};
 
-use super::Node;
 use super::space::Space;
+use super::{Node, ok_to_stop};
 use crate::chunk::ShiftId;
 use crate::lock;
-use crate::names::{COPIES_MIN, Health, Server};
+use crate::names::{COPIES_MIN, Health, Server, Servers};
 use crate::plan::Census;
 
 #[derive(Default)]
@@ -67,14 +67,19 @@ impl Report {
     }
 }
 
-pub(super) fn answer(node: &Node, path: &str) -> Response<Body> {
-    let (status, text) = match (path, unready(node)) {
-        ("/metrics", _) => (StatusCode::OK, metrics(node)),
-        ("/livez", _) | ("/readyz", None) => (StatusCode::OK, "ok\n".into()),
-        ("/readyz", Some(why)) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+pub(super) async fn answer(node: &Node, uri: &Uri) -> Response<Body> {
+    let verdict = |objection: Option<String>| match objection {
+        None => (StatusCode::OK, "ok\n".into()),
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+    };
+    let (status, text) = match uri.path() {
+        "/metrics" => (StatusCode::OK, metrics(node)),
+        "/livez" => verdict(None),
+        "/readyz" => verdict(unready(node)),
+        "/ok-to-stop" => verdict(ask_ok_to_stop(node, uri.query()).await.err()),
         _ => (
             StatusCode::NOT_FOUND,
-            "ask for /metrics, /livez or /readyz\n".into(),
+            "ask for /metrics, /livez, /readyz or /ok-to-stop\n".into(),
         ),
     };
     let mut response = Response::new(Body::from(text));
@@ -82,6 +87,19 @@ pub(super) fn answer(node: &Node, path: &str) -> Response<Body> {
     let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     response.headers_mut().insert(CONTENT_TYPE, kind);
     response
+}
+
+async fn ask_ok_to_stop(node: &Node, query: Option<&str>) -> Result<(), String> {
+    let small_groups = server_kit::health::small_groups(query)?;
+    let answer = ok_to_stop::ask(node, node.agent.id, small_groups).await;
+    answer.map_err(|error| error.to_string())
+}
+
+fn takes_chunks(servers: &Servers) -> bool {
+    let writable = servers
+        .values()
+        .filter(|it| it.health == Health::Up && !it.is_draining);
+    writable.count() >= COPIES_MIN
 }
 
 fn unready(node: &Node) -> Option<String> {
@@ -98,15 +116,18 @@ fn unready(node: &Node) -> Option<String> {
     {
         return Some("it is being drained".into());
     }
-    let writable = view
-        .servers
-        .values()
-        .filter(|it| it.health == Health::Up && !it.is_draining);
-    (writable.count() < COPIES_MIN).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
+    (!takes_chunks(&view.servers)).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
 }
 
 fn metrics(node: &Node) -> String {
-    let status = node.io.raft().map(|it| it.status());
+    let mut status = node.io.raft().map(|it| it.status());
+    // A put needs the names and the chunks.
+    if let Some(status) = status
+        .as_mut()
+        .filter(|_| !takes_chunks(&node.agent.view().servers))
+    {
+        status.health = Default::default();
+    }
     let mut text = status
         .as_ref()
         .map(|it| it.to_prometheus())

@@ -35,7 +35,7 @@ pub(crate) struct Options {
         allow_hyphen_values = true
     )]
     pub(crate) s3_key: Option<PathBuf>,
-    /// Where /metrics, /livez and /readyz are served.
+    /// Where /metrics, /livez, /readyz and /ok-to-stop are served.
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) metrics: Option<SocketAddr>,
     /// A new address for chunks, if the server has moved.

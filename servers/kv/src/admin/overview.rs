@@ -8,103 +8,14 @@
 use core::fmt::Write as _;
 use std::collections::BTreeMap;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{anyhow, bail};
 use tokio::task::JoinSet;
 
 use crate::base::endpoint::Endpoint;
 use crate::io::access::Access;
+use crate::io::status::Member;
+pub use crate::io::status::Status;
 use crate::replicate::founding::Founding;
-use resp::reply::Reply;
-
-/// What a node answers to `RAFT.STATUS`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Status {
-    fields: BTreeMap<String, String>,
-    members: Vec<Member>,
-}
-
-/// A member, as another one sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Member {
-    id: String,
-    standing: String,
-    fields: BTreeMap<String, String>,
-}
-
-impl Status {
-    /// Asks a node.
-    ///
-    /// # Errors
-    /// It does not answer, or is no kv node.
-    pub async fn of(address: &Endpoint, access: &Access) -> anyhow::Result<Self> {
-        let answer = access.ask(address, &[b"RAFT.STATUS"], Self::parse).await?;
-        answer.with_context(|| format!("{address} does not report its status"))
-    }
-
-    fn parse(reply: &Reply<'_>) -> anyhow::Result<Self> {
-        let text = |reply: &Reply<'_>| match reply {
-            Reply::Bulk(text) => Ok(String::from_utf8_lossy(text).into_owned()),
-            other => Err(anyhow!("{other:?} is not text")),
-        };
-        let pairs = match reply {
-            Reply::Array(fields) => fields.as_chunks::<2>().0,
-            Reply::Error(text) => bail!("{}", String::from_utf8_lossy(text)),
-            _ => bail!("it is not a kv node"),
-        };
-        let mut status = Self::default();
-        for [name, value] in pairs {
-            match value {
-                Reply::Array(lines) => {
-                    let lines = lines.iter().map(|line| Member::parse(&text(line)?));
-                    status.members = lines.collect::<anyhow::Result<_>>()?;
-                }
-                value => {
-                    status.fields.insert(text(name)?, text(value)?);
-                }
-            }
-        }
-        Ok(status)
-    }
-
-    fn field(&self, name: &str) -> Option<&str> {
-        self.fields.get(name).map(String::as_str)
-    }
-
-    /// The id and the client address of each voter.
-    pub(super) fn voters(&self) -> impl Iterator<Item = (&str, Endpoint)> {
-        let voters = self
-            .members
-            .iter()
-            .filter(|member| member.standing == "Voter");
-        voters.filter_map(|member| Some((&*member.id, member.field("client")?.parse().ok()?)))
-    }
-
-    fn number(&self, name: &str) -> Option<u64> {
-        self.field(name)?.parse().ok()
-    }
-}
-
-impl Member {
-    fn parse(line: &str) -> anyhow::Result<Self> {
-        let mut words = line.split(' ').map(str::to_owned);
-        let (Some(id), Some(standing)) = (words.next(), words.next()) else {
-            bail!("{line:?} is not a member");
-        };
-        let mut fields = BTreeMap::new();
-        while let (Some(name), Some(value)) = (words.next(), words.next()) {
-            fields.insert(name, value);
-        }
-        Ok(Self {
-            id,
-            standing,
-            fields,
-        })
-    }
-
-    fn field(&self, name: &str) -> Option<&str> {
-        self.fields.get(name).map(String::as_str)
-    }
-}
 
 /// The table of the group that `member` belongs to.
 ///
@@ -182,7 +93,7 @@ fn draw(first: &Status, answers: &Answers) -> String {
         "clients at",
     ];
     let mut rows = vec![heads.map(str::to_owned)];
-    let mut troubles = Vec::new();
+    let mut troubles = Vec::from_iter(known.field("health").map(str::to_owned));
     if let Some(Ok(Founding::Restoring { members, .. })) = known.field("founding").map(str::parse) {
         troubles.push(format!(
             "the restored group takes no write until all of the nodes {members:?} vote"
@@ -262,6 +173,7 @@ pub(super) fn draw_rows<const COLUMNS: usize>(rows: &[[String; COLUMNS]], out: &
 #[cfg(test)]
 mod tests {
     use super::*;
+    use resp::reply::Reply;
 
     fn status(id: u64, role: &str, term: u64, members: &[&str]) -> Status {
         let fields = [

@@ -265,6 +265,7 @@ impl Common {
 
     /// Facts about a node with this part in its group.
     pub(super) fn facts(&self, raft: RaftFacts) -> Facts {
+        let refusal = self.trouble.refusal(&self.storage).map(str::to_owned);
         Facts {
             uptime: self.watch.elapsed(),
             port: self.settings.listen.port(),
@@ -273,7 +274,8 @@ impl Common {
             keys: self.store.len(),
             keys_expiring: self.store.expiring_len(),
             bytes_on_disk: self.storage.bytes_on_disk(),
-            write_error: self.trouble.refusal(&self.storage).map(str::to_owned),
+            write_error: refusal.or_else(|| self.storage_trouble()),
+            health: self.health.group(),
             is_loading: self.is_loading || self.is_unfilled(),
             raft,
         }

@@ -10,6 +10,7 @@
 //! ```text
 //! ff ff ff ff | own health u8 | from a leader: its members' health, and that of each other shard
 //!             | the phase of its founding u8 | what it has decided    (not from commit 639d299d)
+//!             | the sound voters                                        (the same)
 //! ```
 
 use core::cell::RefCell;
@@ -19,8 +20,10 @@ use quorum::NodeId;
 
 use super::amnesia;
 use super::decided::Decided;
+use super::founding::Founding;
 use super::info::RaftFacts;
 use super::replica::Replica;
+use super::soundness::Soundness;
 use crate::base::version::Version;
 use crate::io::slots::Health;
 use crate::state::operation::{DecodeError, Layout, layout};
@@ -49,12 +52,14 @@ struct Inner {
     shards: BTreeMap<u16, Members>,
     /// For how many more ticks the leader's verdicts hold.
     lease: u32,
-    /// The latest report that was sent, and how many connections had been made by then.
-    sent: (Vec<u8>, u64),
+    /// The latest report that was sent, its list of sound voters, and how many connections had been
+    /// made by then.
+    sent: (Vec<u8>, Vec<u8>, u64),
     ticks: u32,
     start: Start,
     /// The latest phase of the founding that a member has reported.
     furthest_phase: u8,
+    soundness: Soundness,
 }
 
 /// What a node had when its process started.
@@ -95,6 +100,16 @@ impl Monitor {
     /// The health of a member of this group.
     pub(crate) fn of(&self, node: u64) -> Health {
         find(&self.0.borrow().members, node)
+    }
+
+    /// Whether the group can commit, and how many failures it can take.
+    pub(crate) fn group(&self) -> node_io::health::Health {
+        self.0.borrow().soundness.health.clone()
+    }
+
+    /// At the leader: why a voter must not lose its vote now, if so.
+    pub(crate) fn objection_to_removal(&self, node: u64) -> Option<String> {
+        self.0.borrow().soundness.objection_to_removal(node)
     }
 
     /// That of a node of another shard. A shard that has not said counts as online.
@@ -151,12 +166,33 @@ pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> anyhow::
     if let Some((members, shards)) = verdicts.filter(|_| engine.other_leader() == Some(from)) {
         inner.shards = shards.into_iter().collect();
         inner.lease = SILENT_TICKS_MAX;
+        inner.soundness.from_leader = Vec::take(&mut rest).ok();
         let own = common.settings.id;
         let health = find(&inner.members, own);
         inner.members = members;
         inner.set(own, health);
     }
     Ok(true)
+}
+
+/// Why no clients should be sent to this node now, if so.
+pub(crate) fn obstacle(engine: &dyn Replica) -> Option<String> {
+    if engine.is_loading() {
+        return Some("a snapshot is being loaded".into());
+    }
+    let is_stalled = engine
+        .common()
+        .health
+        .0
+        .borrow()
+        .soundness
+        .is_commit_stalled();
+    let stall =
+        || is_stalled.then(|| "a majority does not store the writes; see `kv status`".into());
+    engine
+        .obstacle()
+        .or_else(|| Founding::obstacle(engine))
+        .or_else(stall)
 }
 
 /// Judges the members, and sends this node's report if it is due. Called ten times a second.
@@ -167,7 +203,9 @@ pub(crate) fn tick(engine: &dyn Replica) {
         true => Health::Loading,
         false => Health::Online,
     };
+    let (facts, is_ready) = (engine.raft_facts(), obstacle(engine).is_none());
     let inner = &mut *common.health.0.borrow_mut();
+    inner.soundness.tick(&facts, is_ready, inner.lease > 0);
     let mut others = engine.members();
     others.retain(|node| node.value() != common.settings.id);
     (inner.reports).retain(|node, _| others.contains(&NodeId::new(*node)));
@@ -193,15 +231,17 @@ pub(crate) fn tick(engine: &dyn Replica) {
     let (report, mut frame): (Report, _) = ((own, engine.leads().then(verdicts)), PREFIX.to_vec());
     report.put(&mut frame);
     common.founding.number().put(&mut frame);
+    let mut sound = Vec::new();
+    inner.soundness.sound_voters().put(&mut sound);
     let links = || common.links.iter().map(|(_, link)| link);
-    let sent = (frame, links().map(|link| link.connections()).sum());
+    let sent = (frame, sound, links().map(|link| link.connections()).sum());
     inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
     if inner.ticks == 0 || sent != inner.sent {
         // It changes with each write, so it must not make a report due.
         let mut decided = Vec::new();
         common.decided.put(&mut decided);
         for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {
-            link.push_urgent(&[&sent.0, &decided]);
+            link.push_urgent(&[&sent.0, &decided, &sent.1]);
         }
         inner.sent = sent;
     }

@@ -33,6 +33,8 @@ pub struct Facts {
     pub write_error: Option<String>,
     /// Whether reads from this node are answered with `LOADING`.
     pub is_loading: bool,
+    /// Whether the group can commit, and how many failures it can take.
+    pub health: node_io::health::Health,
     /// The node's part in the group.
     pub raft: RaftFacts,
 }

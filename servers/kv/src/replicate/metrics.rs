@@ -16,7 +16,9 @@ use prometheus::proto::MetricFamily;
 use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGaugeVec, Opts, TextEncoder,
 };
+use quorum::NodeId;
 
+use crate::io::slots::Health;
 use crate::replicate::info::{Facts, PeerFacts, RaftFacts, Usage};
 
 /// From a fast disk to a client that has given up.
@@ -127,6 +129,7 @@ impl Metrics {
         usage_metrics(usage, &mut families)?;
         raft_gauges(&facts.raft, &mut families)?;
         peer_gauges(&facts.raft, &mut families)?;
+        member_gauges(facts, &mut families)?;
         let counters = [
             &self.connections,
             &self.commands,
@@ -143,7 +146,8 @@ impl Metrics {
         families.extend(self.commit_time.collect());
         families.extend(self.sync_time.collect());
         families.sort_by(|a, b| a.name().cmp(b.name()));
-        TextEncoder::new().encode_to_string(&families)
+        let health = facts.health.gauges(NodeId::new(facts.raft.id));
+        Ok(TextEncoder::new().encode_to_string(&families)? + &health.to_string())
     }
 }
 
@@ -296,6 +300,54 @@ fn raft_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
         gauge(out, name, help, &[], [([], value)])?;
     }
     Ok(())
+}
+
+/// The metrics that the drivers have too, with the same meaning. They include this node.
+fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
+    let (raft, voters) = (&facts.raft, facts.health.voters());
+    for (name, help, value) in [
+        (
+            "raft_is_leader",
+            "Whether the node leads.",
+            raft.is_leader().into(),
+        ),
+        ("raft_voters", "The number of voters.", voters.len() as u64),
+    ] {
+        gauge(out, name, help, &[], [([], value)])?;
+    }
+    let others = raft
+        .peers
+        .iter()
+        .map(|peer| (peer.id, peer.is_voter, peer.health));
+    let describe = |(id, is_voter, health): (u64, bool, Health)| {
+        // Only a sound leader has judged the voters' progress.
+        let is_judged = is_voter && voters.iter().any(|(_, is_sound)| *is_sound);
+        let is_ready = match is_judged {
+            true => voters.contains(&(NodeId::new(id), true)),
+            false => health == Health::Online,
+        };
+        (id.to_string(), u64::from(is_voter), u64::from(is_ready))
+    };
+    let members: Vec<_> = others
+        .chain([(raft.id, raft.is_voter, raft.health)])
+        .map(describe)
+        .collect();
+    let votes = members.iter().map(|(id, votes, _)| ([id.as_str()], *votes));
+    gauge(
+        out,
+        "raft_member_voter",
+        "Whether a member votes.",
+        &["member"],
+        votes,
+    )?;
+    let ready = members.iter().map(|(id, _, ready)| ([id.as_str()], *ready));
+    gauge(
+        out,
+        "raft_member_ready",
+        "Whether a member is ready.",
+        &["member"],
+        ready,
+    )
 }
 
 /// One value per peer: of all members what concerns connections, and on the leader how far they are.

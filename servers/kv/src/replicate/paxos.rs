@@ -92,6 +92,10 @@ pub struct Engine {
     applied: Slot,
     /// What the applied slots take in the window.
     window_used: u64,
+    /// The decided slots at the last turn, and at the turn before the running write began. A node
+    /// applies slots before it has stored them, so only the second shows a disk that hangs.
+    decided_last_turn: u64,
+    decided_before_write: u64,
     /// The state whose snapshot is being loaded.
     received: Option<State>,
     loans: Loans,
@@ -146,6 +150,8 @@ impl Engine {
             applied: found.machine.applied(),
             machine: found.machine,
             window_used: 0,
+            decided_last_turn: 0,
+            decided_before_write: 0,
             received: None,
             loans: Loans::default(),
             state: found.state,

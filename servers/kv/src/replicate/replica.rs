@@ -210,6 +210,16 @@ pub trait Replica: Debug {
     /// Takes a command of an operator.
     fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Spelling);
 
+    /// The same, unless the command would leave the group without a sound majority.
+    fn operate_guarded(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Spelling) {
+        if let Raft::Remove { id } | Raft::Demote { id } = *command
+            && let Some(text) = self.common().health.objection_to_removal(id)
+        {
+            return outbox.reply(|out| Encoder::new(out, protocol).error(&text));
+        }
+        self.operate(command, outbox, protocol);
+    }
+
     /// The group as clients see it.
     fn topology(&self) -> Topology;
 

@@ -1,8 +1,9 @@
-//! The port for monitoring: `/metrics`, `/livez` and `/readyz` over HTTP/1.
+//! The port for monitoring: `/metrics`, `/livez`, `/readyz` and `/ok-to-stop` over HTTP/1.
 //!
 //! - `/livez` responds as long as the thread that serves clients and peers runs. If it does not
 //!   respond, the process may be restarted.
 //! - `/readyz` says whether to send clients here; if not, it returns 503 and a one-line reason.
+//! - `/ok-to-stop` answers [that question](crate::io::ok_to_stop) for this node, in the same way.
 //! - `/metrics` is for Prometheus.
 //!
 //! The port exposes the node's health but no stored data. It limits concurrent connections, the
@@ -25,6 +26,8 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use crate::base::port::Ticket;
+use crate::io::access::Access;
+use crate::io::ok_to_stop;
 use crate::run::node::Node;
 
 /// The most connections at a time.
@@ -42,10 +45,15 @@ const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8")
 const EXPOSITION: HeaderValue = HeaderValue::from_static(prometheus::TEXT_FORMAT);
 
 /// Serves a connection to its end, or until another needs its place.
-pub async fn run(node: Rc<Node>, stream: impl AsyncRead + AsyncWrite + Unpin, ticket: Ticket) {
+pub async fn run(
+    node: Rc<Node>,
+    access: Access,
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    ticket: Ticket,
+) {
     let service = service_fn(|request: Request<Incoming>| {
-        let answer = answer(&node, request.method(), request.uri().path());
-        async { Ok::<_, Infallible>(answer) }
+        let (node, access) = (&node, &access);
+        async move { Ok::<_, Infallible>(answer(node, access, &request).await) }
     });
     let connection = http1::Builder::new()
         .keep_alive(false)
@@ -59,18 +67,27 @@ pub async fn run(node: Rc<Node>, stream: impl AsyncRead + AsyncWrite + Unpin, ti
     drop(ticket);
 }
 
-fn answer(node: &Node, method: &Method, path: &str) -> Response<Full<Bytes>> {
+async fn answer(
+    node: &Node,
+    access: &Access,
+    request: &Request<Incoming>,
+) -> Response<Full<Bytes>> {
+    let method = request.method();
     if method != Method::GET && method != Method::HEAD {
         let mut refused = plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD\n");
         let allowed = HeaderValue::from_static("GET, HEAD");
         refused.headers_mut().insert(ALLOW, allowed);
         return refused;
     }
-    match path {
+    match request.uri().path() {
         "/livez" => plain(StatusCode::OK, "ok\n"),
         "/readyz" => match node.obstacle() {
             None => plain(StatusCode::OK, "ok\n"),
             Some(text) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{text}\n")),
+        },
+        "/ok-to-stop" => match ask_ok_to_stop(node, access, request.uri().query()).await {
+            Ok(()) => plain(StatusCode::OK, "ok\n"),
+            Err(error) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{error:#}\n")),
         },
         "/metrics" => match node.metrics() {
             Ok(text) => respond(StatusCode::OK, EXPOSITION, text),
@@ -78,9 +95,23 @@ fn answer(node: &Node, method: &Method, path: &str) -> Response<Full<Bytes>> {
         },
         _ => plain(
             StatusCode::NOT_FOUND,
-            "there are /metrics, /livez and /readyz\n",
+            "there are /metrics, /livez, /readyz and /ok-to-stop\n",
         ),
     }
+}
+
+async fn ask_ok_to_stop(node: &Node, access: &Access, query: Option<&str>) -> anyhow::Result<()> {
+    let small_groups = server_kit::health::small_groups(query).map_err(anyhow::Error::msg)?;
+    let own = node.look(|engine| engine.settings().client()).parse();
+    let own = own.map_err(anyhow::Error::msg)?;
+    let access = Access {
+        tls: node.tls().map(|tls| tls.for_nodes().1.into()),
+        ..access.clone()
+    };
+    let id = Some(node.id().value());
+    ok_to_stop::ask(&own, &access, id, small_groups)
+        .await
+        .map(drop)
 }
 
 fn plain(status: StatusCode, text: impl Into<Bytes>) -> Response<Full<Bytes>> {

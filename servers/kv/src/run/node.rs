@@ -37,7 +37,6 @@ use crate::io::storage::{Done, Storage};
 use crate::io::transport::Link;
 use crate::io::transport::handshake::Hello;
 use crate::replicate::blocking::Demands;
-use crate::replicate::founding::Founding;
 use crate::replicate::gate;
 use crate::replicate::health;
 use crate::replicate::info::Usage;
@@ -196,10 +195,7 @@ impl Node {
     pub fn obstacle(&self) -> Option<String> {
         match *self.is_ending.borrow() {
             true => Some("this node is ending".into()),
-            false if self.look(|engine| engine.is_loading()) => {
-                Some("a snapshot is being loaded".into())
-            }
-            false => self.look(|engine| engine.obstacle().or_else(|| Founding::obstacle(engine))),
+            false => self.look(health::obstacle),
         }
     }
 

@@ -157,7 +157,7 @@ impl Service<'_> {
             }
             Command::Raft(command) => {
                 let protocol = self.session.protocol();
-                self.engine.operate(&command, self.outbox, protocol);
+                self.engine.operate_guarded(&command, self.outbox, protocol);
                 PROCEED
             }
             Command::Shard(command) => {

@@ -136,7 +136,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     }
     let node = Node::new(engine, options.password.clone(), network);
     node.quota.configure(options.max_memory);
-    let clients = ports.serve(&node)?;
+    let clients = ports.serve(&node, options.access())?;
     // Not earlier: what takes long before may be ended like any program.
     let mut signals = Signals::new()?;
     let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
@@ -219,14 +219,21 @@ impl Options {
         joining.join(&self.directory, &access).await
     }
 
-    fn routing(&self) -> Rc<Routing> {
-        let access = Access {
+    /// How the node reaches other members as a client.
+    fn access(&self) -> Access {
+        Access {
             password: self.password.clone(),
             // Each link takes the authority that the node has by then.
             tls: None,
             trust: self.protection.trust,
-        };
-        Routing::new(self.forwards.then_some(access), self.sentinel_name.clone())
+        }
+    }
+
+    fn routing(&self) -> Rc<Routing> {
+        Routing::new(
+            self.forwards.then(|| self.access()),
+            self.sentinel_name.clone(),
+        )
     }
 
     /// Makes sure that the node exposes nothing without its operator wanting to.
@@ -284,15 +291,15 @@ impl Ports {
     }
 
     /// Serves peers and metrics, and returns the port for clients.
-    fn serve(self, node: &Rc<Node>) -> anyhow::Result<Port> {
+    fn serve(self, node: &Rc<Node>, access: Access) -> anyhow::Result<Port> {
         let mut listener = Listener::new(node.network().peers(), self.peers)?;
         shard::start(node, listener.divert());
         spawn_local(incoming::listen(Rc::clone(node), listener));
         if let Some(port) = self.metrics {
             let shared = Rc::clone(node);
-            spawn_local(
-                port.accept(move |stream, _, ticket| http::run(Rc::clone(&shared), stream, ticket)),
-            );
+            spawn_local(port.accept(move |stream, _, ticket| {
+                http::run(Rc::clone(&shared), access.clone(), stream, ticket)
+            }));
         }
         Ok(self.clients)
     }

@@ -232,10 +232,11 @@ mod tests {
 
     /// `FLUSHALL` is a fault, `FLUSHDB` the same, and `EVALSHA` is `EVAL` for scripts that the node happens to know.
     /// `GEOADD` is `ZADD` with computed scores, and the payload of `RESTORE` is no text.
-    const ELSEWHERE: [&str; 7] = [
+    const ELSEWHERE: [&str; 8] = [
         "flushall",
         "flushdb",
         "evalsha",
+        "raft.noop",
         "raft.trial",
         "raft.upgrade",
         "geoadd",

@@ -13,7 +13,7 @@ use super::readiness::Place;
 use crate::base::outbox::{Asker, Outbox};
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
-use crate::io::slots::{Node, Topology};
+use crate::io::slots::{Health, Node, Topology};
 use crate::replicate::common::Common;
 use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica as _;
@@ -213,6 +213,12 @@ pub(crate) fn tell_status(
         ("version", facts.version.to_string()),
         ("reads", Version::LATEST.to_string()),
         ("founding", common.founding.to_string()),
+        (
+            "ready",
+            u8::from(facts.health == Health::Online && common.storage_trouble().is_none())
+                .to_string(),
+        ),
+        ("health", common.health.group().to_string()),
     ];
     encoder.map(fields.len() + 1);
     for (name, value) in fields {

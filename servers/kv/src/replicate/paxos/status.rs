@@ -65,7 +65,10 @@ impl Engine {
             commit: decided,
             applied: self.applied.number(),
             last: self.machine.window().end.number(),
-            durable: decided,
+            durable: self
+                .common
+                .storing
+                .map_or(decided, |_| self.decided_before_write),
             members: self.state.seats.len(),
             is_voter: self.is_voter(),
             window_used: self.window_used,

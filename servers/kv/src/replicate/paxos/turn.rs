@@ -45,6 +45,10 @@ impl Engine {
         self.tend_members();
         self.ask_for_reads();
         self.common.links.require(self.common.store.version());
+        if self.common.storing.is_none() {
+            self.decided_before_write = self.decided_last_turn;
+        }
+        self.decided_last_turn = self.machine.chosen().number();
         self.persist()?;
         self.transmit()?;
         self.waive_lease();

@@ -4,6 +4,7 @@ use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
     Transaction, Words, integer, is, shard, unsigned,
 };
+use crate::state::operation::Strings;
 
 pub(super) fn ping(mut words: Words<'_>) -> Parsed<'_> {
     let echoed = words.next();
@@ -248,6 +249,10 @@ pub(super) fn raft_info(_: Words<'_>) -> Parsed<'_> {
 
 pub(super) fn raft_status(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Raft(Raft::Status))
+}
+
+pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Write(super::Write::Delete(Strings::from(&[][..]))))
 }
 
 pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {

@@ -358,6 +358,7 @@ static GENERAL: &[Specification] = rows! {
     "raft.backup" -1 Raft Admin None "" admin::raft_backup, "Lends the map to kv backup.";
     "raft.info" 1 Raft Admin None "" admin::raft_info, "Returns what this node knows of the group, as RedisRaft does.";
     "raft.status" 1 Raft Admin None "" admin::raft_status, "Returns what this node knows of the group.";
+    "raft.noop" 1 Raft Write None "" admin::raft_noop, "Commits an entry that changes nothing.";
     "raft.upgrade" 1 Raft Write None "" admin::raft_upgrade, "Raises the log to the latest version, which older nodes cannot read.";
     #[cfg(feature = "trial")]
     "raft.trial" 1 Raft Write None "" admin::raft_trial, "Writes an entry that only a later release reads.";

@@ -1,0 +1,83 @@
+//! Whether a server may be stopped or emptied now: `files ok-to-stop`, and the route `/ok-to-stop`.
+//!
+//! The names must keep a sound majority. Every chunk of that server must keep two good copies on
+//! servers that answer now, and two other servers must take new chunks. A server that takes none
+//! does not count at all, since its disk may hang.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use raft_driver::server::{Error as RaftError, Refusal, SmallGroups};
+
+use super::io::within;
+use super::{Node, TICK, blocking};
+use crate::chunk::ServerId;
+use crate::names::{COPIES_MIN, Chunk, Health, Names};
+use crate::wire::{Reply, Request};
+use crate::{Error, Result};
+
+/// Any error means no. Only a server that holds the names can answer.
+pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) -> Result<()> {
+    match node.io.member()?.ok_to_stop(id, small_groups).await {
+        // A chunk server is no member.
+        Ok(()) | Err(RaftError::Refused(Refusal::NotAMember(_))) => {}
+        Err(RaftError::NotOkToStop(why)) => return Err(Error::Refused(why)),
+        Err(error) => return Err(Error::unavailable(error)),
+    }
+    let names = node.io.names().await?;
+    let others = names
+        .view
+        .servers
+        .iter()
+        .filter(|(other, server)| **other != id && server.answers());
+    let pings = others.map(|(&other, _)| async move {
+        if other == node.agent.id {
+            return node.io.disk.is_writable().then_some(other);
+        }
+        let ping = node.io.network.call(other, Request::Ping, Bytes::new());
+        matches!(within(2 * TICK, ping).await, Ok((Reply::Pong(true), _))).then_some(other)
+    });
+    let live = join_all(pings).await.into_iter().flatten().collect();
+    let judged = blocking(move || judge(&names, id, &live, small_groups));
+    judged.await.map_err(Error::Refused)
+}
+
+fn judge(
+    names: &Names,
+    id: ServerId,
+    live: &BTreeSet<ServerId>,
+    small_groups: SmallGroups,
+) -> Result<(), String> {
+    let servers = &names.view.servers;
+    if !servers.contains_key(&id) {
+        return Err(format!("there is no server {id}; see `files status`"));
+    }
+    if small_groups == SmallGroups::AllowOutage && servers.len() <= COPIES_MIN {
+        return Ok(());
+    }
+    let takes_chunks = |other: &&ServerId| {
+        servers
+            .get(other)
+            .is_some_and(|server| server.health == Health::Up && !server.is_draining)
+    };
+    if live.iter().filter(takes_chunks).count() < COPIES_MIN {
+        return Err(format!(
+            "fewer than {COPIES_MIN} other servers take chunks; see `files status`"
+        ));
+    }
+    let is_at_risk = |chunk: &&Chunk| {
+        let remaining = chunk
+            .copies
+            .iter()
+            .filter(|copy| copy.is_good && live.contains(&copy.server));
+        chunk.copy_on(id).is_some_and(|copy| copy.is_good) && remaining.count() < COPIES_MIN
+    };
+    match names.chunks.values().filter(is_at_risk).count() {
+        0 => Ok(()),
+        chunks => Err(format!(
+            "{chunks} chunks would keep fewer than {COPIES_MIN} copies; wait for the repairs, which \
+             `files status` shows"
+        )),
+    }
+}

@@ -1,0 +1,161 @@
+//! Whether a node may be stopped or emptied now: `kv ok-to-stop`, and the route `/ok-to-stop`.
+//!
+//! It asks as a client does, so it also works while members run earlier releases. The leader commits
+//! an empty entry, and a voter counts once it says itself that it has stored and applied that entry.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, bail, ensure};
+use node_io::health::{Health, Objection, SmallGroups};
+use quorum::NodeId;
+use resp::reply::Reply;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::access::Access;
+use super::status::{Member, Status};
+use crate::base::endpoint::Endpoint;
+
+/// How long the voters have to confirm the entry.
+const CONFIRMATION_TIME: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Succeeds if the group of `member` has a sound majority without the node `id`, or by default
+/// without that member itself. Returns the node's id.
+///
+/// # Errors
+/// Any error means no.
+pub async fn ask(
+    member: &Endpoint,
+    access: &Access,
+    id: Option<u64>,
+    small_groups: SmallGroups,
+) -> anyhow::Result<u64> {
+    let first = Status::of(member, access).await?;
+    let id = id.or(first.number("id")).context("the node has no id")?;
+    let address = leader_address(&first).ok_or(Objection::Unknown)?;
+    commit_empty_entry(&address, access).await?;
+    let leader = Status::of(&address, access).await?;
+    ensure!(
+        leader.field("role") == Some("leader"),
+        "the leader has just changed; ask again"
+    );
+    let is_member = leader
+        .members
+        .iter()
+        .any(|member| member.id == id.to_string());
+    ensure!(is_member, "node {id} is not a member; check the id");
+
+    let (mut asking, mut confirmed) = (JoinSet::new(), BTreeMap::new());
+    for (voter, address) in leader.voters() {
+        let confirmation = confirm(address, access.clone(), leader.clone(), voter.to_owned());
+        asking.spawn(confirmation);
+    }
+    let deadline = Instant::now() + CONFIRMATION_TIME;
+    loop {
+        let verdict = judge(&leader, &confirmed, id).ok_to_stop(NodeId::new(id), small_groups);
+        if verdict.is_ok() {
+            return Ok(id);
+        }
+        match timeout_at(deadline, asking.join_next()).await {
+            Ok(Some(confirmation)) => confirmed.extend([confirmation?]),
+            Ok(None) | Err(_) => return Ok(verdict.map(|()| id)?),
+        }
+    }
+}
+
+fn leader_address(status: &Status) -> Option<Endpoint> {
+    let leader = status.field("leader")?;
+    let member = status.members.iter().find(|member| member.id == leader)?;
+    member.field("client")?.parse().ok()
+}
+
+/// A leader of commit 639d299d or earlier lacks the command. Then the voters count by their progress.
+async fn commit_empty_entry(leader: &Endpoint, access: &Access) -> anyhow::Result<()> {
+    let refusal = |reply: &Reply<'_>| match reply {
+        Reply::Error(text) if !text.starts_with(b"ERR unknown command") => {
+            Some(String::from_utf8_lossy(text).into_owned())
+        }
+        _ => None,
+    };
+    let answer = access.ask(leader, &[b"RAFT.NOOP"], refusal).await;
+    match answer.context("the group does not commit; see `kv status`")? {
+        Some(text) => bail!("the group does not commit: {text}"),
+        None => Ok(()),
+    }
+}
+
+/// Ends when a voter has all of the leader's log, with its status then.
+async fn confirm(
+    address: Endpoint,
+    access: Access,
+    leader: Status,
+    voter: String,
+) -> (String, Status) {
+    let last = leader.number("last").unwrap_or(u64::MAX);
+    let identity = |status: &Status| {
+        let member = status.members.iter().find(|member| member.id == voter)?;
+        Some([status.field("group")?, member.field("incarnation")?].map(str::to_owned))
+    };
+    loop {
+        if let Ok(status) = Status::of(&address, &access).await
+            && status.field("id") == Some(&voter)
+            && identity(&status) == identity(&leader)
+            && status.number("applied").min(status.number("durable")) >= Some(last)
+            && status.field("ready") != Some("0")
+        {
+            return (voter, status);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The health of the leader's group, by the voters that have confirmed the entry.
+fn judge(leader: &Status, confirmed: &BTreeMap<String, Status>, stopping: u64) -> Health {
+    // The others must also reach each other, which a stale address in a DNS cache can prevent.
+    let is_missed = |peer: &Member| {
+        peer.id != stopping.to_string()
+            && confirmed.contains_key(&peer.id)
+            && peer.field("connected") == Some("0")
+    };
+    let is_sound = |member: &Member| {
+        let status = confirmed
+            .get(&member.id)
+            .filter(|_| member.standing == "Voter");
+        status.is_some_and(|status| !status.members.iter().any(is_missed))
+    };
+    let voters = leader
+        .members
+        .iter()
+        .filter(|member| member.standing != "Learner");
+    Health::new(
+        voters.filter_map(|member| Some((NodeId::new(member.id.parse().ok()?), is_sound(member)))),
+    )
+}
+
+#[test]
+fn voters_that_do_not_reach_each_other_are_no_majority() {
+    let status = |members: &[&str]| Status {
+        members: members
+            .iter()
+            .map(|line| Member::parse(line).unwrap())
+            .collect(),
+        ..Status::default()
+    };
+    let leader = status(&["1 Voter", "2 Voter", "3 Voter", "4 Learner"]);
+    let may_stop = |view_of_2: &[&str]| {
+        let confirmed = [
+            ("1", leader.clone()),
+            ("2", status(view_of_2)),
+            ("3", leader.clone()),
+        ];
+        let confirmed = confirmed.map(|(id, status)| (id.to_owned(), status)).into();
+        let health = judge(&leader, &confirmed, 1);
+        health
+            .ok_to_stop(NodeId::new(1), SmallGroups::Protect)
+            .is_ok()
+    };
+    assert!(may_stop(&["1 Voter connected 0", "3 Voter connected 1"]));
+    assert!(!may_stop(&["1 Voter connected 1", "3 Voter connected 0"]));
+}

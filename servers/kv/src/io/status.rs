@@ -1,0 +1,99 @@
+//! Reads another node's answer to `RAFT.STATUS`.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, anyhow, bail};
+use resp::reply::Reply;
+
+use super::access::Access;
+use crate::base::endpoint::Endpoint;
+
+/// What a node answers to `RAFT.STATUS`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    pub(crate) fields: BTreeMap<String, String>,
+    pub(crate) members: Vec<Member>,
+}
+
+/// A member, as another one sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) id: String,
+    pub(crate) standing: String,
+    pub(crate) fields: BTreeMap<String, String>,
+}
+
+impl Status {
+    /// Asks a node.
+    ///
+    /// # Errors
+    /// It does not answer, or is no kv node.
+    pub async fn of(address: &Endpoint, access: &Access) -> anyhow::Result<Self> {
+        let answer = access.ask(address, &[b"RAFT.STATUS"], Self::parse).await?;
+        answer.with_context(|| format!("{address} does not report its status"))
+    }
+
+    pub(crate) fn parse(reply: &Reply<'_>) -> anyhow::Result<Self> {
+        let text = |reply: &Reply<'_>| match reply {
+            Reply::Bulk(text) => Ok(String::from_utf8_lossy(text).into_owned()),
+            other => Err(anyhow!("{other:?} is not text")),
+        };
+        let pairs = match reply {
+            Reply::Array(fields) => fields.as_chunks::<2>().0,
+            Reply::Error(text) => bail!("{}", String::from_utf8_lossy(text)),
+            _ => bail!("it is not a kv node"),
+        };
+        let mut status = Self::default();
+        for [name, value] in pairs {
+            match value {
+                Reply::Array(lines) => {
+                    let lines = lines.iter().map(|line| Member::parse(&text(line)?));
+                    status.members = lines.collect::<anyhow::Result<_>>()?;
+                }
+                value => {
+                    status.fields.insert(text(name)?, text(value)?);
+                }
+            }
+        }
+        Ok(status)
+    }
+
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        self.fields.get(name).map(String::as_str)
+    }
+
+    /// The id and the client address of each voter.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = (&str, Endpoint)> {
+        let voters = self
+            .members
+            .iter()
+            .filter(|member| member.standing == "Voter");
+        voters.filter_map(|member| Some((&*member.id, member.field("client")?.parse().ok()?)))
+    }
+
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+}
+
+impl Member {
+    pub(crate) fn parse(line: &str) -> anyhow::Result<Self> {
+        let mut words = line.split(' ').map(str::to_owned);
+        let (Some(id), Some(standing)) = (words.next(), words.next()) else {
+            bail!("{line:?} is not a member");
+        };
+        let mut fields = BTreeMap::new();
+        while let (Some(name), Some(value)) = (words.next(), words.next()) {
+            fields.insert(name, value);
+        }
+        Ok(Self {
+            id,
+            standing,
+            fields,
+        })
+    }
+
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        self.fields.get(name).map(String::as_str)
+    }
+}
