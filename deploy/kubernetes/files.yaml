@@ -18,7 +18,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 120 # it includes preStop
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -88,8 +88,9 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 3
           # The Service stops sending new connections before the server refuses them.
+          # Then the pod waits until the others are a sound majority, which no probe may ask.
           lifecycle:
-            preStop: { exec: { command: [sleep, "5"] } }
+            preStop: { exec: { command: [sh, -c, "sleep 5; quorate-node await-ok-to-stop 75"] } }
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }

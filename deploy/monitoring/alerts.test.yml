@@ -1,25 +1,19 @@
 # promtool test rules alerts.test.yml
+# The mishap `majority-hangs` checks the alerts about health on real scrapes.
 rule_files: [alerts.yml]
 tests:
-  - name: a healthy group raises nothing, and a dead follower of three leaves no redundancy
+  - name: only the jobs that are meant raise alerts
     interval: 1m
     input_series:
-      - { series: 'up{job="kv", instance="a"}', values: 1x20 }
-      - { series: 'up{job="kv", instance="c"}', values: 1x9 0x10 }
-      - { series: 'up{job="unrelated", instance="z"}', values: 0x20 }
-      - { series: 'raft_role{job="kv", instance="a", role="leader"}', values: 1x20 }
-      - { series: 'raft_peer_voter{job="kv", instance="a", peer="2"}', values: 1x20 }
-      - { series: 'raft_peer_voter{job="kv", instance="a", peer="3"}', values: 1x20 }
-      - { series: 'raft_peer_connected{job="kv", instance="a", peer="2"}', values: 1x20 }
-      - { series: 'raft_peer_connected{job="kv", instance="a", peer="3"}', values: 1x9 0x10 }
+      - { series: 'up{job="kv-shard-1", instance="a"}', values: 1x20 }
+      - { series: 'up{job="kv-shard-1", instance="c"}', values: 1x9 0x10 }
+      - { series: 'raft_is_leader{job="kv-shard-1", instance="a"}', values: 1x20 }
+      - { series: 'up{job="kvm-exporter", instance="z"}', values: 0x20 }
     promql_expr_test:
       - { expr: ALERTS, eval_time: 9m, exp_samples: [] }
       - expr: &firing count by (alertname, member) (ALERTS{alertstate="firing"})
         eval_time: 20m
-        exp_samples:
-          - { labels: '{alertname="NodeDown"}', value: 1 }
-          - { labels: '{alertname="MemberDown", member="3"}', value: 1 }
-          - { labels: '{alertname="NoRedundancy"}', value: 1 }
+        exp_samples: [{ labels: '{alertname="NodeDown"}', value: 1 }]
 
   - name: a group whose series have all vanished has no leader
     interval: 1m
@@ -30,58 +24,40 @@ tests:
       - { expr: ALERTS, eval_time: 4m, exp_samples: [] }
       - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="NoLeader"}', value: 1 }] }
 
-  - name: a dead learner costs no redundancy, but a voter that never answered does
+  - name: a learner that never answered is down, and two voters lack no redundancy
     interval: 1m
     input_series:
       - { series: 'raft_is_leader{job="raft", instance="a"}', values: 1x20 }
-      - { series: 'raft_member_voter{job="raft", instance="a", member="1"}', values: 1x20 }
-      - { series: 'raft_member_voter{job="raft", instance="a", member="2"}', values: 1x20 }
-      - { series: 'raft_member_voter{job="raft", instance="a", member="3"}', values: 0x9 1x10 }
-      - { series: 'raft_member_ready{job="raft", instance="a", member="1"}', values: 1x20 }
-      - { series: 'raft_member_ready{job="raft", instance="a", member="2"}', values: 1x20 }
+      - { series: 'raft_voters{job="raft", instance="a"}', values: 2x20 }
+      - { series: 'raft_failure_tolerance{job="raft", instance="a"}', values: 0x20 }
+      - { series: 'raft_member_voter{job="raft", instance="a", member="3"}', values: 0x20 }
     promql_expr_test:
-      - { expr: *firing, eval_time: 9m, exp_samples: [{ labels: '{alertname="MemberDown", member="3"}', value: 1 }] }
-      - expr: *firing
-        eval_time: 20m
-        exp_samples:
-          - { labels: '{alertname="MemberDown", member="3"}', value: 1 }
-          - { labels: '{alertname="NoRedundancy"}', value: 1 }
+      - { expr: *firing, eval_time: 20m, exp_samples: [{ labels: '{alertname="MemberDown", member="3"}', value: 1 }] }
 
   - name: hosts of many groups raise nothing until one is cut off
     interval: 1m
     input_series:
       - { series: 'up{job="raft", instance="a"}', values: 1x80 }
-      - { series: 'raft_host_catalog_ready{job="raft", instance="a"}', values: 1x80 }
+      - { series: 'raft_is_leader{job="raft", instance="a"}', values: 1x80 }
+      - { series: 'raft_host_replicas_alarmed{job="raft", instance="a"}', values: 0x9 1x70 }
       - { series: 'raft_host_groups_unsettled{job="raft", instance="a"}', values: 0x9 4x70 }
       - { series: 'raft_host_slowdown{job="raft", instance="a"}', values: 1x9 2x70 }
       - { series: 'raft_host_up{job="raft", instance="a", host="2"}', values: 1x9 0x70 }
       - { series: 'raft_host_ready{job="raft", instance="b"}', values: 1x80 }
       - { series: 'raft_host_catalog_ready{job="raft", instance="b"}', values: 1x9 0x70 }
       - { series: 'raft_host_replicas{job="raft", instance="b"}', values: 9x80 }
-      - { series: 'raft_host_replicas_with_leader{job="raft", instance="b"}', values: 9x9 0x70 }
+      - { series: 'raft_host_replicas_ready{job="raft", instance="b"}', values: 9x9 0x70 }
     promql_expr_test:
       - { expr: ALERTS, eval_time: 9m, exp_samples: [] }
       - expr: *firing
         eval_time: 80m
         exp_samples:
+          - { labels: '{alertname="HostAlarms"}', value: 1 }
           - { labels: '{alertname="HostDown"}', value: 1 }
           - { labels: '{alertname="HostNotReady"}', value: 1 }
           - { labels: '{alertname="HostLacksLeaders"}', value: 1 }
           - { labels: '{alertname="HostGroupsUnsettled"}', value: 1 }
           - { labels: '{alertname="HostOverloaded"}', value: 1 }
-
-  - name: five voters can lose a second one
-    interval: 1m
-    input_series:
-      - { series: 'member:voter{job="kv", self="excluded", member="2"}', values: 1x20 }
-      - { series: 'member:voter{job="kv", self="excluded", member="3"}', values: 1x20 }
-      - { series: 'member:voter{job="kv", self="excluded", member="4"}', values: 1x20 }
-      - { series: 'member:voter{job="kv", self="excluded", member="5"}', values: 1x20 }
-      - { series: 'member:up{job="kv", self="excluded", member="4"}', values: 1x9 0x10 }
-      - { series: 'member:up{job="kv", self="excluded", member="5"}', values: 0x20 }
-    promql_expr_test:
-      - { expr: 'count(ALERTS{alertname="NoRedundancy"})', eval_time: 9m, exp_samples: [] }
-      - { expr: 'count(ALERTS{alertname="NoRedundancy"})', eval_time: 20m, exp_samples: [{ labels: "{}", value: 1 }] }
 
   - name: thresholds, with one alert for the two names of a files server's certificate
     interval: 1m

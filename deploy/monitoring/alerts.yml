@@ -1,47 +1,40 @@
-# Prometheus rules for kv, files and the drivers. Each group of nodes is one job, whose name begins
-# with `kv`, `files` or `raft`. See README.md.
+# Prometheus rules for kv, files and the drivers. Each group of nodes is one job, whose name is
+# `kv`, `files` or `raft`, perhaps with a suffix such as `-shard-1`. See README.md.
 groups:
   - name: consensus
     rules:
-      # The members as their leader sees them. kv lists the others, and a driver itself too.
-      - record: member:up
-        expr: label_replace(max by (job, peer) (raft_peer_connected and on (job, instance) raft_role{role="leader"} == 1), "member", "$1", "peer", "(.*)")
-        labels: { self: excluded }
-      - record: member:up
-        # A member that has never answered has no `raft_member_ready`.
-        expr: max by (job, member) ((raft_member_ready or 0 * raft_member_voter) and on (job, instance) raft_is_leader == 1)
-      - record: member:voter
-        expr: label_replace(max by (job, peer) (raft_peer_voter and on (job, instance) raft_role{role="leader"} == 1), "member", "$1", "peer", "(.*)")
-        labels: { self: excluded }
-      - record: member:voter
-        expr: max by (job, member) (raft_member_voter and on (job, instance) raft_is_leader == 1)
-      - record: job:voters
-        expr: 1 + sum by (job) (member:voter{self="excluded"}) or sum by (job) (member:voter)
-
       - alert: NoLeader
         # A dead process exports nothing, and service discovery may even drop its `up`.
-        expr: group by (job) (last_over_time(up{job=~"(kv|files|raft).*"}[1d])) unless on (job) (raft_role{role="leader"} == 1 or raft_is_leader == 1 or raft_host_catalog_ready == 1)
+        expr: group by (job) (last_over_time(up{job=~"(kv|files|raft)([-_/.:0-9].*)?"}[1d])) unless on (job) raft_is_leader == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has no leader that Prometheus can reach."
           action: Start or reconnect a majority of the voters. Recover from a survivor only if a majority is lost for good.
+      - alert: CannotCommit
+        expr: min by (job) (raft_can_commit and raft_is_leader == 1) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has a leader without a sound majority, or a host with a stopped member."
+          action: Check the disks and the states of the members that are not ready, and restart no other node.
       - alert: NoRedundancy
-        expr: 2 * (sum by (job) (member:voter * (1 - member:up)) > 0) + 2 >= job:voters
+        expr: min by (job) (raft_failure_tolerance and raft_is_leader == 1 unless raft_voters < 3) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} stops if one more voter fails."
           action: Bring the missing voter back or replace it, and restart no other node until then.
       - alert: NodeDown
-        expr: up{job=~"(kv|files|raft).*"} == 0
+        expr: up{job=~"(kv|files|raft)([-_/.:0-9].*)?"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped."
           action: Start the process. If it has exited by itself, the last line of its log says what to do.
       - alert: MemberDown
-        expr: member:up == 0
+        # A member that has never answered has no `raft_member_ready`.
+        expr: max by (job, member) ((raft_member_ready or 0 * raft_member_voter) and on (job, instance) raft_is_leader == 1) == 0
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -91,12 +84,19 @@ groups:
   - name: hosts
     rules:
       - alert: HostLacksLeaders
-        expr: raft_host_replicas - raft_host_replicas_with_leader > 0
+        expr: raft_host_replicas - raft_host_replicas_ready > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} groups take no calls on {{ $labels.instance }}."
-          action: Bring back the hosts that are down. `Host::groups` says why a member has stopped.
+          action: Bring back the hosts that are down. `Host::groups` says why a member waits or has stopped.
+      - alert: HostAlarms
+        expr: raft_host_replicas_alarmed > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} members have an alarm on {{ $labels.instance }}."
+          action: Find them with `Host::groups`, and see the table of alarms in docs/debugging.md.
       - alert: HostDown
         expr: min by (job, host) (raft_host_up) == 0
         for: 2m
@@ -134,7 +134,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot store writes."
-          action: Make room on its disk. The node then catches up by itself.
+          action: Make room on its disk, or find why that hangs. The node then catches up by itself.
       - alert: KvNearQuota
         expr: kv_memory_used_bytes / kv_memory_max_bytes > 0.9
         for: 5m

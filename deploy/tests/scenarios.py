@@ -124,9 +124,14 @@ def kubernetes(server: str) -> None:
     renew(engine, server)
 
     print("a rolling update")
+    pre_stop = engine.spec["lifecycle"]["preStop"]["exec"]["command"]
     for pod in reversed(pods):
+        output(engine.containers[pod].execute(pre_stop))
         assert engine.stop(pod) == [0]
         client.check()
+        if pod == third:
+            refusal = engine.containers[first].execute(["quorate-node", "await-ok-to-stop", "0"])
+            assert refusal.returncode and b"quorate-node: " in refusal.stderr
         engine.start(pod)
         engine.await_ready(pod)
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::tools::{self, Context, skip};
-use crate::unit;
+use crate::{monitoring, unit};
 
 /// The harness, and the programs of its columns, which it finds beside itself.
 const PROGRAMS: [&str; 10] = [
@@ -59,6 +59,10 @@ pub(crate) fn command(context: &Context, arguments: &[String]) -> Result<Command
     let mut harness = Command::new(context.target.join("debug").join(PROGRAMS[0]));
     if context.verbose {
         harness.arg("--messages");
+    }
+    // Without it, the cells that check alerts say that they are skipped.
+    if let Ok(promtool) = monitoring::promtool(context) {
+        harness.env("PROMTOOL", promtool);
     }
     harness.args(arguments);
     Ok(harness)

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Mutex;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -15,7 +16,10 @@ const UNPACK: &str = "get() { apt-get download promtool || apt-get download prom
     { get || { apt-get update -q && get; }; } && dpkg-deb -x ./*.deb .";
 
 /// The one on the `PATH`, or else Debian's, unpacked below the build output.
-fn promtool(context: &Context) -> Result<PathBuf> {
+pub(crate) fn promtool(context: &Context) -> Result<PathBuf> {
+    // Two steps need it, and they may run at the same time.
+    static UNPACKING: Mutex<()> = Mutex::new(());
+    let _turn = UNPACKING.lock();
     if tools::found("promtool") {
         return Ok("promtool".into());
     }

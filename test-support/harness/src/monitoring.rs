@@ -5,12 +5,21 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/monitori
 /// Prefixes of the metrics that only kv has.
 const ONLY_KV: [&str; 4] = ["kv_", "raft_peer_", "raft_role", "raft_snapshots_total"];
 /// Metrics of both kv and files. Files has those of the drivers too.
-const SHARED: [&str; 5] = [
+const SHARED: [&str; 8] = [
     "raft_applied_index",
     "raft_commit_index",
     "raft_leader_changes_total",
+    "raft_member_ready",
+    "raft_member_voter",
     "raft_snapshot_bytes",
     "raft_term",
+    "raft_voters",
+];
+/// Metrics of every server.
+const HEALTH: [&str; 3] = [
+    "raft_can_commit",
+    "raft_failure_tolerance",
+    "raft_is_leader",
 ];
 /// Labels that Prometheus adds.
 const TARGET_LABELS: [&str; 2] = ["job", "instance"];
@@ -31,6 +40,7 @@ impl Server {
         let is_kv = ONLY_KV.iter().any(|prefix| metric.starts_with(prefix));
         let is_host = metric.starts_with("raft_host_");
         match self {
+            _ if HEALTH.contains(&metric) => true,
             Self::Kv => is_kv || SHARED.contains(&metric),
             Self::Files => !is_kv && !is_host,
             Self::Host => is_host,

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -72,6 +73,8 @@ pub(crate) struct Cell {
     pub(crate) may_wait: bool,
     /// Whether to print the messages of the affected nodes.
     pub(crate) is_verbose: bool,
+    /// The first claim of health that the writes have refuted.
+    pub(crate) false_health: OnceLock<String>,
 }
 
 impl Cell {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use rustix::process::Signal;
@@ -11,6 +12,7 @@ use rustix::process::Signal;
 use crate::cell::{Cell, Poll};
 use crate::columns::{Bootstrap, Contents, Program, Write};
 use crate::files;
+use crate::health::Claims;
 use crate::node::{Contact, Entry, Node};
 use crate::shim::{self, Shim};
 
@@ -59,6 +61,7 @@ pub(crate) struct Cluster<'a> {
     pub(crate) program: Box<dyn Program>,
     name: &'static str,
     history: Mutex<History>,
+    claims: Mutex<Claims>,
 }
 
 impl<'a> Cluster<'a> {
@@ -81,6 +84,7 @@ impl<'a> Cluster<'a> {
             program: (cell.column.open)(cell.program.clone())?,
             name,
             history: Mutex::default(),
+            claims: Mutex::default(),
         })
     }
 
@@ -241,7 +245,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn send(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
-        let cluster = self.name;
+        let (cluster, began) = (self.name, Instant::now());
         let result = self.program.write(
             node,
             Write {
@@ -253,6 +257,13 @@ impl<'a> Cluster<'a> {
         match result {
             Ok(()) => drop(self.history().acknowledged.insert(number, padding)),
             Err(_) => drop(self.history().uncertain.insert((number, padding))),
+        }
+        let scrape = result.is_err().then(|| self.scrape(node).ok()).flatten();
+        let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Err(claim) = claims.note(&node.name(), began, scrape.as_deref()) {
+            self.cell
+                .false_health
+                .get_or_init(|| format!("{claim}: {result:?}"));
         }
         result
     }
@@ -357,7 +368,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Checks that all nodes are full members again, and hold the right data.
+    /// Checks that all nodes are full members again, hold the right data, and report that.
     pub(crate) fn verify_whole(&self) -> Result<()> {
         for node in &self.nodes {
             self.await_members(node, self.nodes.len())?;
@@ -366,6 +377,9 @@ impl<'a> Cluster<'a> {
         if self.program.move_data(self.cell, &self.nodes[0])? {
             self.verify(&self.nodes)
                 .context("after the data has moved")?;
+        }
+        if self.nodes.len() == 3 && self.program.metrics(&self.nodes[0]).is_some() {
+            self.await_tolerance(1)?;
         }
         Ok(())
     }

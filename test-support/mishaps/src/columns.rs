@@ -21,6 +21,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use mishaps::http::Client;
 
 use crate::cell::Cell;
 use crate::node::{Contact, Node};
@@ -33,6 +34,14 @@ const LARGE_BYTES_MIN: usize = 64_000;
 
 fn request_timeout(bytes: usize) -> Duration {
     REQUEST_TIMEOUT * if bytes > LARGE_BYTES_MIN { 10 } else { 1 }
+}
+
+/// The body of a success at the node's port for monitoring.
+fn monitor(node: &Node, path: &str) -> Result<String> {
+    // A refusal of `/ok-to-stop` takes some seconds.
+    let timeout = REQUEST_TIMEOUT * if path == "/ok-to-stop" { 5 } else { 1 };
+    let mut client = Client::connect(node.contact.metrics, timeout)?;
+    client.send(&format!("GET {path}"), &[], "")?.text()
 }
 
 /// Whether Prometheus text has this line.
@@ -206,6 +215,16 @@ pub(crate) trait Program: Sync {
     /// What a node shows of the peer with this id.
     fn signs(&self, _: &Node, _peer: u64) -> Result<Signs> {
         bail!("the program reports nothing about its peers")
+    }
+
+    /// The node's metrics, if the program decides by majority and reports its health.
+    fn metrics(&self, _: &Node) -> Option<Result<String>> {
+        None
+    }
+
+    /// The answer of the node's route `/ok-to-stop`, if the program has that.
+    fn ok_to_stop(&self, node: &Node) -> Option<Result<()>> {
+        Some(monitor(node, "/ok-to-stop").map(drop))
     }
 
     /// Its ways back from a disaster, if it has any.

@@ -6,11 +6,13 @@
 
 #![forbid(unsafe_code)]
 
+mod alerts;
 mod cause;
 mod cell;
 mod cluster;
 mod columns;
 mod files;
+mod health;
 mod node;
 mod observe;
 mod rows;
@@ -19,11 +21,11 @@ mod table;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Parser;
 
 use cell::{Cell, Outcome, Skip};
@@ -178,8 +180,12 @@ fn judge(options: &Options, table: &Table, (row, column): Place) -> Result<Outco
         timeout: Duration::from_secs(options.timeout),
         may_wait: options.write || table.allows(row.name, column.name, Outcome::Waits.word()),
         is_verbose: options.messages,
+        false_health: OnceLock::new(),
     };
     let verdict = (row.run)(&cell).and_then(|outcome| {
+        if let Some(claim) = cell.false_health.get() {
+            bail!("{claim}");
+        }
         let (seen, stated) = (outcome.word(), table.text(row.name, column.name));
         ensure!(
             options.write || table.allows(row.name, column.name, seen),

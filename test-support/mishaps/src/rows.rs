@@ -65,6 +65,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("disk-full-restart", "the node restarts while its disk is full", machine::disk_full_restart),
     row("no-inodes", "the disk has no free inodes", machine::no_inodes),
     row("disk-hangs", "the first node's disk hangs, and recovers", machine::disk_hangs),
+    row("majority-hangs", "the disks of a majority hang, one after the other", machine::majority_hangs),
     row("clock-jumps", "the wall clock of each node jumps a day ahead and back", machine::clock_jumps),
     row("same-id", "a second process has a member's id and an empty directory", non_members::same_id),
     row("same-id-copy", "a second process runs on a copy of a member's directory",

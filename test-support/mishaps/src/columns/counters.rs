@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::examples::{self, ask};
 use super::{
     Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Recovery, Restore, Return, Signs,
-    Write, has_sample, output_of,
+    Write, has_sample, monitor, output_of,
 };
 use crate::files;
 use crate::node::{Contact, Node};
@@ -96,9 +96,12 @@ impl Program for Counters {
         Some("hosts-example")
     }
 
+    fn metrics(&self, node: &Node) -> Option<Result<String>> {
+        Some(monitor(node, "/metrics"))
+    }
+
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
-        let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
-        let metrics = client.send("GET /metrics", &[], "")?.text()?;
+        let metrics = monitor(node, "/metrics")?;
         Ok(Signs {
             in_status: (hosts(node)?.iter()).any(|it| it["id"] == peer && it["is_up"] == false),
             in_metrics: has_sample(&metrics, &format!("raft_host_up{{host=\"{peer}\"}} 0")),

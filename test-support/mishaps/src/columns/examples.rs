@@ -11,7 +11,7 @@ use mishaps::http::Client;
 use serde_json::Value;
 
 use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
-use super::{Recovery, Restore, has_sample, output_of, request_timeout};
+use super::{Recovery, Restore, has_sample, monitor, output_of, request_timeout};
 use crate::files;
 use crate::node::{Contact, Entry, Node};
 
@@ -182,11 +182,14 @@ impl Program for Example {
         })
     }
 
+    fn metrics(&self, node: &Node) -> Option<Result<String>> {
+        Some(monitor(node, "/metrics"))
+    }
+
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
         let members = ask(node, "GET /members")?;
         let members = members.as_array().context("the members are no list")?;
-        let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
-        let metrics = client.send("GET /metrics", &[], "")?.text()?;
+        let metrics = monitor(node, "/metrics")?;
         Ok(Signs {
             in_status: (members.iter()).any(|it| it["id"] == peer && it["is_ready"] == false),
             in_metrics: has_sample(

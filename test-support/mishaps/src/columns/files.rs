@@ -14,7 +14,7 @@ use mishaps::http::{Client, Response};
 use ring::hmac;
 
 use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
-use super::{Recovery, Restore, Return, has_sample, output_of, request_timeout};
+use super::{Recovery, Restore, Return, has_sample, monitor, output_of, request_timeout};
 use crate::node::{Contact, Entry, Node};
 
 pub(super) const COLUMN: Column = Column {
@@ -94,12 +94,6 @@ impl Store {
         );
         client.send(&line, &[], body)
     }
-}
-
-fn monitor(node: &Node, path: &str) -> Result<String> {
-    Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?
-        .send(&format!("GET {path}"), &[], "")?
-        .text()
 }
 
 fn value(number: u32, padding: usize) -> String {
@@ -228,6 +222,10 @@ impl Program for Store {
 
     fn tls_ports(&self, node: &Node) -> Vec<SocketAddr> {
         vec![node.contact.client, node.contact.metrics]
+    }
+
+    fn metrics(&self, node: &Node) -> Option<Result<String>> {
+        Some(monitor(node, "/metrics"))
     }
 
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {

@@ -7,11 +7,10 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result};
-use mishaps::http::Client;
 
 use super::{
-    Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Recovery, Restore, Signs, Write,
-    is_behind, output_of, redis, shard,
+    Bootstrap, Column, Contents, Port, Program, Recovery, Restore, Signs, Write, is_behind,
+    monitor, output_of, redis, shard,
 };
 use crate::cell::Cell;
 use crate::files;
@@ -162,13 +161,16 @@ impl Program for Kv {
         vec![node.contact.client]
     }
 
+    fn metrics(&self, node: &Node) -> Option<Result<String>> {
+        Some(monitor(node, "/metrics"))
+    }
+
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
         let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
         let mut members = status.lines();
         let member = members.find(|it| it.starts_with(&format!("{peer} Voter ")));
         let lag = member.and_then(|it| it.split(" lag ").nth(1)?.split(' ').next());
-        let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
-        let metrics = client.send("GET /metrics", &[], "")?.text()?;
+        let metrics = monitor(node, "/metrics")?;
         let name = format!("raft_peer_lag_entries{{peer=\"{peer}\"}} ");
         let metric = metrics.lines().find_map(|it| it.strip_prefix(&name));
         Ok(Signs {

@@ -73,6 +73,15 @@ impl Program for Service {
         Some("raft-driver")
     }
 
+    fn metrics(&self, node: &Node) -> Option<Result<String>> {
+        Some(redis::call(node.contact.client, &["METRICS"]))
+    }
+
+    /// A `Member` has no entries of its own with which it could ask.
+    fn ok_to_stop(&self, _: &Node) -> Option<Result<()>> {
+        None
+    }
+
     fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
         let lag = |command, name: String| -> Result<bool> {
             let text = redis::call(node.contact.client, &[command])?;

@@ -1,12 +1,14 @@
 //! The rows in which the disk or the clock of a node misbehaves.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use super::directories::image;
+use crate::alerts;
 use crate::cause::Cause;
-use crate::cell::{Cell, Outcome, Poll};
+use crate::cell::{Cell, Outcome, Poll, Skip};
 use crate::cluster::{Cluster, PRODUCTION};
 use crate::files::Files;
+use crate::health::sample;
 use crate::observe::{CarryOn, Watch};
 use crate::shim::Field;
 
@@ -123,6 +125,75 @@ pub(super) fn disk_hangs(cell: &Cell) -> Result<Outcome> {
     cluster.verify_without(0).context("while the disk hangs")?;
     shim.set(Field::IsHung, 0)?;
     cluster.verify_whole()?;
+    Ok(Outcome::Works)
+}
+
+/// Health, `ok-to-stop` and the alerts have to tell the truth at each step.
+pub(super) fn majority_hangs(cell: &Cell) -> Result<Outcome> {
+    let cluster = Cluster::plan(cell, PRODUCTION)?.with_shims()?;
+    if cluster.program.metrics(&cluster.nodes[0]).is_none() {
+        return Ok(Outcome::Impossible);
+    }
+    let cluster = cluster.bootstrap()?;
+    let (first, others) = (&cluster.nodes[0], &cluster.nodes[1..]);
+    let ok_to_stop = || cluster.program.ok_to_stop(first);
+    let await_yes = || {
+        cell.until("the node may be stopped", || {
+            Ok(ok_to_stop().unwrap_or(Ok(())).into())
+        })
+    };
+    await_yes()?;
+    cell.until("a healthy cluster raises no alert", || match alerts::check(
+        cell,
+        &cluster.await_tolerance(1)?,
+        None,
+    ) {
+        Err(error) if error.is::<Skip>() => Err(error),
+        checked => Ok(checked.into()),
+    })?;
+
+    // The cluster is idle, so only the question itself can find the disk that hangs.
+    others[0].shim()?.set(Field::IsHung, 1)?;
+    ensure!(
+        ok_to_stop().is_none_or(|answer| answer.is_err()),
+        "it may be stopped beside a hung disk"
+    );
+    cluster.write(first)?;
+    alerts::check(cell, &cluster.await_tolerance(0)?, Some("NoRedundancy"))?;
+
+    others[1].shim()?.set(Field::IsHung, 1)?;
+    let scrapes = cell.until("no node reports that it can commit", || {
+        let look = || {
+            ensure!(cluster.try_write(first).is_err(), "writes still succeed");
+            let scrapes: Vec<_> = cluster
+                .nodes
+                .iter()
+                .map(|node| cluster.scrape(node))
+                .collect::<Result<_>>()?;
+            let is_denied = |scrape: &String| sample(scrape, "raft_can_commit") == Some(0);
+            ensure!(scrapes.iter().all(is_denied), "a node says that it can");
+            Ok(scrapes)
+        };
+        Ok(look().into())
+    })?;
+    let has_leader = scrapes
+        .iter()
+        .any(|scrape| sample(scrape, "raft_is_leader") == Some(1));
+    alerts::check(
+        cell,
+        &scrapes,
+        Some(if has_leader {
+            "CannotCommit"
+        } else {
+            "NoLeader"
+        }),
+    )?;
+
+    for node in others {
+        node.shim()?.set(Field::IsHung, 0)?;
+    }
+    cluster.verify_whole()?;
+    await_yes()?;
     Ok(Outcome::Works)
 }
 
