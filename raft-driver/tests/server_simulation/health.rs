@@ -24,7 +24,7 @@ const RETURN_TIME_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Truth(BTreeMap<u64, BTreeMap<(u64, Duration), Duration>>);
 
 impl Truth {
-    /// A node has started, so its faults have ended, and it has to notice those of the others anew.
+    /// A node has started, so its faults have ended, and it has to notice those of the others again.
     pub(super) fn forget(&mut self, id: u64) {
         self.0.remove(&id);
         for faults in self.0.values_mut() {

@@ -254,7 +254,7 @@ impl Check {
         let was_new = original.seat(self.host).is_some_and(|seat| seat.is_new);
         let has_changed = original.epoch != group.epoch;
 
-        // A copy that is under way must not begin again each time that the call is repeated.
+        // A running copy must not begin again each time that the call is repeated.
         if number(original) != number(group) || (was_new && !self.has_stopped) {
             if group.is_settled {
                 answer(&self.reply, ());
