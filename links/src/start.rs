@@ -18,6 +18,9 @@ const FIRST_MESSAGES: u64 = 1 << 39;
 /// A start that has to pass another board's number leaves at least this gap, so that neither takes
 /// the other's numbers for its own.
 const GAP: u32 = 1 << 16;
+/// So many low bits of a gap are a hash of the `start_min` that it follows. The others are random,
+/// so two starts that follow one `start_min` get the same number once in 2¹⁰.
+const HASH_BITS: u32 = 6;
 
 /// One start of a sealed link. It is not `Clone`, because it must be used only once.
 #[derive(PartialEq, Eq, Debug)]
@@ -41,12 +44,26 @@ impl Start {
         let random = u32::from_le_bytes([a, b, c, d]);
         let skipped = match start_min > NonZeroU32::MIN && start_min >= following {
             // Another peer may remember a slightly later start than the one that has objected.
-            true => GAP + (random >> 16),
+            true => GAP + (random >> 16 >> HASH_BITS << HASH_BITS) + hash(start_min.get()),
             false if stored == 0 => random >> 2,
             false => 0,
         };
         let number = following.max(start_min).saturating_add(skipped);
         Some(Self::new(number, entropy))
+    }
+
+    /// Whether the `start_min` of a [`StartReused`](crate::Error::StartReused) was caused by a node
+    /// with this id that has just restarted to pass `number`, this node's own start. Two such nodes
+    /// would restart in turns for ever, so stop after a few of these errors.
+    ///
+    /// Allow many more of the other errors. They come from the nodes that had this id before, or from
+    /// their recorded frames, and at most one in 64 of those passes for a rival. They can also come
+    /// from two rivals at once, or from one of commit 639d299d or earlier.
+    pub fn has_rival(number: u32, start_min: NonZeroU32) -> bool {
+        let passed = number.wrapping_add(1);
+        let rival = start_min.get() - 1;
+        let extra = rival.wrapping_sub(passed).wrapping_sub(GAP);
+        extra < GAP && extra % (1 << HASH_BITS) == hash(passed)
     }
 
     /// A start with this very number, for a caller that keeps its own counter. The number is higher
@@ -62,6 +79,11 @@ impl Start {
     pub const fn number(&self) -> NonZeroU32 {
         self.number
     }
+}
+
+/// Fibonacci hashing, to [`HASH_BITS`] bits.
+fn hash(number: u32) -> u32 {
+    number.wrapping_mul(0x9e37_79b9) >> (u32::BITS - HASH_BITS)
 }
 
 /// A step of SplitMix64, so that every bit of the entropy counts in every part.

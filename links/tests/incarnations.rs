@@ -55,6 +55,21 @@ fn start_that_passes_another_board_is_never_taken_for_a_later_start_of_that_boar
 }
 
 #[test]
+fn only_a_start_that_has_passed_this_one_is_a_rival() {
+    let pass = |other: u32, entropy| Start::next(3, number(other + 1), entropy).unwrap().number();
+    let mut mistaken = 0;
+    for entropy in (0..4000).step_by(4) {
+        let own = pass(HIGH, entropy).get();
+        let rival = pass(own, entropy + 1);
+        assert!(Start::has_rival(own, rival.saturating_add(1)));
+        // Two earlier boards have followed the one that this board has passed.
+        let recorded = pass(pass(HIGH, entropy + 2).get(), entropy + 3);
+        mistaken += u32::from(Start::has_rival(own, recorded.saturating_add(1)));
+    }
+    assert!(mistaken <= 1000 / 64, "{mistaken}");
+}
+
+#[test]
 fn recorded_frames_for_another_board_stopped_the_link() {
     let mut earlier_peer = peer_of(OLD);
     let mut recorded = connect(&mut board(NEW, 3, 41), &mut earlier_peer).unwrap();

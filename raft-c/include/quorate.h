@@ -46,7 +46,7 @@ extern "C" {
 #ifndef QUORATE_FLASH_WORD_BYTES /* The unit of `write`, at most 32. It may differ by board. */
 #define QUORATE_FLASH_WORD_BYTES 4
 #endif
-#ifndef QUORATE_FLASH_PAGE_BYTES /* The unit of `erase`. It may differ by board. */
+#ifndef QUORATE_FLASH_PAGE_BYTES /* The chip's largest sector in the range. It may differ by board. */
 #define QUORATE_FLASH_PAGE_BYTES 4096
 #endif
 #ifndef QUORATE_KEY_ROTATION /* 1 links the code for `old_key`. It may differ by board. */
@@ -95,7 +95,7 @@ enum {
     QUORATE_ERR_NOT_A_MEMBER = -16,
     QUORATE_ERR_NO_OTHER_VOTER = -17,
     /* The node has stopped. From then on, every function returns this error except
-     * quorate_next_event, quorate_cancel, quorate_forget and quorate_deinit. */
+     * those for events, quorate_cancel, quorate_forget and quorate_deinit. */
     QUORATE_ERR_FLASH = -18,
     QUORATE_ERR_DAMAGED = -19,
     QUORATE_ERR_FOREIGN = -20, /* Also a resized range. */
@@ -137,7 +137,8 @@ enum {
     QUORATE_EVENT_FLASH_WORN = 10,       /* `detail` pages are bad; plan to replace the board. */
     QUORATE_EVENT_MAJORITY_LOST = 11,    /* `is_majority_lost` has become 1. */
     QUORATE_EVENT_CANNOT_REVERT = 12,    /* The node is on trial, but had to store the new format. */
-    QUORATE_EVENT_RANGE_TOO_SMALL = 13   /* With QUORATE_ERR_RANGE: it needs `detail` bytes. */
+    QUORATE_EVENT_RANGE_TOO_SMALL = 13,  /* With QUORATE_ERR_RANGE: it needs `detail` bytes. */
+    QUORATE_EVENT_NOT_CURRENT = 14       /* `is_current` has become 0. It may be 1 again by now. */
 };
 
 /* The memory of a node. It points into itself, so never copy, move or restore it. */
@@ -161,7 +162,7 @@ typedef struct {
 
 typedef struct {
     uint32_t sizes;                  /* QUORATE_SIZES */
-    /* Whole pages that nothing else uses, at least two; the end is exclusive. Never change them. */
+    /* Whole sectors that nothing else uses, two pages or more; the end is exclusive. Never change them. */
     uint32_t flash_start, flash_end;
     quorate_timers timers;
     uint8_t id;                      /* 0 to 254, and different on each board. */
@@ -201,8 +202,9 @@ typedef struct {
     uint8_t role;             /* QUORATE_FOLLOWER, QUORATE_CANDIDATE or QUORATE_LEADER. */
     uint8_t leader;           /* An id, or QUORATE_NOBODY. */
     uint8_t is_voter;         /* After replacing a board, wait for this before the next. */
-    /* The node has caught up with a leader, and still knows one. It is 0 in an election, and about an
-     * election timeout after the node is cut off. An idle group on batteries cannot notice that. */
+    /* The node has caught up with a leader, and keeps up with it. It is 0 in an election, and within
+     * four election timeouts once the node does not hear its leader, is not heard, or falls behind.
+     * In an idle group on batteries it means that the node was current when it fell asleep. */
     uint8_t is_current;
     /* All members run this QUORATE_STATE_VERSION or a later one, and none is on trial. A dead
      * member keeps it 0 until you remove it. With version 0 it is always 1. */
@@ -294,7 +296,9 @@ int quorate_peek(quorate_node *node, void *state, size_t len);
 int quorate_status(quorate_node *node, quorate_info *info, size_t info_bytes);
 
 /* Returns 1 and the oldest event, or 0 if there is none. Take them after each poll: newer events
- * displace older ones, except QUORATE_EVENT_REMOVED. */
+ * displace older ones, except QUORATE_EVENT_REMOVED and QUORATE_EVENT_NOT_CURRENT. */
+int quorate_next_any_event(quorate_node *node, quorate_event *event);
+/* The same without QUORATE_EVENT_NOT_CURRENT. */
 int quorate_next_event(quorate_node *node, quorate_event *event);
 
 /* Ends the trial. Call it once the bootloader can no longer revert this firmware. */
@@ -316,6 +320,8 @@ int quorate_deinit(quorate_node *node);
 
 /* A static text for any number. */
 const char *quorate_strerror(int error);
+/* A static text for any kind of event. */
+const char *quorate_event_text(uint32_t kind);
 
 #ifdef __cplusplus
 }

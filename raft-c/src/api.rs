@@ -16,7 +16,7 @@ use crate::error::{self, Error};
 use crate::host::PACKET_BYTES;
 use crate::node::{Node, Phase, Request};
 use crate::sizes::{COMMAND_BYTES, HASH};
-use crate::types::{Config, Event, Info, Timers, node_id};
+use crate::types::{Config, Event, Info, Timers, event_text, node_id};
 
 fn code(body: impl FnOnce() -> Result<(), Error>) -> c_int {
     body().map_or_else(|error| error as c_int, |()| 0)
@@ -191,13 +191,29 @@ pub(crate) unsafe extern "C" fn quorate_status(
 }
 
 #[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_next_any_event(node: *mut Node, out: *mut Event) -> c_int {
+    // SAFETY: the caller keeps the header's rules.
+    unsafe { take_event(node, out, Node::next_any_event) }
+}
+
+#[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn quorate_next_event(node: *mut Node, out: *mut Event) -> c_int {
+    // SAFETY: the caller keeps the header's rules.
+    unsafe { take_event(node, out, Node::next_event) }
+}
+
+/// Returns the number of events that it has written, or an error.
+unsafe fn take_event(
+    node: *mut Node,
+    out: *mut Event,
+    next: impl FnOnce(&'static Node) -> Option<Event>,
+) -> c_int {
     let mut count = 0;
     let error = code(|| {
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Outside) }?;
         let out = checked(out)?;
-        if let Some(event) = node.next_event() {
+        if let Some(event) = next(node) {
             // SAFETY: it is checked, and so valid for its type.
             unsafe { out.write(event) };
             count = 1;
@@ -246,4 +262,9 @@ pub(crate) unsafe extern "C" fn quorate_deinit(node: *mut Node) -> c_int {
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn quorate_strerror(error: c_int) -> *const c_char {
     error::text(error).as_ptr()
+}
+
+#[unsafe(no_mangle)]
+pub(crate) extern "C" fn quorate_event_text(kind: u32) -> *const c_char {
+    event_text(kind).as_ptr()
 }

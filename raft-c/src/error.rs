@@ -48,7 +48,7 @@ errors! {
     Stopped = -15, c"the node has stopped; see the result of quorate_poll";
     NotAMember = -16, c"the node is not a member";
     NoOtherVoter = -17, c"no other voter could take over; let another node join first";
-    Flash = -18, c"the flash callbacks keep failing; check that they return 0, and that the range has the driver's offsets";
+    Flash = -18, c"the flash callbacks keep failing; check QUORATE_FLASH_WORD_BYTES, that they return 0, and that the range has the driver's offsets";
     Damaged = -19, c"the journal is damaged; erase the range, or replace the board";
     Foreign = -20, c"the range holds other data; correct it, or erase it";
     Range = -21, c"the range has too few good pages; QUORATE_EVENT_RANGE_TOO_SMALL has the bytes for a start";
@@ -58,7 +58,7 @@ errors! {
     Unreadable = -25, c"the state or the log is of another version or size; update the firmware";
     Config = -26, c"Raft refuses the timers or the sizes; use a preset, or raise the window and the frame";
     Fault = -27, c"Raft or the link has stopped; restart, and if that repeats, erase the range";
-    Pages = -28, c"flash_start and flash_end must enclose whole pages of QUORATE_FLASH_PAGE_BYTES";
+    Pages = -28, c"QUORATE_FLASH_PAGE_BYTES and QUORATE_FLASH_WORD_BYTES must be the chip's sector and word, and flash_start and flash_end must enclose whole sectors within the chip";
     WrongId = -29, c"the journal belongs to another id; restore that id, or call quorate_forget";
     Conversion = -30, c"quorate_app_upgrade and quorate_app_downgrade must undo each other; or the state is of later firmware";
     Link = -31, c"the link is unknown, or its rate is outside the range that quorate.h gives";

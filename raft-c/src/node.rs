@@ -344,7 +344,6 @@ impl Node {
         });
         // A node that pauses after a flash failure takes no frames, and must not block the next.
         host.arrived.set(None);
-        self.handle.expire_current();
         self.phase.set(Phase::Outside);
         Ok(if is_idle { host.deadline.get() } else { now })
     }
@@ -414,6 +413,17 @@ impl Node {
     ) -> Option<(&Cell<Option<u32>>, &Room<{ future_bytes(call) }>)> {
         let mut calls = self.tokens.iter().zip(&self.calls);
         calls.find(|(slot, _)| slot.get() == token)
+    }
+
+    /// The oldest event, or [`EVENT_NOT_CURRENT`](crate::types::EVENT_NOT_CURRENT).
+    pub(crate) fn next_any_event(&'static self) -> Option<Event> {
+        let waker = self.host.waker();
+        let context = &mut Context::from_waker(&waker);
+        self.next_event()
+            .or_else(|| match pin!(self.handle.next_any_event()).poll(context) {
+                Poll::Ready(event) => Event::of(event),
+                Poll::Pending => None,
+            })
     }
 
     pub(crate) fn next_event(&'static self) -> Option<Event> {

@@ -1,6 +1,6 @@
 //! The structs and constants of `quorate.h`, and their conversions to and from the runner's types.
 
-use core::ffi::{c_int, c_void};
+use core::ffi::{CStr, c_int, c_void};
 use core::mem::offset_of;
 
 use raft_driver::raft_core::{self, Role};
@@ -43,6 +43,29 @@ constants! {
     EVENT_MAJORITY_LOST: u32 = 11;
     EVENT_CANNOT_REVERT: u32 = 12;
     EVENT_RANGE_TOO_SMALL: u32 = 13;
+    EVENT_NOT_CURRENT: u32 = 14;
+}
+
+pub(crate) fn event_text(kind: u32) -> &'static CStr {
+    match kind {
+        EVENT_LEADER_CHANGED => c"the leader has changed",
+        EVENT_MEMBERS_CHANGED => c"the members have changed",
+        EVENT_REMOVED => c"this board was removed; call quorate_forget to join again",
+        EVENT_WAITING_FOR_SEED => c"waiting for a seed; the first start needs every seed",
+        EVENT_UNAUTHENTIC => c"a frame fails authentication; check the keys and the ids",
+        EVENT_ADMISSION_REFUSED => c"a board cannot join; remove a dead member first",
+        EVENT_SNAPSHOT_REFUSED => c"the leader's snapshot is refused; update the firmware",
+        EVENT_LINK_FAILED => c"the link has lost a message",
+        EVENT_FLASH_FAILED => c"the flash callbacks keep failing; the node restarts",
+        EVENT_FLASH_WORN => c"the flash has a bad page; plan to replace the board",
+        EVENT_MAJORITY_LOST => c"most boards are off, cut off or erased",
+        EVENT_CANNOT_REVERT => c"the previous firmware can no longer read the journal",
+        EVENT_RANGE_TOO_SMALL => c"the range of the flash is too small",
+        EVENT_NOT_CURRENT => {
+            c"the state may be out of date; if that lasts, check the link both ways"
+        }
+        _ => c"not an event of Quorate",
+    }
 }
 
 // The header asserts the same of its own types.
@@ -242,6 +265,7 @@ impl Event {
             Runner::FlashFailed => (EVENT_FLASH_FAILED, None, 0),
             Runner::FlashWorn(wear) => (EVENT_FLASH_WORN, None, wear.bad_pages),
             Runner::CannotRevert => (EVENT_CANNOT_REVERT, None, 0),
+            Runner::NotCurrent => (EVENT_NOT_CURRENT, None, 0),
             _ => return None,
         };
         Some(Self::new(kind, node, detail))

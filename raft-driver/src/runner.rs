@@ -44,6 +44,7 @@ mod calls;
 #[cfg(feature = "std")]
 mod directory;
 mod error;
+mod freshness;
 mod handle;
 mod keys;
 mod membership;

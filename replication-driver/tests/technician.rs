@@ -2,12 +2,6 @@
 //!
 //! Each board counts up in a key of its own, and all of them write key 0. The updated firmware has
 //! more keys.
-//!
-//! One stop is allowed beyond the technician's rules, which is a limit in the README. Replayed frames
-//! with rising start numbers of a device's predecessors look like a second device with its id: a
-//! peer that has restarted takes them for new, and objects in fresh frames. So a device that is hit
-//! by a replay in its first two idle intervals may stop with `StartReused` once, and is then reset.
-//! A runner that ignores the peers' numbers (mutant 755) still fails this test.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -25,8 +19,6 @@ use crate::boards::{TWIN, World};
 use crate::runner::{Failure, GROUP, board, open_with};
 
 const KEYS: usize = 32;
-/// Two idle intervals, in seconds.
-const STABLE_START: u64 = 1200;
 
 type Task = Pin<Box<dyn Future<Output = ()>>>;
 
@@ -36,9 +28,6 @@ struct Device {
     /// Its runner, until the power is cut.
     task: Rc<RefCell<Option<Task>>>,
     stop: Rc<RefCell<Option<Stop>>>,
-    /// The seconds that it has run.
-    age: Cell<u64>,
-    may_be_reset: Rc<Cell<bool>>,
     counts: Box<dyn Fn() -> Vec<u32>>,
     bad_pages: Box<dyn Fn() -> u32>,
     write: Box<dyn Fn() -> Task>,
@@ -80,13 +69,9 @@ impl Group {
         );
 
         let (stop, entropy) = (Rc::new(RefCell::new(None)), self.random.next_u64());
-        let may_be_reset = Rc::new(Cell::new(false));
-        let (slot, may_reset) = (stop.clone(), may_be_reset.clone());
+        let slot = stop.clone();
         let run: Task = Box::pin(async move {
-            let mut stop = classify(runner.run_sealed(&[7; 32], entropy).await);
-            if matches!(stop, Stop::Duplicate(_)) && may_reset.get() {
-                stop = classify(runner.run_sealed(&[7; 32], !entropy).await);
-            }
+            let stop = classify(runner.run_sealed(&[7; 32], entropy).await);
             slot.replace(Some(stop));
         });
         let task = Rc::new(RefCell::new(Some(run)));
@@ -110,8 +95,6 @@ impl Group {
             key,
             task,
             stop,
-            age: Cell::new(0),
-            may_be_reset,
             counts: Box::new(move || counts(settings)),
             bad_pages: Box::new(move || settings.wear().map_or(0, |it| it.bad_pages)),
             write: Box::new(write),
@@ -124,11 +107,6 @@ impl Group {
 
     fn sleep(&self, seconds: u64) {
         self.world.finish(board(&self.world, 0).sleep(seconds));
-        for device in self.devices.iter().flatten().flatten() {
-            device.age.update(|age| age + seconds);
-            let is_young = device.age.get() < STABLE_START;
-            device.may_be_reset.update(|it| it && is_young);
-        }
     }
 }
 
@@ -170,9 +148,6 @@ impl Site<8, 2048> for Group {
     }
 
     fn replay(&mut self, socket: usize) {
-        if let Some(device) = self.device(socket) {
-            device.may_be_reset.set(device.age.get() < STABLE_START);
-        }
         let (world, is_sender) = (self.world.clone(), self.random(2) == 0);
         let sent = world.sent.borrow();
         let chosen = sent.iter();

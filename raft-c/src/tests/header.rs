@@ -6,7 +6,7 @@ use std::prelude::rust_2024::*;
 use std::process::{Command, Stdio};
 use std::{format, vec};
 
-use crate::types::{CONSTANTS, Config, Event, Info, Timers};
+use crate::types::{CONSTANTS, Config, Event, Info, Timers, event_text};
 use crate::{error, sizes};
 
 const HEADER: &str = include_str!("../../include/quorate.h");
@@ -99,5 +99,12 @@ fn header_declares_the_functions_of_this_crate() {
         name.split('(').next()
     });
     let declared: Vec<_> = declared.filter(|it| !it.contains("_app_")).collect();
-    assert_eq!((declared.len(), declared), (17, exported));
+    assert_eq!((declared.len(), declared), (19, exported));
+}
+
+#[test]
+fn every_event_has_a_text() {
+    for (name, kind) in CONSTANTS.iter().filter(|it| it.0.starts_with("EVENT_")) {
+        assert_ne!(event_text(*kind), event_text(0), "{name}");
+    }
 }

@@ -43,8 +43,10 @@ pub(super) struct Shared<S> {
     pub(super) is_voter: Cell<bool>,
     pub(super) is_removed: Cell<bool>,
     pub(super) is_majority_lost: Cell<bool>,
-    /// Whether a read or a command has succeeded since the node started.
+    /// Whether a read or a command has succeeded since the start, and since the last expiry.
     pub(super) is_current: Cell<bool>,
+    /// Whether [`Event::NotCurrent`] is due. It stays out of `events`, which `next_event` drains.
+    pub(super) has_expired: Cell<bool>,
     pub(super) is_group_updated: Cell<bool>,
     /// The version to which the bootloader can revert.
     pub(super) trial: Cell<Maybe<u8>>,
@@ -78,6 +80,7 @@ impl<S: StateMachine> Shared<S> {
             is_removed: Cell::new(false),
             is_majority_lost: Cell::new(false),
             is_current: Cell::new(false),
+            has_expired: Cell::new(false),
             is_group_updated: Cell::new(false),
             trial: Cell::new(Maybe::None),
             old_key: Cell::new(OldKey::Retired),
@@ -104,6 +107,17 @@ impl<S: StateMachine> Shared<S> {
     pub(super) fn publish(&self, flag: &Cell<bool>, value: bool) {
         if flag.replace(value) != value {
             self.wake_callers();
+        }
+    }
+
+    /// Ends `is_current`. The runner's next turn issues a read.
+    #[inline(never)]
+    pub(super) fn expire(&self) {
+        if self.is_current.replace(false) {
+            log(Event::NotCurrent);
+            self.has_expired.set(true);
+            self.wake_callers();
+            self.wake_runner();
         }
     }
 
@@ -159,11 +173,7 @@ impl<S: StateMachine> Shared<S> {
     /// reports this node's removal, which nothing else shows.
     #[inline(never)]
     pub(super) fn report(&self, event: Event) {
-        // A program for a host has no global logger for defmt.
-        #[cfg(all(feature = "defmt", target_os = "none"))]
-        defmt::info!("raft: {}", event);
-        #[cfg(feature = "std")]
-        tracing::info!(?event);
+        log(event);
         if let Ok(mut events) = self.events.try_borrow_mut() {
             if events.is_full()
                 && let Some(Event::Raft(raft_core::Event::Removed)) = events.pop_front()
@@ -179,6 +189,15 @@ impl<S: StateMachine> Shared<S> {
     pub(super) fn take_event(&self) -> Option<Event> {
         self.events.try_borrow_mut().ok()?.pop_front()
     }
+}
+
+#[allow(unused_variables, reason = "a build may have no logger")]
+fn log(event: Event) {
+    // A program for a host has no global logger for defmt.
+    #[cfg(all(feature = "defmt", target_os = "none"))]
+    defmt::info!("raft: {}", event);
+    #[cfg(feature = "std")]
+    tracing::info!(?event);
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -192,7 +192,7 @@ impl<D: fmt::Display, L: fmt::Debug> fmt::Display for Error<D, L> {
 // Drivers' errors need only `Debug`, so they cannot be a `source`.
 impl<D: fmt::Debug + fmt::Display, L: fmt::Debug> core::error::Error for Error<D, L> {}
 
-/// Something that does not stop the node, from [`Handle::next_event`](super::Handle::next_event).
+/// Something that does not stop the node, from [`next_any_event`](super::Handle::next_any_event).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -237,6 +237,9 @@ pub enum Event {
     /// previous one cannot read: its leader sent it, or `downgrade` would lose a field. Confirm the
     /// update, or erase the journal after a revert.
     CannotRevert,
+    /// `is_current` has become false, though it may be true again by now. Only
+    /// [`next_any_event`](super::Handle::next_any_event) returns this event.
+    NotCurrent,
 }
 
 impl fmt::Display for Event {
@@ -277,6 +280,9 @@ impl fmt::Display for Event {
                 f.write_str("the previous firmware can no longer read the journal; do not revert")
             }
             Self::FlashFailed => f.write_str("the flash driver keeps failing; the node restarts"),
+            Self::NotCurrent => f.write_str(
+                "the state may be out of date; if that lasts, check the link in both directions",
+            ),
         }
     }
 }

@@ -156,24 +156,24 @@ impl<'a, S: StateMachine> Handle<'a, S> {
             .await
     }
 
-    /// Whether the state has every command that was acknowledged anywhere before this node last
-    /// started. That takes a leader. It stays true until the node stops, even if the node is cut off
-    /// and falls behind, unless you call [`expire_current`](Self::expire_current). Feature `reads`.
+    /// Whether this node has caught up with a leader, and keeps up with it. It is false after a start
+    /// and during an election. It ends within four election timeouts once the node does not hear its
+    /// leader, is not heard, or falls behind; the leader repeats a lost notice after two more. On a
+    /// leader that is cut off, it ends when that leader steps down.
+    /// [`wait_for`](Self::wait_for) looks again when it changes.
+    ///
+    /// A quiescent node sends and expects nothing, so there it means that the node was current when
+    /// it fell asleep. [`read`](Self::read) finds out whether it still is. Feature `reads`.
     #[cfg(feature = "reads")]
     #[must_use]
     pub fn is_current(&self) -> bool {
         self.shared.is_current.get()
     }
 
-    /// If this node knows no leader, makes [`is_current`](Self::is_current) false until it has
-    /// caught up with one again. A quiescent node does not notice that it is cut off. Feature
-    /// `reads`.
+    /// Does nothing. Feature `reads`.
     #[cfg(feature = "reads")]
-    pub fn expire_current(&self) {
-        if self.status().is_none_or(|status| status.leader.is_none()) {
-            self.shared.is_current.set(false);
-        }
-    }
+    #[deprecated(note = "`is_current` ends by itself")]
+    pub fn expire_current(&self) {}
 
     /// The role, term, leader and commit index, while the node runs and knows its group.
     #[must_use]
@@ -219,8 +219,15 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     }
 
     /// Waits for the next event. Four are kept: the latest, and this node's removal until it is
-    /// taken. Each goes to one caller. They are also logged: through `defmt` on a board, and through
-    /// `tracing` with `std`.
+    /// taken. [`Event::NotCurrent`] is kept beside them. Each goes to one caller. They are also
+    /// logged: through `defmt` on a board, and through `tracing` with `std`.
+    pub async fn next_any_event(&self) -> Event {
+        let expiry = || self.shared.has_expired.take().then_some(Event::NotCurrent);
+        self.until(|| self.shared.take_event().or_else(expiry))
+            .await
+    }
+
+    /// Like [`next_any_event`](Self::next_any_event), without [`Event::NotCurrent`].
     pub async fn next_event(&self) -> Event {
         self.until(|| self.shared.take_event()).await
     }

@@ -15,6 +15,7 @@ use quorum::NodeId;
 use raft_core::error::ChangeError::StickinessTooShort;
 
 use super::calls::{Client, Kind, Maybe, Stage};
+use super::freshness::Freshness;
 use super::outbox::Outbox;
 use super::repeats::{self, Peer};
 use super::reports::Reports;
@@ -261,6 +262,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let mut reports = Reports::new(shared, timeout, self.timer.now());
         let (mut has_receive_failed, mut restart_at, mut held) = (false, None, 0);
         let mut versions = None::<Versions<MEMBERS>>;
+        let mut freshness = Freshness::new(timeout);
         let (mut peers, mut short) = ([Peer::UNUSED; MEMBERS], repeats::Short::default());
         let assumed = match settings.raft.are_members_alike() {
             true => MEMBERS,
@@ -299,6 +301,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             };
             let tell_at = versions.as_ref().filter(|_| S::VERSION > 0);
             let deadline = earlier(deadline, tell_at.and_then(|it| it.tell_at));
+            let deadline = earlier(deadline, freshness.wake_at);
             let received = self.wait(link.receive(inbox), deadline).await;
             let now = self.timer.now();
             let has_failed_before = has_receive_failed;
@@ -339,6 +342,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 keys::request_mark(shared, raft, now);
             }
             self.turn(message)?;
+            if let Some(raft) = self.node.raft() {
+                freshness.turn(shared, raft, message, &mut self.outbox, now);
+            }
             if let Some((node, result)) = self.node.poll_admission() {
                 reports.note_admission(node, result, now);
             }

@@ -29,6 +29,8 @@ pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
 /// After this many election timeouts a start counts as stable. Two running boards with one id force
 /// each other to restart sooner than that.
 const STABLE_START: u64 = 20;
+/// The most objections of any kind to the start number between two stable starts.
+const OBJECTIONS_MAX: u8 = 64;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
 /// from a quarter of an election timeout, and add up to about 32.
 const RETRIES_MAX: u8 = 7;
@@ -90,20 +92,25 @@ where
         shared.must_stop.set(false);
         let (mut was_blank, mut is_superseded, mut restarts) = (false, false, 0);
         let mut retries = 0;
+        let mut objections = 0_u8;
         loop {
             let timeout = self.settings.raft.election_timeout_min();
             let stable_at = (self.timer.now()).saturating_add(timeout.saturating_mul(STABLE_START));
             let Err(error) = self.start(&mut was_blank, &mut retries).await;
             if self.timer.now() >= stable_at {
                 restarts = 0;
+                objections = 0;
             }
             let is_older_copy = !was_blank && !self.starts.is_outnumbered;
             match error {
-                // After an erase, each peer may remember another number.
+                // After an erase, each peer may remember another number, and recorded frames name
+                // more. Another running board with this id is allowed only a few restarts.
                 Error::Link(links::Error::StartReused { start_min })
-                    if is_older_copy || restarts < MEMBERS =>
+                    if is_older_copy || restarts < MEMBERS && objections < OBJECTIONS_MAX =>
                 {
-                    (self.starts.start_min, restarts) = (start_min, restarts + 1);
+                    objections = objections.saturating_add(1);
+                    restarts += usize::from(Start::has_rival(self.starts.number, start_min));
+                    self.starts.start_min = start_min;
                     self.starts.is_rolled_back = is_older_copy;
                 }
                 Error::Node(Failure::Amnesia) => self.starts.is_rolled_back = true,
@@ -332,7 +339,7 @@ impl<S: StateMachine> Drop for Running<'_, S> {
         shared.is_voter.set(false);
         shared.is_removed.set(false);
         shared.is_majority_lost.set(false);
-        shared.is_current.set(false);
+        shared.expire();
         if S::VERSION > 0 {
             shared.is_group_updated.set(false);
         }

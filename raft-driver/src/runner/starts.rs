@@ -45,6 +45,8 @@ impl StartRecord {
 /// The state about start numbers that a runner keeps in RAM, so it survives changes to the storage.
 pub(super) struct Starts {
     entropy: u64,
+    /// The number of the latest start.
+    pub(super) number: u32,
     /// The lowest acceptable start number, from the last peer that has objected.
     pub(super) start_min: NonZeroU32,
     /// Whether that peer objected because of another board with this id, which implies no rollback
@@ -58,6 +60,7 @@ impl Starts {
     pub(super) fn new(entropy: u64, node: NodeId) -> Self {
         Self {
             entropy: fnv1a(Some(entropy), &node.value().to_le_bytes()),
+            number: 0,
             start_min: NonZeroU32::MIN,
             is_outnumbered: false,
             is_rolled_back: false,
@@ -73,10 +76,12 @@ impl Starts {
     }
 
     /// The start after the stored one, and the record that must be durable before it is used.
+    #[inline(never)]
     pub(super) fn next(&mut self, stored: u32, micros: u64) -> Option<(Start, StartRecord)> {
         let start = Start::next(stored, self.start_min, self.draw(micros))?;
+        self.number = start.number().get();
         let record = StartRecord {
-            number: start.number().get(),
+            number: self.number,
             is_rolled_back: self.is_rolled_back,
         };
         Some((start, record))

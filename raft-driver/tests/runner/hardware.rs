@@ -45,6 +45,8 @@ pub(super) struct Ether {
 #[derive(Default)]
 pub(super) struct Port {
     pub(super) is_on: bool,
+    /// It receives, but all that it sends is lost.
+    pub(super) is_mute: bool,
     frames: BTreeMap<(u64, usize), (NodeId, Vec<u8>)>,
     waker: Option<Waker>,
 }
@@ -127,8 +129,9 @@ impl Link for Hardware {
         let number = ether.sent.borrow().len();
         (ether.sent.borrow_mut()).push((*board, ether.now.get(), message.to_vec(), to));
         ether.sleep(200).await;
+        let is_mute = ether.ports[*board].borrow().is_mute;
         let is_on = ether.listeners(to).next().is_some();
-        if is_on && ether.random(100) >= ether.loss_percent.get() {
+        if is_on && !is_mute && ether.random(100) >= ether.loss_percent.get() {
             let at = ether.now.get() + ether.delay.get() + ether.random(2000);
             ether.deliver((*board, to), message, (at, number));
         }

@@ -1,8 +1,10 @@
-//! The state that a board's application sees after a restart.
+//! The state that a board's application sees after a restart, and on a broken link.
 
 use raft_driver::Duration;
+use raft_driver::runner::Event;
 
 use super::hardware::id;
+use super::reports::events;
 use super::sim::{Sim, each_seed};
 use super::states::{Ledger, Old};
 
@@ -26,6 +28,49 @@ fn outputs_went_through_old_states_after_a_restart() {
         sim.cut_power(2);
         assert!(!node.is_current());
     });
+}
+
+#[test]
+fn board_that_is_mute_or_deaf_stops_being_current_until_its_link_works_again() {
+    for (is_mute, is_deaf) in [(true, false), (false, true), (true, true)] {
+        let mut sim = Sim::new(1);
+        let nodes = sim.start_all::<Old>();
+        let leader = sim.leader(&nodes);
+        let board = (leader + 1) % 3;
+        let node = nodes[board];
+        sim.run(5_000);
+        assert!(!sim.run_until(10_000, |_| !node.is_current()));
+
+        let set_link = |sim: &Sim, is_mute, is_deaf: bool| {
+            let mut port = sim.ether.ports[board].borrow_mut();
+            port.is_mute = is_mute;
+            port.is_on = !is_deaf;
+        };
+        set_link(&sim, is_mute, is_deaf);
+        // Four election timeouts, and a heartbeat for each of the leader's two checks.
+        assert!(sim.run_until(2_200, |_| !node.is_current()));
+        sim.commit(nodes[leader], 3);
+        assert!(!sim.run_until(10_000, |_| node.is_current() || !nodes[leader].is_current()));
+        sim.finish(async move { while node.next_any_event().await != Event::NotCurrent {} });
+
+        set_link(&sim, false, false);
+        let shown = sim.finish(async move { node.wait_for_current(|it| Some(it.count())).await });
+        assert_eq!(shown, 4);
+        set_link(&sim, is_mute, is_deaf);
+        assert!(!events(&mut sim, board, node).contains(&Event::NotCurrent));
+    }
+}
+
+#[test]
+fn board_with_shorter_timers_than_its_group_stays_current() {
+    let mut sim = Sim::new(1);
+    sim.election_timeout = Duration::from_secs(10);
+    let nodes = sim.start_all::<Old>();
+    let board = (sim.leader(&nodes) + 1) % 3;
+    sim.election_timeout = Duration::from_millis(300);
+    let node = sim.start::<Old>(board);
+    assert!(sim.run_until(60_000, |_| node.is_current()));
+    assert!(!sim.run_until(60_000, |_| !node.is_current()));
 }
 
 #[test]

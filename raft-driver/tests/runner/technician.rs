@@ -1,5 +1,6 @@
 //! The runner under [`harness::technician`]. `states.rs` and `Tally` check every applied command,
-//! answer and read.
+//! answer and read. One more invariant is checked here: a board that calls its state current lacks
+//! no command that was acknowledged [`STALE_MICROS_MAX`] ago.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,10 +16,14 @@ use super::sim::{FIVE_SEEDS, PAGES, Sim, each_seed, until};
 use super::states::{HISTORY, Ledger, Old};
 use super::versions::Revertible;
 
+/// Twelve election timeouts: the four that `is_current` promises, and four lost notices.
+const STALE_MICROS_MAX: u64 = 6_000_000;
+
 /// What a running board shows.
 #[derive(Default)]
 struct View {
     is_voter: bool,
+    is_current: bool,
     count: u32,
     acknowledged: u32,
     bad_pages: u32,
@@ -27,6 +32,10 @@ struct View {
 struct Group {
     sim: Sim,
     views: [Option<Box<dyn Fn() -> View>>; 2 * SOCKETS],
+    /// Times, and the highest count that a client had seen by then.
+    counts: Vec<(u64, u32)>,
+    /// How often a board has fallen behind on a link that worked one way.
+    left_behind: u32,
 }
 
 impl Group {
@@ -49,6 +58,7 @@ impl Group {
         });
         self.views[socket] = Some(Box::new(move || View {
             is_voter: node.is_voter(),
+            is_current: node.is_current(),
             count: node.peek(Ledger::count).unwrap_or(0),
             acknowledged: seen.get(),
             bad_pages: node.wear().map_or(0, |wear| wear.bad_pages),
@@ -57,6 +67,24 @@ impl Group {
 
     fn view(&self, socket: usize) -> View {
         self.views[socket].as_ref().expect("it is on")()
+    }
+
+    /// Advances time, and compares each board's `is_current` with the truth.
+    fn advance(&mut self, millis: u64) {
+        self.sim.run(millis);
+        let now = self.sim.ether.now.get();
+        self.counts.push((now, self.sim.tally.count.get()));
+        let mut earlier = self.counts.iter().rev();
+        let due = earlier.find(|(at, _)| at + STALE_MICROS_MAX <= now);
+        let due = due.map_or(0, |(_, count)| *count);
+        for (socket, view) in self.views.iter().enumerate() {
+            let view = view.as_ref().map(|view| view()).unwrap_or_default();
+            assert!(
+                !view.is_current || view.count >= due,
+                "board {socket} is current with {} of {due} commands",
+                view.count
+            );
+        }
     }
 }
 
@@ -83,7 +111,22 @@ impl Site<32, 1024> for Group {
     }
 
     fn run(&mut self, ticks: u64) {
-        self.sim.run(50 * ticks);
+        self.advance(50 * ticks);
+    }
+
+    fn break_link_one_way(&mut self, socket: usize) {
+        // A quiescent board that hears nothing cannot notice anything.
+        let is_mute = self.sim.quiet_after.is_some() || self.random(3) != 0;
+        let ether = self.sim.ether.clone();
+        let port = || ether.ports[socket].borrow_mut();
+        let was_on = port().is_on;
+        port().is_mute = is_mute;
+        port().is_on &= is_mute;
+        (0..30).for_each(|_| self.advance(500));
+        self.left_behind +=
+            u32::from(was_on && self.view(socket).count < self.sim.tally.count.get());
+        port().is_mute = false;
+        port().is_on = was_on;
     }
 
     fn replay(&mut self, socket: usize) {
@@ -120,7 +163,7 @@ impl Site<32, 1024> for Group {
         let count = HISTORY.with_borrow(Vec::len) as u32;
         let before: Vec<_> = sockets.iter().map(|it| self.view(*it)).collect();
         (0..600).any(|_| {
-            self.sim.run(200);
+            self.advance(200);
             sockets.iter().zip(&before).all(|(socket, before)| {
                 let view = self.view(*socket);
                 view.is_voter && view.count > count && view.acknowledged > before.acknowledged
@@ -133,6 +176,7 @@ impl Site<32, 1024> for Group {
 #[test]
 fn service_technician_loses_no_command_and_stops_no_healthy_board() {
     let mut reached = Reached::new();
+    let mut left_behind = 0;
     each_seed(24, |seed| {
         let mut sim = Sim::new(seed);
         if seed % 2 == 1 {
@@ -140,10 +184,18 @@ fn service_technician_loses_no_command_and_stops_no_healthy_board() {
         }
         sim.quiet_after = (seed % 4 >= 2).then_some(Duration::from_secs(2));
         sim.ether.loss_percent.set(sim.ether.random(3) * 4);
-        let (boards, views) = (sim.seeds.len(), Default::default());
-        service(&mut Group { sim, views }, boards, &mut reached);
+        let boards = sim.seeds.len();
+        let mut group = Group {
+            sim,
+            views: Default::default(),
+            counts: Vec::new(),
+            left_behind: 0,
+        };
+        service(&mut group, boards, &mut reached);
+        left_behind += group.left_behind;
     });
     if std::env::var("SEED").is_err() {
         assert_thorough(&reached);
+        assert!(left_behind > 0);
     }
 }

@@ -18,6 +18,8 @@ use crate::{Error, MESSAGE_BYTES_MAX, Replica};
 const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + OVERHEAD_BYTES;
 /// In idle intervals. Two running devices with one id end each other's starts sooner.
 const STABLE_START: u64 = 2;
+/// The most objections of any kind between two stable starts.
+const OBJECTIONS_MAX: u8 = 64;
 
 pub(super) async fn run<
     Flash: NorFlash,
@@ -35,6 +37,7 @@ pub(super) async fn run<
     worker.shared.is_stopped.set(false);
     let (mut random, mut start_min) = (Jitter::new(entropy), NonZeroU32::MIN);
     let (mut restarts_left, mut renew_from) = (PEERS + 1, Instant::ZERO);
+    let mut objections = 0;
     loop {
         let start = Start::next(worker.start_number, start_min, random.next_u64());
         let started_at = worker.timer.now();
@@ -46,12 +49,17 @@ pub(super) async fn run<
         if now.saturating_since(started_at) >= idle.saturating_mul(STABLE_START) {
             // Twice as many as at first, so that it outlasts a device that is switched on later.
             restarts_left = 2 * (PEERS + 1);
+            objections = 0;
         }
         match error {
-            // Each peer may remember another number. Further objections are caused by a second
-            // device with this id, and the two would wear out their flash in turns.
-            Error::Link(links::Error::StartReused { start_min: min }) if restarts_left > 0 => {
-                (start_min, restarts_left) = (min, restarts_left - 1);
+            // Each peer may remember another number, and recorded frames name more. A second
+            // running device with this id is allowed few: the two would wear out their flash.
+            Error::Link(links::Error::StartReused { start_min: min })
+                if restarts_left > 0 && objections < OBJECTIONS_MAX =>
+            {
+                objections += 1;
+                restarts_left -= usize::from(Start::has_rival(worker.start_number, min));
+                start_min = min;
             }
             // Only a new start frees the sessions of devices that have gone. It costs a write to
             // flash and handshakes, and does not help if all are still there, so it is rare.

@@ -1,9 +1,9 @@
 //! A random service technician, for the simulations of the firmware runners.
 //!
 //! The technician resets, erases, replaces, updates and reverts boards, switches replaced ones on
-//! again, replays recorded frames and wears out flash. The only rules kept are the manual's: one
-//! replacement at a time, beside a healthy majority, and with the firmware that all others have
-//! confirmed. These are the invariants:
+//! again, replays recorded frames, breaks links one way and wears out flash. The only rules kept
+//! are the manual's: one replacement at a time, beside a healthy majority, and with the firmware
+//! that all others have confirmed. These are the invariants:
 //!
 //! - A board stops only if it was replaced, or if its flash is beyond repair.
 //! - A replaced board stops.
@@ -78,6 +78,8 @@ pub trait Site<const WRITE: usize, const PAGE: usize> {
     fn run(&mut self, ticks: u64);
     /// Delivers some of the frames that were ever sent to or from this socket's id once more.
     fn replay(&mut self, socket: usize);
+    /// Lets a socket's link work only one way for a while, if the boards promise to notice that.
+    fn break_link_one_way(&mut self, _socket: usize) {}
     /// Why the board in a socket has stopped, if it has.
     fn stop(&self, socket: usize) -> Option<Stop>;
     /// The bad pages that a running board reports.
@@ -162,7 +164,10 @@ impl<S: Site<WRITE, PAGE>, const WRITE: usize, const PAGE: usize> Technician<'_,
                 self.note("left dead", socket);
                 self.switch_off(socket);
             }
-            12 => self.settle(),
+            12 => {
+                self.settle();
+                self.site.break_link_one_way(socket);
+            }
             _ => self.disturb(socket),
         }
         self.wait(60);
