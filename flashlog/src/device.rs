@@ -15,6 +15,9 @@ const CHUNK_BYTES: u32 = 64;
 /// How often a read is tried, because a bus can fail in passing.
 const READ_ATTEMPTS: u32 = 3;
 
+/// In place of a segment's number: the erased page stays blank.
+pub(crate) const UNLABELLED: u32 = u32::MAX;
+
 /// Drivers that use DMA need their buffers in RAM and aligned to four bytes.
 #[derive(Debug)]
 #[repr(align(4))]
@@ -261,6 +264,9 @@ both!(
                     self.suspect = Some(BadPage::faulty(page));
                 }
                 return Err(Error::Damaged);
+            }
+            if number == UNLABELLED {
+                return Ok(());
             }
             let label = self.layout.label(page, number);
             self.chunk.fill(&[label.as_flattened()], 0);

@@ -116,11 +116,13 @@ pub enum Misfit {
     Pages,
     /// It reads words that are not 1, 2, 4 or 8 bytes long.
     ReadSize,
-    /// It programs words that are not 1, 2, 4, 8, 16 or 32 bytes long.
+    /// It programs words that are not 1, 2, 4, 8, 16 or 32 bytes long, or are longer than its driver
+    /// claims.
     WriteSize,
     /// It does not read as `0xff` when erased. From [`Misfit::of`], also: it holds other data.
     Erased,
-    /// A page is no larger than its header, or is not a multiple of 8 bytes and of the write word.
+    /// A page is no larger than its header, is not a multiple of 8 bytes and of the write word, or is
+    /// smaller than what the chip erases.
     PageSize,
     /// The range does not start and end at page boundaries within the flash. Most drivers take
     /// offsets from the start of the flash, not addresses.
@@ -141,9 +143,15 @@ impl fmt::Display for Misfit {
         f.write_str(match self {
             Self::Pages => "the journal needs 2 to 65,535 pages",
             Self::ReadSize => "the flash does not read words of 1, 2, 4 or 8 bytes",
-            Self::WriteSize => "the flash does not program words of 1, 2, 4, 8, 16 or 32 bytes",
+            Self::WriteSize => {
+                "the flash does not program words of 1, 2, 4, 8, 16 or 32 bytes, or its words are \
+                 longer than the driver's WRITE_SIZE"
+            }
             Self::Erased => "the flash holds other data, or does not read as 0xff when erased",
-            Self::PageSize => "the flash's pages are too small, or not a multiple of its words",
+            Self::PageSize => {
+                "the flash's pages are too small, or not a multiple of its words; the driver's \
+                 ERASE_SIZE must be that of the chip's sectors"
+            }
             Self::Range => {
                 "the range must start and end at page boundaries within the flash; most drivers \
                  take offsets from the start of the flash, not addresses"

@@ -90,6 +90,7 @@ mod areas;
 mod device;
 mod error;
 mod format;
+mod geometry;
 mod journal;
 mod log;
 mod mode;

@@ -174,6 +174,12 @@ both!(
             let mut active = match wait!(self.device.survey())? {
                 Some(active) => active,
                 None => {
+                    // A bad page or a busy driver fails the probe. `check_labels` covers for it.
+                    let probed = wait!(self.device.probe_geometry());
+                    self.device.suspect = None;
+                    if let Ok(Some(misfit)) = probed {
+                        return Err(OpenError::Unsupported(misfit));
+                    }
                     let mut segment = Segment::new(FIRST_NUMBER, 0);
                     match wait!(self.create(&mut segment, Content::Given(&[]))) {
                         Err(Error::Damaged) => return Err(OpenError::Unsupported(Misfit::Erased)),
@@ -190,9 +196,13 @@ both!(
             self.live = active.segment;
             let fits = self.live.live_bytes() <= self.device.layout.capacity(&BadPages::NONE);
             if fits || self.live.version == Version::Two {
-                return Ok(wait!(
-                    self.replace(&active, Content::LiveIn(&active.segment))
-                )?);
+                wait!(self.replace(&active, Content::LiveIn(&active.segment)))?;
+                if self.live.live_bytes() == 0
+                    && let Some(misfit) = wait!(self.device.check_labels(&self.live.bad))?
+                {
+                    return Err(OpenError::Unsupported(misfit));
+                }
+                return Ok(());
             }
             // A nearly full area of version 1 does not fit, and stays until the next rewrite. An
             // interrupted one is erased, since its half programmed seal could appear later.

@@ -5,6 +5,7 @@ use crate::format::{
     BLANK, Field, Layout, REWRITE, Seal, Segment, Version, decode, decode_seal, encode,
     encode_seal, is_part_of, stray_zeros,
 };
+use crate::geometry::PROBE;
 use crate::mode::both;
 use crate::wear::BadPage;
 use crate::{Error, OpenError};
@@ -185,15 +186,30 @@ both!(
         }
 
         /// Whether the range is blank, but for what a power cut in the very first `open` leaves on
-        /// the first page.
+        /// the first page and on those that it probes.
         async fn is_unused(&mut self) -> Result<bool, F::Error> {
             let layout = self.layout;
-            let is_expected = |offset, stored| is_part_of_first_open(&layout, offset, stored);
-            let fill = wait!(self.fill_of(1))?;
-            Ok(
-                wait!(self.is_filled(&Segment::raw(1, layout.pages - 1), 0, fill))?
-                    && wait!(self.is_blank_but_for(0, is_expected))?,
-            )
+            let middle = layout.middle_page();
+            let (mut fill, mut page) = (None, 0);
+            while page < layout.pages {
+                let is_expected = |offset, stored| {
+                    let is_probed = page == middle && (offset == 0 || offset == layout.field_bytes);
+                    is_probed && is_part_of(PROBE, stored)
+                        || page == 0 && is_part_of_first_open(&layout, offset, stored)
+                };
+                let is_blank = if page == 0 || page.abs_diff(middle) <= 1 {
+                    wait!(self.is_blank_but_for(page, is_expected))?
+                } else {
+                    let own = wait!(self.fill_of(page))?;
+                    let fill = *fill.get_or_insert(own);
+                    wait!(self.is_filled(&Segment::raw(page, 1), 0, fill))?
+                };
+                if !is_blank {
+                    return Ok(false);
+                }
+                page += 1;
+            }
+            Ok(true)
         }
 
         /// Whether a page holds nothing but the expected fields and what a torn erase leaves. Data

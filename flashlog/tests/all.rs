@@ -7,6 +7,7 @@ mod aging;
 mod backend;
 mod contract;
 mod faults;
+mod geometry;
 mod migration;
 mod range;
 mod stored;

@@ -1,0 +1,79 @@
+//! Checks that the chip has the pages, the words and the addresses that its driver claims.
+//!
+//! Reading back a write or an erase does not show what it has done to its neighbours. Many drivers
+//! erase every sector that a range touches, so a journal with too small a page would work until the
+//! first reset, and then lose everything. Both checks end before the first record is stored.
+
+use crate::device::{Device, UNLABELLED};
+use crate::format::{BLANK, Field, Layout};
+use crate::mode::both;
+use crate::wear::BadPages;
+use crate::{Error, Misfit};
+
+/// What the probe writes to the first two fields of the middle page. No part of it is a number.
+pub(crate) const PROBE: Field = [0x55; 8];
+
+impl Layout {
+    /// The probe starts here, where an erase that is too large is furthest from other data. It also
+    /// erases the two pages next to it.
+    pub(crate) fn middle_page(&self) -> u32 {
+        self.pages / 2
+    }
+}
+
+both!(
+    impl<F> Device<F, Mode> {
+        /// Finds out whether a write or an erase changes its neighbour. The range must be unused.
+        pub(crate) async fn probe_geometry(&mut self) -> Result<Option<Misfit>, Error<F::Error>> {
+            let (layout, middle) = (self.layout, self.layout.middle_page());
+            let address = layout.page_address(middle);
+            wait!(self.erase(middle, UNLABELLED))?;
+            wait!(self.write_field(address, PROBE))?;
+            wait!(self.write_field(address + layout.field_bytes, PROBE))?;
+            if wait!(self.probe_field(address)).map_err(Error::Flash)? != Some(PROBE) {
+                wait!(self.erase(middle, UNLABELLED))?;
+                return Ok(Some(Misfit::WriteSize));
+            }
+            // A sector can end on one side of the middle page, but not on both.
+            for page in [middle - 1, middle + 1] {
+                if page < layout.pages {
+                    wait!(self.erase(page, UNLABELLED))?;
+                }
+                if wait!(self.read_field(address)).map_err(Error::Flash)? == BLANK {
+                    return Ok(Some(Misfit::PageSize));
+                }
+            }
+            Ok(None)
+        }
+
+        /// Checks that every good page still has its own label, just after all were labelled. That
+        /// finds a large sector away from the middle, and addresses that wrap around the chip.
+        ///
+        /// The journal must have no records. A misfit erases it, so that a corrected driver finds
+        /// an unused range.
+        pub(crate) async fn check_labels(
+            &mut self,
+            bad: &BadPages,
+        ) -> Result<Option<Misfit>, Error<F::Error>> {
+            let (mut misfit, mut page) = (None, 0);
+            while page < self.layout.pages && misfit.is_none() {
+                if !bad.contains(page) {
+                    let label = wait!(self.read_label(page)).map_err(Error::Flash)?;
+                    let first = wait!(self.probe_field(self.layout.page_address(page)));
+                    if label.is_some_and(|label| label.index != page) {
+                        misfit = Some(Misfit::Range);
+                    } else if first.map_err(Error::Flash)? == Some(BLANK) {
+                        misfit = Some(Misfit::PageSize);
+                    }
+                }
+                page += 1;
+            }
+            page = 0;
+            while page < self.layout.pages && misfit.is_some() {
+                let _ = wait!(self.erase(page, UNLABELLED));
+                page += 1;
+            }
+            Ok(misfit)
+        }
+    }
+);
