@@ -15,6 +15,14 @@ if((ESP_PLATFORM OR DEFINED ZEPHYR_CURRENT_MODULE_DIR) AND NOT CONFIG_QUORATE)
   return()
 endif()
 
+# A symbolic link to this folder works, but a copy lacks the other crates.
+get_filename_component(source ${CMAKE_CURRENT_LIST_DIR} REALPATH)
+file(STRINGS ${source}/Cargo.toml needs_repository REGEX "^version.workspace")
+if(needs_repository AND NOT EXISTS ${source}/../raft-driver)
+  message(FATAL_ERROR "The folder raft-c needs the rest of Quorate's repository around it. Do not copy it: "
+                      "add it where it is, with add_subdirectory, EXTRA_COMPONENT_DIRS or a symbolic link")
+endif()
+
 find_program(QUORATE_CARGO cargo)
 if(NOT QUORATE_CARGO)
   message(FATAL_ERROR "Quorate needs cargo; install Rust with rustup")
@@ -32,7 +40,8 @@ if(QUORATE_RUST_TARGET)
 elseif(CONFIG_IDF_TARGET_ARCH_XTENSA)
   set(target xtensa-${IDF_TARGET}-none-elf)
   set(cargo ${QUORATE_CARGO} +esp rustc -Zbuild-std=core)
-elseif(CONFIG_IDF_TARGET_ESP32P4)
+elseif((CONFIG_IDF_TARGET_ARCH_RISCV AND CONFIG_SOC_CPU_HAS_FPU) OR (CONFIG_RISCV_ISA_RV32I
+       AND CONFIG_FLOAT_HARD AND NOT CONFIG_CPU_HAS_FPU_DOUBLE_PRECISION))
   set(target riscv32imafc-unknown-none-elf)
 elseif(CONFIG_IDF_TARGET_ARCH_RISCV OR (CONFIG_RISCV_ISA_RV32I AND CONFIG_RISCV_ISA_EXT_M
        AND CONFIG_RISCV_ISA_EXT_C AND NOT CONFIG_FLOAT_HARD))
@@ -47,7 +56,9 @@ elseif(CONFIG_CPU_CORTEX_M23)
   set(target thumbv8m.base-none-eabi)
 elseif(CONFIG_ARMV8_M_MAINLINE)
   set(target thumbv8m.main-none-${float_abi})
-elseif(NOT CMAKE_CROSSCOMPILING)
+elseif(CONFIG_ARCH_POSIX AND NOT CONFIG_64BIT)
+  set(target i686-unknown-linux-gnu)
+elseif(CONFIG_ARCH_POSIX OR CONFIG_IDF_TARGET_LINUX OR NOT CMAKE_CROSSCOMPILING)
   execute_process(COMMAND rustc --print host-tuple OUTPUT_VARIABLE target OUTPUT_STRIP_TRAILING_WHITESPACE)
 endif()
 if(NOT target)
@@ -58,16 +69,13 @@ add_library(quorate INTERFACE)
 target_include_directories(quorate INTERFACE ${CMAKE_CURRENT_LIST_DIR}/include)
 
 set(environment CARGO_PROFILE_RELEASE_OPT_LEVEL=s CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
-                CARGO_PROFILE_RELEASE_PANIC=abort)
-if(CMAKE_CROSSCOMPILING)
-  list(APPEND environment CARGO_PROFILE_RELEASE_LTO=fat)
-endif()
+                CARGO_PROFILE_RELEASE_PANIC=abort CARGO_PROFILE_RELEASE_LTO=fat)
 foreach(size STATE_BYTES STATE_VERSION COMMAND_BYTES WINDOW_BYTES FRAME_BYTES MTU_BYTES MEMBERS
              FLASH_WORD_BYTES FLASH_PAGE_BYTES NODE_BYTES)
   if(DEFINED CONFIG_QUORATE_${size})
     set(QUORATE_${size} ${CONFIG_QUORATE_${size}})
   endif()
-  if(DEFINED QUORATE_${size})
+  if(DEFINED QUORATE_${size} AND NOT "${size}=${QUORATE_${size}}" STREQUAL "NODE_BYTES=0")
     # Cargo needs a decimal number.
     math(EXPR value "${QUORATE_${size}}")
     list(APPEND environment QUORATE_${size}=${value})
@@ -84,14 +92,18 @@ if(NOT QUORATE_CARGO_DIR)
 endif()
 # Cargo and the linker run in different folders.
 get_filename_component(QUORATE_CARGO_DIR ${QUORATE_CARGO_DIR} ABSOLUTE BASE_DIR ${CMAKE_BINARY_DIR})
-set(library ${QUORATE_CARGO_DIR}/${target}/release/libraft_c.a)
+set(archive ${QUORATE_CARGO_DIR}/${target}/release/libraft_c.a)
+set(library ${CMAKE_CURRENT_BINARY_DIR}/libquorate.a)
 # It always runs, because only cargo knows what is out of date.
 add_custom_target(quorate_cargo
   COMMAND ${CMAKE_COMMAND} -E env ${environment}
           ${cargo} --release --locked --features standalone --crate-type staticlib
           --target ${target} --target-dir ${QUORATE_CARGO_DIR}
-  WORKING_DIRECTORY ${CMAKE_CURRENT_LIST_DIR}
-  BYPRODUCTS ${library}
+  COMMAND ${CMAKE_COMMAND} -E chdir ${CMAKE_CURRENT_BINARY_DIR}
+          ${CMAKE_COMMAND} -DAR=${CMAKE_AR} -DOBJCOPY=${CMAKE_OBJCOPY} -DRUST_TARGET=${target}
+          -DFROM=${archive} -DTO=${library} -P ${source}/archive.cmake
+  WORKING_DIRECTORY ${source}
+  BYPRODUCTS ${archive} ${library}
   USES_TERMINAL VERBATIM)
 add_dependencies(quorate quorate_cargo)
 target_link_libraries(quorate INTERFACE ${library})

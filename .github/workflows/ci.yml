@@ -35,7 +35,7 @@ jobs:
           - name: files
             command: cargo xtask files s3-clients mishaps deploy
           - name: manual
-            command: cargo xtask clients course c-api ntp playground
+            command: cargo xtask clients course c-api c-samples ntp playground
           - name: models
             command: cargo xtask simulate simulate-long proof loom
           - name: firmware

@@ -16,11 +16,12 @@ endif()
 add_subdirectory(.. quorate)
 
 add_compile_options(-std=c99 -O1 -g -Wall -Wextra -Wpedantic -Werror -Wa,-I${CMAKE_CURRENT_LIST_DIR})
+add_link_options(LINKER:--fatal-warnings)
 link_libraries(quorate)
 if(CMAKE_CROSSCOMPILING)
   add_executable(cases boards.c history.c cases.c qemu.c)
-  target_link_options(cases PRIVATE -nostdlib
-                      LINKER:--gc-sections,--section-start=.vectors=0,-u,vectors,-e,reset,-z,noexecstack)
+  target_link_options(cases PRIVATE -nostartfiles
+                      LINKER:--gc-sections,--section-start=.vectors=0,-u,vectors,-e,reset)
   return()
 endif()
 

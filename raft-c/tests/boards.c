@@ -116,6 +116,7 @@ static int on_write(void *it, uint32_t at, const void *from, size_t len) {
 
 static int on_erase(void *it, uint32_t at, size_t len) {
     uint8_t *flash = flash_at(it, at, len, QUORATE_FLASH_PAGE_BYTES);
+    if (flash && polled->has_large_sectors) flash -= at % (2 * len), len *= 2;
     if (flash) __builtin_memset(flash, 0xff, before_cut(it, len));
     return !flash || polled->has_lost_power;
 }
@@ -124,7 +125,7 @@ static int on_send(void *it, uint8_t to, const void *frame, size_t len) {
     reenter(0);
     CHECK(it == polled && len <= QUORATE_MTU_BYTES && to >= 1 && to <= 2 * BOARDS);
     if (polled->has_lost_power || tail - head == QUEUE) return 1;
-    if (draw() % 256 < loss) return reached.lost++, 0;
+    if (draw() % 256 < loss || polled->is_mute) return reached.lost++, 0;
     uint32_t at = tail++ % QUEUE;
     queue[at].from = polled->config.id, queue[at].to = to, queue[at].len = len;
     __builtin_memcpy(queue[at].bytes, frame, len);
@@ -205,7 +206,7 @@ void poll_board(board *it) {
     polled = it;
     it->error = quorate_poll(&it->node, now_us, &it->wake_us);
     CHECK(it->wake_us >= now_us);
-    while (!it->ignores_events && quorate_next_event(&it->node, &event) == 1)
+    while (!it->ignores_events && quorate_next_any_event(&it->node, &event) == 1)
         it->events |= 1u << event.kind, it->detail = event.detail;
     if (it->has_lost_power) {
         __builtin_memset(&it->node, 0, sizeof it->node);

@@ -159,7 +159,7 @@ static void later_events_do_not_displace_the_removal(void) {
     for (int round = 0; round < 5; round++) restart(other), run(12000);
     it->ignores_events = false, it->events = 0;
     poll_board(it);
-    CHECK(it->events == (1u << QUORATE_EVENT_REMOVED | 1u << QUORATE_EVENT_UNAUTHENTIC));
+    CHECK(it->events == (1u << QUORATE_EVENT_REMOVED | 1u << QUORATE_EVENT_UNAUTHENTIC | 1u << QUORATE_EVENT_NOT_CURRENT));
 }
 
 static void erased_board_rejoins_and_an_old_image_stops_until_it_forgets(void) {
@@ -257,6 +257,25 @@ static void board_that_was_cut_off_stayed_current(void) {
     for (board *it = boards; it < boards + BOARDS; it++) CHECK(status(it).is_current);
 }
 
+static void board_that_is_not_heard_stops_being_current(void) {
+    quorate_event event;
+    check_convergence(), run(5000);
+    board *it = &boards[status(first).leader % BOARDS];
+    it->is_mute = it->ignores_events = true, run(3000);
+    CHECK(!status(it).is_current && status(it).leader != QUORATE_NOBODY);
+    while (quorate_next_event(&it->node, &event) == 1) CHECK(event.kind != QUORATE_EVENT_NOT_CURRENT);
+    CHECK(quorate_next_any_event(&it->node, &event) == 1 && event.kind == QUORATE_EVENT_NOT_CURRENT);
+    CHECK(*quorate_event_text(event.kind) == 't');
+    it->is_mute = false, run(5000);
+    CHECK(status(it).is_current);
+}
+
+static void sectors_larger_than_the_page_are_refused_at_the_first_start(void) {
+    first->has_large_sectors = true;
+    erase(first), run(1);
+    CHECK(first->error == QUORATE_ERR_PAGES);
+}
+
 static void removed_board_looked_like_a_voter_and_could_not_forget(void) {
     for (int round = 0; round < 3; round++) {
         check_convergence(), run(5000);
@@ -323,6 +342,8 @@ void cases(void) {
     CASE(erased_sole_seed_ran_a_second_group);
     CASE(erased_board_asked_only_seeds_that_were_gone);
     CASE(board_that_was_cut_off_stayed_current);
+    CASE(board_that_is_not_heard_stops_being_current);
+    CASE(sectors_larger_than_the_page_are_refused_at_the_first_start);
     CASE(removed_board_looked_like_a_voter_and_could_not_forget);
     CASE(lost_majority_was_not_reported);
     CASE(key_was_retired_on_trial);

@@ -1,4 +1,4 @@
-/* The tests on QEMU's Cortex-M4F, without a C library. They also measure the stack. */
+/* The tests on QEMU's Cortex-M4F; of the C library they use only memcpy and its kin. They also measure the stack. */
 #include "boards.h"
 
 enum { WRITE0 = 4, EXIT = 0x18, SUCCESS = 0x20026, STACK_WORDS = 4096, PAINT = 0x5a5a5a5a };

@@ -1,5 +1,7 @@
 //! Builds raft-c with CMake as a user does, and runs its C tests on the host and in QEMU.
 
+pub(crate) mod samples;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -46,6 +48,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     // This one is last, so that the manual's program finds its library built.
     let old = build(context, "old", &cargo, &[&fuzzer], &variables)?;
 
+    check_symbols(&old)?;
+
     let (seed, factor) = seeds()?;
     let count = HISTORIES * factor / 2;
     for (folder, first) in [(&old, seed), (&next, seed + count)] {
@@ -64,6 +68,22 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     blocks::run(context, "c_api", &variables)
 }
 
+/// A symbol that the library defines replaces the program's own, or that of its C library.
+fn check_symbols(folder: &Path) -> Result<()> {
+    let mut nm = Command::new("nm");
+    nm.args(["--defined-only", "--extern-only", "--just-symbols"]);
+    let (_, symbols) = tools::capture(nm.arg(folder.join("quorate/libquorate.a")))?;
+    let (own, mut others): (Vec<_>, Vec<_>) =
+        symbols.lines().partition(|it| it.starts_with("quorate_"));
+    // A name with a dot is that of an object, or one that C cannot write.
+    others.retain(|it| !it.is_empty() && !it.contains('.') && !it.contains("asan_"));
+    ensure!(
+        own.contains(&"quorate_init") && others.is_empty(),
+        "the library must define the functions of its header, and not {others:?}"
+    );
+    Ok(())
+}
+
 /// The first seed, and by how much to multiply the runs. Each slice of the soak test has its own.
 fn seeds() -> Result<(u32, u32)> {
     let Ok(slice) = std::env::var("SOAK") else {
@@ -76,6 +96,9 @@ fn seeds() -> Result<(u32, u32)> {
 /// A part of the step `boards`.
 pub(crate) fn in_qemu(context: &Context) -> Result<()> {
     tools::program("arm-none-eabi-gcc", "gcc-arm-none-eabi")?;
+    if !Path::new("/usr/lib/arm-none-eabi/newlib").exists() {
+        tools::debian(&["libnewlib-arm-none-eabi"])?;
+    }
     let mut rustc = Command::new("rustc");
     rustc.args(["--print", "target-libdir", "--target", CORTEX_M4]);
     let (_, libraries) = tools::capture(&mut rustc)?;
@@ -92,6 +115,7 @@ pub(crate) fn in_qemu(context: &Context) -> Result<()> {
     ];
     let cargo = cargo_folder(context, "qemu");
     let folder = build(context, "qemu", &cargo, &options, &[])?;
+    check_symbols(&folder)?;
     let mut board = emulator("mps2-an386", &folder, &folder.join("cases"));
     let (code, output) = boards::emulated(&mut board, 5 * boards::HANG)?;
     ensure!(code == Some(0), "raft-c ended with {code:?}:\n{output}");

@@ -205,6 +205,11 @@ pub(crate) const STEPS: &[Step] = &[
         run: c_api::step,
     },
     Step {
+        word: "c-samples",
+        what: "raft-c's samples build with the SDKs in FREERTOS_PATH and IDF_PATH, and survive kills",
+        run: c_api::samples::step,
+    },
+    Step {
         word: "ntp",
         what: "the NTP client recovers a known error from a real server",
         run: ntp,
@@ -263,6 +268,7 @@ pub(crate) const LONG: &[&str] = &[
     "features",
     "s3-clients",
     "clients",
+    "c-samples",
     "course",
     "doc",
     "bench",

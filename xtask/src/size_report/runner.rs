@@ -37,7 +37,7 @@ default = ["raft-driver/default", "dep:raft-c"]
 "#;
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
-const BUDGET_BYTES: u64 = 114_000;
+const BUDGET_BYTES: u64 = 116_000;
 /// The most that the first program of raft-c may add to that runner.
 const C_BUDGET_BYTES: u64 = 3_072;
 
@@ -65,7 +65,8 @@ const C_PROGRAMS: [(&str, &str); 2] = [
     ),
     (
         "`raft-c` with all its functions and error texts",
-        "preset cancel status next_event confirm_update retire_old_key forget deinit strerror",
+        "preset cancel status next_event next_any_event confirm_update retire_old_key forget deinit \
+         strerror event_text",
     ),
 ];
 /// The negative control: a future with another panic.

@@ -1,0 +1,10 @@
+set(common ../../common)
+set(requires raft-c esp_partition)
+if(IDF_TARGET STREQUAL "linux")
+  set(board linux.c)
+else()
+  set(board wifi.c)
+  list(APPEND requires esp_event esp_netif esp_wifi lwip nvs_flash)
+endif()
+idf_component_register(SRCS main.c ${board} ${common}/app.c ${common}/freertos.c ${common}/node.c
+                       INCLUDE_DIRS ${common} REQUIRES ${requires})

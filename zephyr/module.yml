@@ -1,0 +1,4 @@
+name: quorate
+build:
+  cmake: raft-c
+  kconfig: raft-c/Kconfig
