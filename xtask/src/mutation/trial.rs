@@ -13,9 +13,9 @@ use crate::tools::{TICK, process_time};
 /// How much longer than its budget a checker may take for its last try, in processor time.
 const GRACE: Duration = Duration::from_secs(20);
 
-/// The CPU time limit of a test program. Most take under a second, and the models of `paxos-core`
-/// several.
-const TESTS_TIME: Duration = Duration::from_secs(30);
+/// A test program that takes this much CPU time hangs. Those of `raft-core` and `paxos-core` take
+/// about half a minute.
+const TESTS_TIME: Duration = Duration::from_secs(120);
 
 /// The factor by which elapsed time may exceed CPU time on a busy machine.
 const BUSY: u32 = 20;
