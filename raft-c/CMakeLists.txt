@@ -69,7 +69,14 @@ add_library(quorate INTERFACE)
 target_include_directories(quorate INTERFACE ${CMAKE_CURRENT_LIST_DIR}/include)
 
 set(environment CARGO_PROFILE_RELEASE_OPT_LEVEL=s CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
-                CARGO_PROFILE_RELEASE_PANIC=abort CARGO_PROFILE_RELEASE_LTO=fat)
+                CARGO_PROFILE_RELEASE_PANIC=abort)
+# LTO makes one object of the library. Coverage counters do not link after it, so a build with
+# sanitizers takes cargo's whole archive.
+set(is_whole ON)
+if(NOT "$ENV{RUSTFLAGS}" MATCHES "sanitizer")
+  set(is_whole OFF)
+  list(APPEND environment CARGO_PROFILE_RELEASE_LTO=fat)
+endif()
 foreach(size STATE_BYTES STATE_VERSION COMMAND_BYTES WINDOW_BYTES FRAME_BYTES MTU_BYTES MEMBERS
              FLASH_WORD_BYTES FLASH_PAGE_BYTES NODE_BYTES)
   if(DEFINED CONFIG_QUORATE_${size})
@@ -101,7 +108,7 @@ add_custom_target(quorate_cargo
           --target ${target} --target-dir ${QUORATE_CARGO_DIR}
   COMMAND ${CMAKE_COMMAND} -E chdir ${CMAKE_CURRENT_BINARY_DIR}
           ${CMAKE_COMMAND} -DAR=${CMAKE_AR} -DOBJCOPY=${CMAKE_OBJCOPY} -DRUST_TARGET=${target}
-          -DFROM=${archive} -DTO=${library} -P ${source}/archive.cmake
+          -DIS_WHOLE=${is_whole} -DFROM=${archive} -DTO=${library} -P ${source}/archive.cmake
   WORKING_DIRECTORY ${source}
   BYPRODUCTS ${archive} ${library}
   USES_TERMINAL VERBATIM)

@@ -48,7 +48,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     // This one is last, so that the manual's program finds its library built.
     let old = build(context, "old", &cargo, &[&fuzzer], &variables)?;
 
-    check_symbols(&old)?;
+    let plain = cargo_folder(context, "plain");
+    check_symbols(&build(context, "plain", &plain, &[NEXT_FIRMWARE], &[])?)?;
 
     let (seed, factor) = seeds()?;
     let count = HISTORIES * factor / 2;
@@ -76,7 +77,7 @@ fn check_symbols(folder: &Path) -> Result<()> {
     let (own, mut others): (Vec<_>, Vec<_>) =
         symbols.lines().partition(|it| it.starts_with("quorate_"));
     // A name with a dot is that of an object, or one that C cannot write.
-    others.retain(|it| !it.is_empty() && !it.contains('.') && !it.contains("asan_"));
+    others.retain(|it| !it.is_empty() && !it.contains('.'));
     ensure!(
         own.contains(&"quorate_init") && others.is_empty(),
         "the library must define the functions of its header, and not {others:?}"
