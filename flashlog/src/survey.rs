@@ -192,8 +192,9 @@ both!(
             let middle = layout.middle_page();
             let (mut fill, mut page) = (None, 0);
             while page < layout.pages {
-                let is_expected = |offset, stored| {
-                    let is_probed = page == middle && (offset == 0 || offset == layout.field_bytes);
+                let is_expected = |offset: u32, stored| {
+                    // This covers the padding of the probe's fields too.
+                    let is_probed = page == middle && offset < 2 * layout.field_bytes;
                     is_probed && is_part_of(PROBE, stored)
                         || page == 0 && is_part_of_first_open(&layout, offset, stored)
                 };
