@@ -50,7 +50,7 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     let [other, third] = [(first + 1) % 3, (first + 2) % 3];
     let led = format!("led by node {} in term ", nodes[first].id);
     assert!(lines[0].contains(&led), "{lines:?}");
-    assert_eq!(lines.len(), 5, "{lines:?}");
+    assert_eq!(lines.len(), 6, "{lines:?}");
 
     nodes[other].kill();
     for number in 0..20 {
@@ -72,7 +72,7 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     remove(&nodes, nodes[other].id);
     wait_for("two rows", || {
         let lines = status(&nodes[first]);
-        (lines.len() == 4 && row(&lines, nodes[other].id).is_none()).then_some(())
+        (lines.len() == 5 && row(&lines, nodes[other].id).is_none()).then_some(())
     });
     // It comes back as a new node.
     std::fs::remove_dir_all(&nodes[other].directory).unwrap();

@@ -104,8 +104,8 @@ impl Soundness {
         let is_unsafe = !unsound.is_empty() && 2 * unsound.len() >= remaining.len();
         (is_unsafe && voters().any(|voter| voter == id)).then(|| {
             format!(
-                "ERR the voters after this change would have no majority, because the nodes \
-                 {unsound:?} are not sound; repair or remove those first"
+                "ERR of the voters after this change the nodes {unsound:?} are not sound, and the \
+                 others are no majority; repair or remove those first"
             )
         })
     }
