@@ -238,7 +238,8 @@ async fn a_server_may_stop_only_while_the_names_and_the_chunks_can_do_without_it
         };
         cluster.until(is_refused).await?;
     }
-    assert!(monitor(&cluster.servers[&1], "/ok-to-stop").await.is_err());
+    let answer = monitor(&cluster.servers[&1], "/ok-to-stop").await?;
+    assert!(answer.contains(" 503 "), "{answer}");
     Ok(())
 }
 
