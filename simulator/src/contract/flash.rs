@@ -249,8 +249,13 @@ impl<const WORD: usize, const PAGE: usize, const READ: usize> ReadNorFlash
             return Err(NorFlashErrorKind::Other);
         }
         cells.reads += 1;
-        for (byte, place) in bytes.iter_mut().zip(offset as usize..) {
-            *byte = cells.look(place);
+        let places = offset as usize..offset as usize + bytes.len();
+        bytes.copy_from_slice(&cells.bytes[places.clone()]);
+        // Power-cut tests spend much of their time here, and nearly all bits are firm.
+        if cells.loose[places.clone()].iter().any(|&bits| bits != 0) {
+            for (byte, place) in bytes.iter_mut().zip(places) {
+                *byte = cells.look(place);
+            }
         }
         Ok(())
     }
