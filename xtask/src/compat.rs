@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 
+use crate::lints;
 use crate::tools::{self, Context, skip};
 use crate::unit::{self, Tiers};
 use crate::usable;
@@ -191,20 +192,20 @@ fn promised(context: &Context, name: &str) -> Result<BTreeSet<String>> {
 
 /// Has rustdoc describe the libraries in JSON, with all their features.
 fn describe(context: &Context, libraries: &[Package]) -> Result<()> {
-    let mut cargo = context.cargo(&["doc", "--no-deps", "--lib", "--all-features"]);
-    cargo
-        .args(workspace::selection(libraries))
-        .env("CARGO_TARGET_DIR", context.target.join("promises"))
-        .env("RUSTDOCFLAGS", "-Zunstable-options --output-format=json")
-        // A stable compiler writes JSON only with this.
-        .env("RUSTC_BOOTSTRAP", "1");
-    context.run(&mut cargo)
+    let names: Vec<_> = libraries.iter().map(|it| it.name.as_str()).collect();
+    // The script skips the other members. A stable compiler writes JSON only with the variable.
+    let script = format!(
+        "#!/bin/sh\ncase $CARGO_PKG_NAME in ''|{}) ;; *) exit 0;; esac\n\
+         RUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --output-format=json \"$@\"\n",
+        names.join("|")
+    );
+    lints::rustdoc(context, &script, &["--lib"])
 }
 
 /// The path of the rustdoc JSON that [`describe`] writes for a library.
 fn description(context: &Context, name: &str) -> PathBuf {
-    let file = format!("promises/doc/{}.json", name.replace('-', "_"));
-    context.target.join(file)
+    let file = format!("doc/{}.json", name.replace('-', "_"));
+    context.target.join(lints::FOLDER).join(file)
 }
 
 /// What a library offers now: its items, its features, and the folders in which it can be found.

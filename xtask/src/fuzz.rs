@@ -25,8 +25,7 @@ const FLAGS: &str = "--cfg fuzzing -Cpasses=sancov-module \
 
 /// Replays the corpora without libFuzzer, unoptimised. kv's tests replay its own.
 pub(crate) fn replay(context: &Context) -> Result<()> {
-    let mut cargo = context.cargo(&["test", "--manifest-path", MANIFEST, "--lib", "--test=*"]);
-    context.stream(cargo.env("CARGO_PROFILE_DEV_DEBUG", "false"))
+    context.stream(&mut context.cargo(&["test", "--manifest-path", MANIFEST, "--lib", "--test=*"]))
 }
 
 pub(crate) fn step(context: &Context) -> Result<()> {

@@ -1,4 +1,5 @@
-//! The steps `clippy` and `doc`. Both check the crates with the same settings, and share that work.
+//! The steps `clippy` and `doc`. They and `compat` check the crates with the same settings, and
+//! share that work.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,12 +18,15 @@ const CLIPPY: [(&str, &str); 2] = [
     ("CLIPPY_ARGS", "-Dwarnings"),
 ];
 
+/// A target folder of their own, so that the tests never wait for its lock.
+pub(crate) const FOLDER: &str = "lints";
+
 const OTHER_SYSTEMS: [&str; 2] = ["x86_64-pc-windows-msvc", "aarch64-apple-darwin"];
 
 /// A rustdoc wrapper that reports all warnings and writes no pages. Only rustdoc gets the variable,
 /// because it would make cargo rebuild many crates.
 const RUSTDOC: &str =
-    "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check \"$@\"\n";
+    "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check -Dwarnings \"$@\"\n";
 
 pub(crate) fn clippy(context: &Context) -> Result<()> {
     warning_fails_the_check(context)?;
@@ -69,17 +73,21 @@ fn other_systems(context: &Context) -> Result<()> {
 
 /// Includes private items, which gives all the warnings of a public build too.
 pub(crate) fn doc(context: &Context) -> Result<()> {
-    let scratch = Scratch::new("doc")?;
-    let rustdoc = scratch.script("rustdoc", RUSTDOC)?;
-    // Apart, because a program may have the name of its library. With an example, cargo takes the features of `--all-targets`.
+    // Apart, because a program may have the name of its library.
     for targets in ["--bins", "--lib"] {
-        let mut cargo = cargo(context, &["doc", "--no-deps", "--all-features", targets]);
-        cargo.args(["--document-private-items", "--example", unit::SMALL_EXAMPLE]);
-        cargo.args(selection(context)?);
-        cargo.env("RUSTDOC", &rustdoc);
-        context.run(cargo.env("RUSTDOCFLAGS", "-D warnings"))?;
+        rustdoc(context, RUSTDOC, &[targets, "--document-private-items"])?;
     }
     Ok(())
+}
+
+/// Runs `cargo doc` with a script in place of rustdoc, on the crates as [`clippy`] has checked them.
+pub(crate) fn rustdoc(context: &Context, script: &str, options: &[&str]) -> Result<()> {
+    let scratch = Scratch::new("doc")?;
+    let mut cargo = cargo(context, &["doc", "--no-deps", "--all-features"]);
+    // With an example, cargo takes the features of `--all-targets`.
+    cargo.args(options).args(["--example", unit::SMALL_EXAMPLE]);
+    cargo.args(selection(context)?);
+    context.run(cargo.env("RUSTDOC", scratch.script("rustdoc", script)?))
 }
 
 /// These members together, so that what they share is checked once.
@@ -93,6 +101,7 @@ fn selection(context: &Context) -> Result<Vec<String>> {
 fn cargo(context: &Context, words: &[&str]) -> Command {
     let mut cargo = context.cargo(words);
     cargo.envs(CLIPPY);
+    cargo.env("CARGO_TARGET_DIR", context.target.join(FOLDER));
     cargo
 }
 

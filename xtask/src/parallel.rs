@@ -26,7 +26,7 @@ pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
 /// is the last of all, because its many small programs keep every processor busy.
 const APART: [(&str, &[&str]); 2] = [
     (
-        "5",
+        "10",
         &[
             "clippy",
             "doc",

@@ -421,7 +421,7 @@ fn ntp(context: &Context) -> Result<()> {
 /// Its own target directory, since the flag rebuilds every dependency.
 fn loom(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test"]);
-    cargo.arg(unit::OPTIMISED);
+    cargo.args(unit::OPTIMISED);
     cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg loom");
     context.stream(cargo.env("CARGO_TARGET_DIR", context.target.join("loom")))
 }

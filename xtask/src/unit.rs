@@ -12,7 +12,11 @@ use crate::workspace::{self, Package};
 
 /// An example of `raft-core` that builds quickly.
 pub(crate) const SMALL_EXAMPLE: &str = "append_header";
-pub(crate) const OPTIMISED: &str = "--config=.cargo/optimised.toml";
+const PROFILES: &str = "--config=.cargo/optimised.toml";
+/// `cargo test-all` does without it, because it needs a Unix shell.
+const WRAPPER: &str = "--config=build.rustc-workspace-wrapper='.cargo/ci-rustc'";
+/// The flags of the optimised build.
+pub(crate) const OPTIMISED: [&str; 2] = [PROFILES, WRAPPER];
 /// The test program that runs raft-driver's tests on paxos-driver.
 const ON_PAXOS: &str = "on_paxos";
 /// The test program of the file store.
@@ -40,14 +44,14 @@ impl Tiers {
 /// have other features, and cargo would build everything again.
 pub(crate) fn optimised(context: &Context, tiers: Tiers, words: &[&str]) -> Result<Command> {
     let mut cargo = context.cargo(words);
-    cargo.args([OPTIMISED, tiers.flag()]);
+    cargo.args(OPTIMISED).arg(tiers.flag());
     cargo.args(workspace::selection(&workspace::tested(context)?));
     Ok(cargo)
 }
 
 /// The flags that make `cargo test -p PACKAGE` run the package's slow tests too, optimised.
 pub(crate) fn with_slow_tests(context: &Context, package: &str) -> Result<Vec<&'static str>> {
-    let mut flags = vec![OPTIMISED];
+    let mut flags = vec![PROFILES];
     // Cargo refuses the features of a crate that the package does not depend on.
     let is_marked = |it: &Package| it.name == package && has_marks(it);
     if workspace::packages(context)?.iter().any(is_marked) {
@@ -190,14 +194,8 @@ pub(crate) fn test_programs(
 /// because other members would turn features on.
 pub(crate) fn without_features(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test", "--no-default-features"]);
-    cargo.args([
-        "-p",
-        "clocks",
-        "-p",
-        "raft-core",
-        OPTIMISED,
-        Tiers::QuickAndSlow.flag(),
-    ]);
+    cargo.args(["-p", "clocks", "-p", "raft-core"]);
+    cargo.args(OPTIMISED).arg(Tiers::QuickAndSlow.flag());
     // The compile-fail tests do not depend on features.
     context.stream(cargo.args(["--", "--skip", "promises_cannot_be_forged"]))?;
     without_parts(context)
