@@ -124,7 +124,7 @@ impl SimulatedDirectory {
         let state = &mut *self.state();
         for file in state.files.values_mut() {
             if draw(2) == 0 {
-                file.durable.resize(file.seen.len(), 0);
+                set_len(&mut file.durable, file.seen.len());
             }
             let len = file.seen.len().min(file.durable.len());
             for block in std::mem::take(&mut file.dirty_blocks) {
@@ -179,6 +179,13 @@ impl SimulatedDirectory {
             false => Ok(state),
         }
     }
+}
+
+/// Truncates a file, or extends it with zeros. `Vec::resize` would write them one at a time in the
+/// builds that tests use.
+fn set_len(contents: &mut Vec<u8>, len: usize) {
+    contents.truncate(len);
+    contents.extend_from_slice(&vec![0; len - contents.len()]);
 }
 
 fn injected() -> Error {
@@ -260,7 +267,7 @@ impl Directory for SimulatedDirectory {
             {
                 return Err(ErrorKind::StorageFull.into());
             }
-            file.seen.resize(end, 0);
+            set_len(&mut file.seen, end);
         }
         file.seen[start..end].copy_from_slice(bytes);
         file.dirty_blocks.extend(start / BLOCK..end.div_ceil(BLOCK));
@@ -278,7 +285,7 @@ impl Directory for SimulatedDirectory {
             return Err(injected());
         }
         let len = file.seen.len();
-        file.durable.resize(len, 0);
+        set_len(&mut file.durable, len);
         for block in std::mem::take(&mut file.dirty_blocks) {
             let range = (block * BLOCK).min(len)..((block + 1) * BLOCK).min(len);
             file.durable[range.clone()].copy_from_slice(&file.seen[range]);

@@ -62,6 +62,13 @@ struct Image {
     contents: BTreeMap<u32, Vec<u8>>,
 }
 
+/// Truncates a file, or extends it with zeros. `Vec::resize` would write them one at a time in the
+/// builds that tests use.
+fn set_len(contents: &mut Vec<u8>, len: usize) {
+    contents.truncate(len);
+    contents.extend_from_slice(&vec![0; len - contents.len()]);
+}
+
 impl Image {
     fn apply(&mut self, operation: &Operation) {
         match operation {
@@ -71,7 +78,7 @@ impl Image {
                 bytes,
             } => self.put(*inode, *offset, bytes),
             Operation::SetLen { inode, len } => {
-                self.contents.entry(*inode).or_default().resize(*len, 0);
+                set_len(self.contents.entry(*inode).or_default(), *len);
             }
             Operation::Name {
                 name,
@@ -93,7 +100,7 @@ impl Image {
         let contents = self.contents.entry(inode).or_default();
         let end = offset + bytes.len();
         if contents.len() < end {
-            contents.resize(end, 0);
+            set_len(contents, end);
         }
         contents[offset..end].copy_from_slice(bytes);
     }
