@@ -21,13 +21,18 @@ fn version(node: &Node) -> Option<String> {
         .map(str::to_owned)
 }
 
-fn a_new_group_takes_every_command_while_a_member_is_down(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+/// A new group of three raises its version by itself, with one write.
+pub(crate) fn wait_for_latest_version(nodes: &[Node]) {
     let is_raised = |node: &Node| version(node).as_deref() == Some("7");
     wait_for("the latest version", || {
         nodes.iter().all(is_raised).then_some(())
     });
+}
+
+fn a_new_group_takes_every_command_while_a_member_is_down(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio(protocol, root.path());
+    wait_for_latest_version(&nodes);
     nodes.iter_mut().for_each(Node::kill);
     nodes[1..].iter_mut().for_each(Node::start);
     assert_eq!(

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use harness::monitoring::{Server, missing};
 
+use crate::disasters::wait_for_latest_version;
 use crate::support::{
     Node, expect, free_addresses, remove, run, set_at_leader, wait_for, with_one_leader,
 };
@@ -78,6 +79,7 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
             (status == 200).then_some(())
         });
     }
+    wait_for_latest_version(&nodes);
     let (first, (before, scrape)) = with_one_leader(&nodes, |first| {
         let before = sample(metrics[first], "kv_commit_seconds_count").unwrap();
         let mut client = nodes[first].connect();
