@@ -77,3 +77,25 @@ tests:
           - { labels: '{alertname="KvNearQuota"}', value: 1 }
           - { labels: '{alertname="CertificateExpires"}', value: 1 }
           - { labels: '{alertname="FilesChunksAtRisk"}', value: 1 }
+
+  - name: the released recording rules list each member once
+    interval: 1m
+    input_series:
+      - { series: 'raft_role{job="kv", instance="a", role="leader"}', values: 1x2 }
+      - { series: 'raft_is_leader{job="kv", instance="a"}', values: 1x2 }
+      - { series: 'raft_peer_connected{job="kv", instance="a", peer="2"}', values: 1x2 }
+      - { series: 'raft_peer_voter{job="kv", instance="a", peer="2"}', values: 1x2 }
+      - { series: 'raft_member_voter{job="kv", instance="a", member="2"}', values: 1x2 }
+      - { series: 'raft_is_leader{job="files", instance="b"}', values: 1x2 }
+      - { series: 'raft_member_voter{job="files", instance="b", member="1"}', values: 1x2 }
+    promql_expr_test:
+      - expr: member:up
+        eval_time: 1m
+        exp_samples:
+          - { labels: 'member:up{job="kv", member="2", peer="2", self="excluded"}', value: 1 }
+          - { labels: 'member:up{job="files", member="1"}', value: 0 }
+      - expr: job:voters
+        eval_time: 1m
+        exp_samples:
+          - { labels: 'job:voters{job="kv"}', value: 2 }
+          - { labels: 'job:voters{job="files"}', value: 1 }
