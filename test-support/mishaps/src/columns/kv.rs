@@ -158,7 +158,7 @@ impl Program for Kv {
     }
 
     fn tls_ports(&self, node: &Node) -> Vec<SocketAddr> {
-        vec![node.contact.client]
+        vec![node.contact.client, node.contact.metrics]
     }
 
     fn metrics(&self, node: &Node) -> Option<Result<String>> {
