@@ -5,6 +5,8 @@
 //! possible. The leader keeps no state about it, so a new leader continues where the old one
 //! stopped.
 //!
+//! These rules make that safe:
+//!
 //! - *Only one group*: the seed with the lowest id bootstraps it, once all other seeds have
 //!   recently answered that they are blank (have empty storage). So a seed that lost its disk waits
 //!   instead of creating a second group.
@@ -20,6 +22,7 @@
 //!   requester's stamp, a nonce that is specific to its incarnation and valid for the current and
 //!   the previous period. [`Pace`] defines all intervals.
 
+mod exchange;
 mod founders;
 mod leader;
 mod machine;
@@ -28,8 +31,9 @@ mod pace;
 use clocks::{Duration, Instant};
 use heapless::Vec;
 use quorum::NodeId;
-use raft_core::error::RestoreError;
-use raft_core::{EntryKind, GroupId, Identity, LogIndex, Standing};
+#[cfg(feature = "std")]
+use raft_core::GroupId;
+use raft_core::{EntryKind, LogIndex, Standing};
 
 use crate::Origin;
 use crate::disk::low_half;
@@ -43,14 +47,17 @@ pub(crate) use machine::{Holder, Machine};
 pub(crate) use pace::Backoff;
 use pace::Pace;
 
+/// One node's progress in bootstrapping or joining its group.
 #[derive(Clone, Debug)]
 pub(crate) struct Admission<const N: usize> {
     id: NodeId,
+    /// Entropy for stamps and for a new incarnation. It is unrelated to `seeds`.
     seed: u64,
+    /// The seed nodes, which this node asks for its group.
     seeds: Vec<NodeId, N>,
     /// The leader as reported by other nodes, which need not be a seed. Initially this node.
     leader: NodeId,
-    /// When to ask again.
+    /// When to send the next request.
     next: Instant,
     pace: Pace,
     /// This incarnation's identity is durable.
@@ -73,6 +80,7 @@ enum Stage {
     /// The bootstrap seems unfinished, as inferred by another initial member or from storage of an
     /// earlier release. Nothing is stored, and a wrong guess only refuses commands.
     Forming,
+    /// The bootstrap has finished, or this node has no part in one.
     Formed,
 }
 
@@ -94,14 +102,15 @@ fn stamp(seed: u64, period: u64) -> u32 {
 
 /// The number of voters, in the incoming configuration if a change is in progress.
 fn voters<P: Protocol + ?Sized>(raft: &P) -> usize {
-    let seats = raft.members();
-    seats.filter(|seat| seat.standing.is_in_incoming()).count()
+    raft.members()
+        .filter(|seat| seat.standing.is_in_incoming())
+        .count()
 }
 
 /// Whether a joint configuration adds or removes a voter.
 fn changes_voters<P: Protocol + ?Sized>(raft: &P) -> bool {
     let mut standings = raft.members().map(|seat| seat.standing);
-    standings.any(|it| it.is_in_incoming() != it.is_in_outgoing())
+    standings.any(|standing| standing.is_in_incoming() != standing.is_in_outgoing())
 }
 
 impl<const N: usize> Admission<N> {
@@ -122,6 +131,8 @@ impl<const N: usize> Admission<N> {
         }
     }
 
+    /// The state of a node that is starting. If it already has a group, its log shows whether the
+    /// bootstrap may be unfinished.
     pub(crate) fn new<B, P: Holder<B>>(
         id: NodeId,
         seed: u64,
@@ -136,9 +147,11 @@ impl<const N: usize> Admission<N> {
             seeds: seeds.iter().copied().take(N).collect(),
             ..Admission::without_seeds(id, seed)
         };
+
         if let Some(raft) = machine.raft() {
             // Only an uncompacted log without commands can belong to an unfinished bootstrap.
-            let (first, last) = (raft.base().index.value() + 1, raft.last().index.value());
+            let first = raft.base().index.value() + 1;
+            let last = raft.last().index.value();
             let has_commands = raft.base().index > LogIndex::ZERO
                 || (first..=last).any(|index| {
                     let entry = raft.entry(LogIndex::new(index));
@@ -148,6 +161,7 @@ impl<const N: usize> Admission<N> {
             if admission.listed().len() > 1 && !has_commands && is_growing {
                 admission.stage = Stage::Forming;
             }
+
             admission.is_stored = true;
             admission.was_admitted = raft.was_member();
         }
@@ -160,6 +174,7 @@ impl<const N: usize> Admission<N> {
         self
     }
 
+    /// Enables backoff between requests. With `None`, the election timeout decides how far it goes.
     #[cfg(feature = "runner")]
     pub(crate) fn back_off(&mut self, backoff: Option<Backoff>) {
         self.pace.back_off(backoff);
@@ -201,8 +216,8 @@ impl<const N: usize> Admission<N> {
 
     /// The seeds, if this node is one of them. Other nodes use the seeds only as contacts.
     fn listed(&self) -> &[NodeId] {
-        let is_one = self.seeds.contains(&self.id);
-        if is_one { &self.seeds } else { &[] }
+        let is_seed = self.seeds.contains(&self.id);
+        if is_seed { &self.seeds } else { &[] }
     }
 
     /// Whether this incarnation is not admitted yet, or is a learner. A removed node does not ask
@@ -212,10 +227,11 @@ impl<const N: usize> Admission<N> {
         if self.is_in_doubt {
             return true;
         }
-        let mut seats = raft.members().peekable();
-        let is_unknown = seats.peek().is_none();
-        let own = seats.find(|seat| seat.identity == raft.identity());
-        own.map_or(is_unknown || !self.was_admitted, |seat| {
+
+        let mut members = raft.members().peekable();
+        let has_no_configuration = members.peek().is_none();
+        let own = members.find(|seat| seat.identity == raft.identity());
+        own.map_or(has_no_configuration || !self.was_admitted, |seat| {
             seat.standing == Standing::Learner
         })
     }
@@ -228,10 +244,12 @@ impl<const N: usize> Admission<N> {
         }
     }
 
+    /// Whether the bootstrap is unfinished, so that commands are refused.
     pub(crate) const fn is_bootstrapping(&self) -> bool {
         !matches!(self.stage, Stage::Formed)
     }
 
+    /// Whether this is the bootstrap node, and it still has to store the initial members.
     pub(crate) const fn is_founding(&self) -> bool {
         matches!(self.stage, Stage::Founding)
     }
@@ -241,6 +259,7 @@ impl<const N: usize> Admission<N> {
         self.stage = Stage::Formed;
     }
 
+    /// Whether this incarnation's identity is durable.
     #[cfg(feature = "std")]
     pub(crate) const fn is_stored(&self) -> bool {
         self.is_stored
@@ -268,6 +287,7 @@ impl<const N: usize> Admission<N> {
         }
     }
 
+    /// A record has become durable, and with it this incarnation's identity.
     pub(crate) const fn note_stored(&mut self) {
         self.is_stored = true;
     }
@@ -284,197 +304,15 @@ impl<const N: usize> Admission<N> {
         }
     }
 
+    /// When the next request is due, if this node still has to send any.
     pub(crate) fn deadline<P: Protocol + ?Sized>(&self, raft: Option<&P>) -> Option<Instant> {
         let is_waiting =
             !self.seeds.is_empty() && raft.is_none_or(|raft| self.wants_admission(raft));
         is_waiting.then_some(self.next)
     }
-
-    /// Whether this is the lowest seed, and all others have recently reported empty storage.
-    fn may_found(&self, blanks: &Blanks<N>, now: Instant) -> bool {
-        let mut founders = self.listed().iter().zip(&blanks.0).peekable();
-        let is_ready = |(seed, until): (&NodeId, &Instant)| {
-            *seed == self.id || *seed > self.id && now < *until
-        };
-        founders.peek().is_some() && founders.all(is_ready)
-    }
-
-    fn note_blank(&self, blanks: &mut Blanks<N>, from: NodeId, now: Instant) {
-        let seeds = self.seeds.iter().zip(&mut blanks.0);
-        for (_, until) in seeds.filter(|(seed, _)| **seed == from) {
-            *until = now.saturating_add(self.pace.answer_lifetime());
-        }
-    }
-
-    /// Joins `group`, or bootstraps a new group if it is `None`.
-    fn begin<B, P: Holder<B>>(
-        &mut self,
-        machine: &mut Machine<B, P, N>,
-        group: Option<GroupId>,
-        now: Instant,
-    ) -> Result<(), RestoreError> {
-        let Some((config, raft)) = machine.leave_blank() else {
-            return Ok(());
-        };
-        self.stage = match group {
-            _ if self.listed().len() < 2 => Stage::Formed,
-            None => Stage::Founding,
-            Some(_) => Stage::Forming,
-        };
-        self.pace.restart();
-        match group {
-            None => raft.found_in(config, self.seed, now),
-            Some(group) => raft.join_in(config, group, self.seed, now),
-        }
-    }
-
-    /// Handles an admission message. Returns the joining node that this node, as the leader, is to
-    /// [`admit`].
-    pub(crate) fn meet<B, P: Holder<B>>(
-        &mut self,
-        machine: &mut Machine<B, P, N>,
-        now: Instant,
-        from: NodeId,
-        message: DriverMessage<'_>,
-        send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
-    ) -> Result<Option<Identity>, RestoreError> {
-        let (seed, period) = (self.seed, self.pace.period(now));
-        if let Some(position) = self.seeds.iter().position(|seed| *seed == from)
-            && self.pace.note_heard(position)
-        {
-            self.next = now;
-        }
-        let is_fresh = |given| {
-            [period, period.wrapping_sub(1)]
-                .map(|at| stamp(seed, at))
-                .contains(&given)
-        };
-        let raft = match machine {
-            Machine::Member(raft) => raft.get(),
-            Machine::Blank(_, blanks) => {
-                match message {
-                    DriverMessage::Blank { stamp } => {
-                        send(from, DriverMessage::BlankToo { stamp });
-                    }
-                    DriverMessage::BlankToo { stamp } if is_fresh(stamp) => {
-                        self.note_blank(blanks, from, now);
-                    }
-                    DriverMessage::Member { group, stamp, .. } => {
-                        // The stamp depends on the sender's incarnation and clock, so even a device
-                        // without an entropy source gets a new incarnation.
-                        self.seed = fnv1a(Some(self.seed), &stamp.to_le_bytes());
-                        self.next = now;
-                        self.begin(machine, Some(group), now)?;
-                    }
-                    _ => {}
-                }
-                return Ok(None);
-            }
-        };
-        let group = raft.group();
-        let leader = raft.leader().unwrap_or(self.id);
-        let redirect = DriverMessage::Member {
-            group,
-            stamp: stamp(seed, period),
-            leader,
-        };
-        let answer = match message {
-            // The requester derives its incarnation from this stamp, so it differs each time. A
-            // bootstrap node announces its group only once that is durable.
-            DriverMessage::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
-                DriverMessage::Member {
-                    group,
-                    stamp: stamp(seed, now.as_micros()),
-                    leader,
-                }
-            }
-            // A node must not be admitted under an incarnation that is not durable yet.
-            DriverMessage::Member {
-                group: other,
-                stamp,
-                leader,
-            } if other == group && self.is_stored && self.wants_admission(raft) => {
-                self.leader = leader;
-                if leader != from {
-                    // Wait for the next retry, or two nodes that name each other as leader would
-                    // keep this node busy.
-                    return Ok(None);
-                }
-                // The leader is reachable, and each request advances the admission one step.
-                self.pace.restart();
-                self.next = self.next.min(now.saturating_add(self.pace.interval()));
-                newcomer(raft, stamp)
-            }
-            DriverMessage::Newcomer {
-                group: other,
-                incarnation,
-                stamp,
-            } if other == group => {
-                if raft.is_leader() && is_fresh(stamp) {
-                    return Ok(Some(Identity::new(from, incarnation)));
-                }
-                if raft.leader().is_none() {
-                    // Its answer would name itself as leader, and cause another request at once.
-                    return Ok(None);
-                }
-                redirect
-            }
-            _ => return Ok(None),
-        };
-        send(from, answer);
-        Ok(None)
-    }
-
-    /// Bootstraps the group if that is due, or sends the next discovery or admission request.
-    pub(crate) fn introduce<B, P: Holder<B>>(
-        &mut self,
-        machine: &mut Machine<B, P, N>,
-        now: Instant,
-        latest: Instant,
-        send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
-    ) -> Result<(), RestoreError> {
-        if let Machine::Blank(_, blanks) = machine
-            && self.may_found(blanks, latest)
-        {
-            self.begin(machine, None, now)?;
-        }
-        let raft = machine.raft();
-        // A node that was partitioned during the bootstrap may next see the group shrinking back to
-        // one voter.
-        let is_formed = |raft: &P::Target| match voters(raft) {
-            0 | 1 => changes_voters(raft),
-            _ => !raft.is_joint(),
-        };
-        if self.is_bootstrapping() && raft.is_some_and(is_formed) {
-            self.stage = Stage::Formed;
-        }
-        raft.into_iter().for_each(|raft| self.note_membership(raft));
-        if latest < self.next {
-            return Ok(());
-        }
-        self.next = latest.saturating_add(self.pace.interval());
-        if self.deadline(raft).is_none() {
-            return Ok(());
-        }
-        let is_direct = self.pace.note_asked() && self.leader != self.id;
-        let message = match raft {
-            None => DriverMessage::Blank {
-                stamp: stamp(self.seed, self.pace.period(now)),
-            },
-            Some(_) if !self.is_stored => return Ok(()),
-            Some(raft) => newcomer(raft, 0),
-        };
-        let seeds = self.seeds.iter().copied();
-        let leader = Some(self.leader).filter(|it| !self.seeds.contains(it));
-        for to in seeds.chain(leader) {
-            if to != self.id && (!is_direct || to == self.leader) {
-                send(to, message);
-            }
-        }
-        Ok(())
-    }
 }
 
+/// This incarnation's request for admission, which echoes the leader's `stamp`.
 pub(crate) fn newcomer<P: Protocol + ?Sized>(raft: &P, stamp: u32) -> DriverMessage<'static> {
     DriverMessage::Newcomer {
         group: raft.group(),

@@ -11,12 +11,14 @@ use raft_core::{Entry, EntryId, LogIndex, ReadTicket};
 
 use crate::disk::low_half;
 
+/// The event that a client waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Key {
     /// A command that was appended to the log as this entry.
     Entry(EntryId),
     /// A forwarded command: its sequence number, and the commit index when it was sent.
     Sent(u32, LogIndex),
+    /// A linearizable read.
     Read(ReadTicket),
 }
 
@@ -29,6 +31,7 @@ impl Key {
 #[derive(Clone, Debug)]
 struct Waiting<C> {
     key: Key,
+    /// When the client began to wait. Its timeout counts from then.
     since: Instant,
     client: C,
 }
@@ -43,9 +46,9 @@ impl<C> Place<C> {
     /// still take effect.
     pub(crate) fn put(&mut self, id: EntryId, since: Instant, client: C) -> Option<C> {
         let key = Key::Entry(id);
-        let before = self.0.take();
+        let displaced = self.0.take();
         self.0 = Some(Waiting { key, since, client });
-        before.map(|waiting| waiting.client)
+        displaced.map(|waiting| waiting.client)
     }
 }
 
@@ -55,11 +58,12 @@ impl<C> Default for Place<C> {
     }
 }
 
-/// Half of the slots are for commands in the log, a quarter for forwarded commands, and a quarter
-/// for reads.
+/// The waiting clients. Half of the slots are for commands in the log, a quarter for forwarded
+/// commands, and a quarter for reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Clients<C, W> {
     places: W,
+    /// The number of occupied slots.
     count: usize,
     /// No client waits for an entry up to this index.
     settled: LogIndex,
@@ -79,9 +83,11 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         }
     }
 
+    /// The slots for commands in the log, for forwarded commands, and for reads.
     fn parts(&mut self) -> [&mut [Place<C>]; 3] {
         let places = self.places.as_mut();
-        let (half, quarter) = (places.len() / 2, places.len() / 4);
+        let half = places.len() / 2;
+        let quarter = places.len() / 4;
         let (entries, rest) = places.split_at_mut(half);
         let (sent, reads) = rest.split_at_mut(quarter);
         [entries, sent, reads]
@@ -92,37 +98,38 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         let places = self.places.as_mut();
         // The low 32 bits suffice, and are faster to divide.
         let number = low_half(index.value()) as usize;
-        let at = number.checked_rem(places.len() / 2)?;
-        places.get_mut(at)
+        let position = number.checked_rem(places.len() / 2)?;
+        places.get_mut(position)
     }
 
     /// The slot for the forwarded command with this number.
     fn forwarded(&mut self, count: u32) -> Option<&mut Place<C>> {
         let [_, sent, _] = self.parts();
-        let at = (count as usize).checked_rem(sent.len())?;
-        sent.get_mut(at)
+        let position = (count as usize).checked_rem(sent.len())?;
+        sent.get_mut(position)
     }
 
     /// Records that a client has taken an empty slot.
-    pub(crate) fn note(&mut self, since: Instant) {
+    pub(crate) fn note_waiting(&mut self, since: Instant) {
         if self.count == 0 || since < self.oldest {
             self.oldest = since;
         }
         self.count += 1;
     }
 
-    /// The slot for the entry at `index`, if it is available.
-    pub(crate) fn room(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
+    /// The slot for the entry at `index`, if it is empty or its client can be displaced.
+    pub(crate) fn available_slot(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
         self.entry(index).filter(|place| match &place.0 {
             None => true,
-            // An entry at this index or a later one has been overwritten in the local log.
+            // A client that waits for this index or a later one has had its entry overwritten in
+            // the local log.
             Some(waiting) => matches!(waiting.key, Key::Entry(other) if other.index >= index),
         })
     }
 
     /// Takes the client that waits for a committed index, and returns whether the committed entry
     /// is its own.
-    pub(crate) fn decide(&mut self, id: EntryId) -> Option<(C, bool)> {
+    pub(crate) fn take_committed(&mut self, id: EntryId) -> Option<(C, bool)> {
         let waiting = self.take_entry(id.index, id.index)?;
         Some((waiting.client, waiting.key == Key::Entry(id)))
     }
@@ -132,20 +139,24 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         if self.count == 0 {
             return None;
         }
-        let is_over = |waiting: &mut Waiting<C>| matches!(waiting.key, Key::Entry(id) if id.index <= delivered);
-        let waiting = self.entry(index)?.0.take_if(is_over)?;
+        let is_passed = |waiting: &mut Waiting<C>| match waiting.key {
+            Key::Entry(id) => id.index <= delivered,
+            _ => false,
+        };
+        let waiting = self.entry(index)?.0.take_if(is_passed)?;
         self.count -= 1;
         Some(waiting)
     }
 
     /// Takes the next client that still waits for an entry up to `delivered`. Those entries are
-    /// applied, so it will get no answer from them.
-    pub(crate) fn next_over(&mut self, delivered: LogIndex) -> Option<C> {
+    /// already applied, so the client would never get an answer.
+    pub(crate) fn take_next_passed(&mut self, delivered: LogIndex) -> Option<C> {
         if self.count == 0 {
             self.settled = delivered;
             return None;
         }
-        // Slots repeat after `capacity` entries.
+
+        // Slots repeat after `capacity` entries, so the last `capacity` indexes cover all of them.
         let capacity = self.parts()[0].len() as u64;
         let first = LogIndex::new(delivered.value().saturating_sub(capacity));
         self.settled = self.settled.max(first);
@@ -182,24 +193,25 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     {
         let waiting = self.forwarded(count).and_then(|place| place.0.as_ref());
         waiting.is_some_and(|waiting| {
+            // An entry that was committed before the command was sent cannot be that command.
             matches!(waiting.key, Key::Sent(sent, commit) if sent == count && commit < entry.id.index)
                 && waiting.client.as_ref() == entry.payload
         })
     }
 
     /// Puts the client of a forwarded command into its slot, which must be free.
-    pub(crate) fn send(&mut self, count: u32, commit: LogIndex, since: Instant, client: C) {
+    pub(crate) fn put_sent(&mut self, count: u32, commit: LogIndex, since: Instant, client: C) {
         let key = Key::Sent(count, commit);
         if let Some(place) = self.forwarded(count) {
             place.0 = Some(Waiting { key, since, client });
-            self.note(since);
+            self.note_waiting(since);
         }
     }
 
     /// Takes the client of a forwarded command that the leader has answered, with its start time.
-    pub(crate) fn sent(&mut self, count: u32) -> Option<(Instant, C)> {
-        let is_it = |waiting: &mut Waiting<C>| waiting.key.is_sent(count);
-        let waiting = self.forwarded(count)?.0.take_if(is_it)?;
+    pub(crate) fn take_sent(&mut self, count: u32) -> Option<(Instant, C)> {
+        let is_match = |waiting: &mut Waiting<C>| waiting.key.is_sent(count);
+        let waiting = self.forwarded(count)?.0.take_if(is_match)?;
         self.count -= 1;
         Some((waiting.since, waiting.client))
     }
@@ -233,21 +245,29 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     }
 
     /// Makes a client wait for its read. Returns the client if no slot is free.
-    pub(crate) fn read(&mut self, ticket: ReadTicket, since: Instant, client: C) -> Option<C> {
+    pub(crate) fn put_reader(
+        &mut self,
+        ticket: ReadTicket,
+        since: Instant,
+        client: C,
+    ) -> Option<C> {
         let [_, _, reads] = self.parts();
         let Some(place) = reads.iter_mut().find(|place| place.0.is_none()) else {
             return Some(client);
         };
         let key = Key::Read(ticket);
         place.0 = Some(Waiting { key, since, client });
-        self.note(since);
+        self.note_waiting(since);
         None
     }
 
-    pub(crate) fn reader(&mut self, ticket: ReadTicket) -> Option<C> {
+    /// Takes the client that waits for this read.
+    pub(crate) fn take_reader(&mut self, ticket: ReadTicket) -> Option<C> {
         let [_, _, reads] = self.parts();
-        let is_it = |waiting: &mut Waiting<C>| waiting.key == Key::Read(ticket);
-        let waiting = reads.iter_mut().find_map(|place| place.0.take_if(is_it))?;
+        let is_match = |waiting: &mut Waiting<C>| waiting.key == Key::Read(ticket);
+        let waiting = reads
+            .iter_mut()
+            .find_map(|place| place.0.take_if(is_match))?;
         self.count -= 1;
         Some(waiting.client)
     }
@@ -259,13 +279,16 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         client_timeout: Duration,
         mut each: impl FnMut(C, bool),
     ) {
-        let is_over = |since: Instant| since.saturating_add(client_timeout) <= now;
-        if self.count == 0 || !is_over(self.oldest) {
+        let has_expired = |since: Instant| since.saturating_add(client_timeout) <= now;
+        if self.count == 0 || !has_expired(self.oldest) {
             return;
         }
-        (self.oldest, self.count) = (now, 0);
+
+        // Both are computed again from the clients that remain.
+        self.oldest = now;
+        self.count = 0;
         for place in self.places.as_mut() {
-            if let Some(waiting) = place.0.take_if(|waiting| is_over(waiting.since)) {
+            if let Some(waiting) = place.0.take_if(|waiting| has_expired(waiting.since)) {
                 each(waiting.client, matches!(waiting.key, Key::Read(_)));
             } else if let Some(waiting) = &place.0 {
                 self.oldest = self.oldest.min(waiting.since);

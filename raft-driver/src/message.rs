@@ -51,87 +51,89 @@ pub(crate) struct Number {
     pub(crate) count: u32,
 }
 
+/// A message between two nodes. The module doc has the encodings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DriverMessage<'a> {
+    /// A frame of the consensus protocol.
     Frame(&'a [u8]),
-    Blank {
-        stamp: u32,
-    },
-    BlankToo {
-        stamp: u32,
-    },
+    /// A probe from a node that has empty storage and looks for its group.
+    Blank { stamp: u32 },
+    /// The answer to `Blank` from a node that has empty storage too. It echoes the stamp.
+    BlankToo { stamp: u32 },
+    /// The sender's group and leader, in answer to `Blank` or `Newcomer`.
     Member {
         group: GroupId,
         stamp: u32,
         leader: NodeId,
     },
+    /// A request for admission or promotion. The leader acts on it only if it echoes the leader's
+    /// stamp.
     Newcomer {
         group: GroupId,
         incarnation: Incarnation,
         stamp: u32,
     },
+    /// A command that a follower forwards to the leader of `term`.
     Command {
         group: Option<GroupId>,
         term: Term,
         number: Number,
         command: &'a [u8],
     },
-    Taken {
-        number: Number,
-        id: EntryId,
-    },
+    /// The leader's answer to `Command`: the entry that holds the command.
+    Taken { number: Number, id: EntryId },
+    /// The leader's statement that the receiver has acknowledged `entry`, so that the receiver can
+    /// detect that it has lost entries.
     Acknowledged {
         group: GroupId,
         incarnation: Incarnation,
         term: Term,
         entry: EntryId,
     },
-    /// Only servers send and read it.
+    /// The leader refuses admission. Only servers send and read this message.
     #[cfg(feature = "std")]
-    Refused {
-        group: GroupId,
-        reason: u8,
-    },
+    Refused { group: GroupId, reason: u8 },
 }
 
 /// Reads integers from the front of a slice.
 struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
-    fn word(&mut self) -> Option<u32> {
+    fn read_u32(&mut self) -> Option<u32> {
         let (bytes, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(u32::from_le_bytes(*bytes))
     }
 
-    fn long(&mut self) -> Option<u64> {
-        Some(u64::from(self.word()?) | u64::from(self.word()?) << 32)
+    fn read_u64(&mut self) -> Option<u64> {
+        Some(u64::from(self.read_u32()?) | u64::from(self.read_u32()?) << 32)
     }
 
     fn entry(&mut self) -> Option<EntryId> {
-        let index = LogIndex::new(self.long()?);
-        Some(EntryId::new(index, Term::new(self.word()?)))
+        let index = LogIndex::new(self.read_u64()?);
+        Some(EntryId::new(index, Term::new(self.read_u32()?)))
     }
 
     fn number(&mut self) -> Option<Number> {
-        let (start, count) = (self.word()?, self.word()?);
+        let start = self.read_u32()?;
+        let count = self.read_u32()?;
         Some(Number { start, count })
     }
 }
 
 impl From<Acknowledged> for DriverMessage<'_> {
-    fn from(told: Acknowledged) -> Self {
+    fn from(statement: Acknowledged) -> Self {
         DriverMessage::Acknowledged {
-            group: told.group,
-            incarnation: told.member.incarnation,
-            term: told.term,
-            entry: told.entry,
+            group: statement.group,
+            incarnation: statement.member.incarnation,
+            term: statement.term,
+            entry: statement.entry,
         }
     }
 }
 
 impl<'a> DriverMessage<'a> {
-    /// Whether it shows that its receiver has lost entries which it had acknowledged.
+    /// Whether this message proves that its receiver has lost entries which it had acknowledged.
     pub(crate) fn proves_loss(&self, raft: &(impl Protocol + ?Sized)) -> bool {
         let DriverMessage::Acknowledged {
             group,
@@ -150,56 +152,57 @@ impl<'a> DriverMessage<'a> {
         })
     }
 
+    /// Decodes a message. Returns `None` if it is truncated, or of an unknown kind.
     pub(crate) fn read(bytes: &'a [u8]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
-        let mut from = Reader(rest);
+        let mut reader = Reader(rest);
         Some(match kind {
             0 => DriverMessage::Blank {
-                stamp: from.word()?,
+                stamp: reader.read_u32()?,
             },
             1 => DriverMessage::Member {
-                group: GroupId::new(from.long()?),
-                stamp: from.word()?,
-                leader: NodeId::new(from.long()?),
+                group: GroupId::new(reader.read_u64()?),
+                stamp: reader.read_u32()?,
+                leader: NodeId::new(reader.read_u64()?),
             },
             2 => DriverMessage::Newcomer {
-                group: GroupId::new(from.long()?),
-                incarnation: Incarnation::new(from.word()?),
-                stamp: from.word()?,
+                group: GroupId::new(reader.read_u64()?),
+                incarnation: Incarnation::new(reader.read_u32()?),
+                stamp: reader.read_u32()?,
             },
             3 | 7 => DriverMessage::Command {
                 group: match kind {
                     3 => None,
-                    _ => Some(GroupId::new(from.long()?)),
+                    _ => Some(GroupId::new(reader.read_u64()?)),
                 },
-                term: Term::new(from.word()?),
-                number: from.number()?,
-                command: from.0,
+                term: Term::new(reader.read_u32()?),
+                number: reader.number()?,
+                command: reader.0,
             },
             4 => DriverMessage::Taken {
-                number: from.number()?,
-                id: from.entry()?,
+                number: reader.number()?,
+                id: reader.entry()?,
             },
             5 => DriverMessage::BlankToo {
-                stamp: from.word()?,
+                stamp: reader.read_u32()?,
             },
             6 => DriverMessage::Acknowledged {
-                group: GroupId::new(from.long()?),
-                incarnation: Incarnation::new(from.word()?),
-                term: Term::new(from.word()?),
-                entry: from.entry()?,
+                group: GroupId::new(reader.read_u64()?),
+                incarnation: Incarnation::new(reader.read_u32()?),
+                term: Term::new(reader.read_u32()?),
+                entry: reader.entry()?,
             },
             #[cfg(feature = "std")]
             8 => DriverMessage::Refused {
-                group: GroupId::new(from.long()?),
-                reason: *from.0.first()?,
+                group: GroupId::new(reader.read_u64()?),
+                reason: *reader.0.first()?,
             },
             16.. => DriverMessage::Frame(bytes),
             _ => return None,
         })
     }
 
-    /// Adds the bytes to `out`, if there is room.
+    /// Appends the encoded message to `out`. Returns `None` if it does not fit.
     pub(crate) fn write(&self, out: &mut VecView<u8>) -> Option<()> {
         match *self {
             DriverMessage::Frame(bytes) => out.extend_from_slice(bytes).ok(),
@@ -210,8 +213,9 @@ impl<'a> DriverMessage<'a> {
                 stamp,
                 leader,
             } => {
-                let ([low, high], [first, last]) = (halves(group.value()), halves(leader.value()));
-                put(out, 1, &[low, high, stamp, first, last])
+                let [low, high] = halves(group.value());
+                let [leader_low, leader_high] = halves(leader.value());
+                put(out, 1, &[low, high, stamp, leader_low, leader_high])
             }
             DriverMessage::Newcomer {
                 group,
@@ -250,9 +254,18 @@ impl<'a> DriverMessage<'a> {
                 term,
                 entry,
             } => {
-                let ([a, b], [c, d]) = (halves(group.value()), halves(entry.index.value()));
-                let (incarnation, term) = (incarnation.value(), term.value());
-                put(out, 6, &[a, b, incarnation, term, c, d, entry.term.value()])
+                let [group_low, group_high] = halves(group.value());
+                let [index_low, index_high] = halves(entry.index.value());
+                let numbers = [
+                    group_low,
+                    group_high,
+                    incarnation.value(),
+                    term.value(),
+                    index_low,
+                    index_high,
+                    entry.term.value(),
+                ];
+                put(out, 6, &numbers)
             }
             #[cfg(feature = "std")]
             DriverMessage::Refused { group, reason } => {
@@ -262,25 +275,28 @@ impl<'a> DriverMessage<'a> {
         }
     }
 
-    /// Appends the bytes to `out`, a command of any length included.
+    /// Like `write`, but `out` grows, so a command or a frame may have any length.
     #[cfg(feature = "std")]
     pub(crate) fn write_to(&self, out: &mut std::vec::Vec<u8>) {
+        // Detach the payload, so that the rest fits into a buffer of fixed size.
         let mut header = *self;
-        let rest = match &mut header {
+        let payload = match &mut header {
             DriverMessage::Frame(bytes) | DriverMessage::Command { command: bytes, .. } => {
                 core::mem::take(bytes)
             }
             _ => &[],
         };
+
         let mut bytes = heapless::Vec::<u8, BYTES_MAX>::new();
         if header.write(&mut bytes).is_some() {
             out.extend_from_slice(&bytes);
-            out.extend_from_slice(rest);
+            out.extend_from_slice(payload);
         }
     }
 }
 
-/// Every field except a command is written as 32-bit words, so one loop serves all messages.
+/// Writes a message's kind and fields. Every field except a command is written as 32-bit words, so
+/// one loop serves all messages.
 #[inline(never)]
 fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
     out.push(kind).ok()?;
@@ -288,8 +304,9 @@ fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
     numbers.iter().try_for_each(put)
 }
 
-const fn halves(long: u64) -> [u32; 2] {
-    [low_half(long), low_half(long >> 32)]
+/// Splits a value into two words, the low one first.
+const fn halves(value: u64) -> [u32; 2] {
+    [low_half(value), low_half(value >> 32)]
 }
 
 #[cfg(test)]
@@ -300,8 +317,10 @@ mod tests {
     fn messages_have_the_documented_bytes() {
         let number = Number { start: 7, count: 8 };
         let id = EntryId::new(LogIndex::new(9), Term::new(10));
-        let (group, incarnation) = (GroupId::new(1), Incarnation::new(2));
-        let (term, command) = (Term::new(4), b"go".as_slice());
+        let group = GroupId::new(1);
+        let incarnation = Incarnation::new(2);
+        let term = Term::new(4);
+        let command = b"go".as_slice();
         let frame = [16, 1, 2];
         let messages: [(DriverMessage<'_>, &[u8]); 10] = [
             (DriverMessage::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
@@ -368,6 +387,7 @@ mod tests {
             ),
             (DriverMessage::Frame(&frame), &frame),
         ];
+
         for (message, bytes) in messages {
             let mut written = heapless::Vec::<_, BYTES_MAX>::new();
             assert_eq!(message.write(&mut written), Some(()));
@@ -377,6 +397,7 @@ mod tests {
             assert_eq!(appended.split_first(), Some((&99, bytes)));
             assert_eq!(DriverMessage::read(bytes), Some(message));
         }
+
         assert_eq!(DriverMessage::read(&[5, 1]), None);
         assert_eq!(DriverMessage::read(&[]), None);
         assert_eq!(DriverMessage::read(&[4, 7]), None);

@@ -12,6 +12,7 @@
 use heapless::Vec;
 use quorum::NodeId;
 
+/// The first byte of each initial member in the prefix: 0x69.
 const TAG: u8 = b'i';
 
 /// The initial members in the prefix of the last record that was read.
@@ -23,7 +24,7 @@ impl<const N: usize> Founders<N> {
     #[inline(never)]
     pub(crate) fn strip<'r>(&mut self, mut record: &'r [u8]) -> &'r [u8] {
         self.0.clear();
-        // With more than `N` of them a tag remains, and the protocol refuses the record.
+        // With more than `N` initial members a tag remains, and the protocol refuses the record.
         while let Some((&[TAG, id @ ..], rest)) = record.split_first_chunk::<9>()
             && self.0.push(NodeId::new(u64::from_le_bytes(id))).is_ok()
         {
@@ -44,8 +45,9 @@ pub(super) fn prefix<const N: usize, R>(
         *id = founder.value().to_le_bytes();
     }
     let rows = rows.get(..founders.len()).unwrap_or_default();
-    let mut all = Vec::<&[u8], 5>::from_array([rows.as_flattened()]);
-    // A protocol has at most four parts.
-    let is_prefixed = !founders.is_empty() && all.extend_from_slice(parts).is_ok();
-    store(if is_prefixed { &all } else { parts })
+
+    let mut all_parts = Vec::<&[u8], 5>::from_array([rows.as_flattened()]);
+    // A protocol's record has at most four parts, so they always fit.
+    let is_prefixed = !founders.is_empty() && all_parts.extend_from_slice(parts).is_ok();
+    store(if is_prefixed { &all_parts } else { parts })
 }

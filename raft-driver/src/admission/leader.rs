@@ -19,16 +19,20 @@ pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
     caught_up: LogIndex,
 ) -> Result<(), ChangeError> {
     let node = newcomer.node;
-    let is_first = founders.len() > 1 && voters(raft) == 1;
-    if is_first && !founders.contains(&node) {
+    let is_bootstrapping = founders.len() > 1 && voters(raft) == 1;
+    if is_bootstrapping && !founders.contains(&node) {
         // The initial members go first, because later nodes discover the group through them.
         return Ok(());
     }
+
     let known = raft.members().find(|seat| seat.identity.node == node);
     let changed = match known {
         None => raft.change(now, &[Change::AddLearner(newcomer)]),
+        // The node has lost its storage. Its old incarnation is removed first, and a later request
+        // adds the new one.
         Some(seat) if seat.identity != newcomer => raft.change(now, &[Change::Remove(node)]),
         Some(_) => {
+            // A learner that is behind the log window still needs a snapshot.
             let caught_up = caught_up.max(raft.base().index);
             let is_caught_up = |node| {
                 let matched = raft.matched(node).unwrap_or_default();
@@ -43,7 +47,10 @@ pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
                 .map(Change::Promote)
                 .take(N)
                 .collect();
-            if changes.is_empty() || is_first && changes.len() + 1 < founders.len() {
+
+            // During the bootstrap all initial members are promoted in one change, because a group
+            // of two voters survives no failure.
+            if changes.is_empty() || is_bootstrapping && changes.len() + 1 < founders.len() {
                 return Ok(());
             }
             raft.change(now, &changes)

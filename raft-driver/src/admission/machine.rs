@@ -5,10 +5,13 @@ use raft_core::Config;
 use super::Blanks;
 use crate::protocol::{Protocol, Start};
 
+/// The protocol instance of a node. A node with empty storage is *blank*: it has no instance until
+/// it bootstraps or joins a group.
 #[derive(Clone, Debug)]
 pub(crate) enum Machine<B, P, const N: usize> {
     /// The group is not known yet. Holds the configuration and memory for creating the member.
     Blank(Option<(Config, B)>, Blanks<N>),
+    /// The group is known. The node need not have been admitted to it yet.
     Member(P),
 }
 
@@ -16,6 +19,7 @@ pub(crate) enum Machine<B, P, const N: usize> {
 pub(crate) trait Holder<B> {
     type Target: Protocol + ?Sized;
 
+    /// An uninitialised instance, which does nothing until it bootstraps or joins a group.
     fn vacant(memory: B) -> Self;
     #[cfg(feature = "admission")]
     fn get(&self) -> &Self::Target;
@@ -78,6 +82,7 @@ impl<B, P, const N: usize> Machine<B, P, N> {
 }
 
 impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
+    /// Like `member`, but dereferences the holder.
     #[cfg(feature = "admission")]
     pub(crate) fn raft(&self) -> Option<&P::Target> {
         self.member().map(P::get)
@@ -98,7 +103,8 @@ impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
         Some((config, self.raft_mut()?))
     }
 
-    /// Not inlined, so that a member takes stack space only during this call, if at all.
+    /// Replaces this with an uninitialised member. Not inlined, so that a member takes stack space
+    /// only during this call, if at all.
     #[inline(never)]
     pub(crate) fn vacate(&mut self, memory: B) {
         *self = Machine::Member(P::vacant(memory));

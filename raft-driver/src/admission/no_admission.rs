@@ -1,5 +1,8 @@
 //! Stubs for builds without the feature `admission`, where an operator bootstraps the group and
 //! adds members.
+//!
+//! The items mirror those of `admission.rs` and do nothing, so the node's code is the same in both
+//! builds.
 
 mod machine;
 

@@ -1,11 +1,11 @@
 //! The retry intervals of admission, derived from the shortest election timeout.
 //!
-//! Up to the default timeout of 500 ms, a node asks every 300 ms. A longer timeout means a slow link,
-//! where airtime is scarce too. There all waits grow in proportion.
+//! Up to the default timeout of 500 ms, a node asks every 300 ms. A longer timeout means a slow
+//! link, where airtime is scarce too. There all waits grow in proportion.
 //!
-//! The async runner also backs off, because its newcomers share one channel with the heartbeats. The
-//! pause between requests quadruples while nothing new is heard, and a newcomer that the leader has
-//! just answered asks no other seed.
+//! The async runner also backs off, because its newcomers share one channel with the heartbeats.
+//! The pause between requests quadruples while nothing new is heard, and a newcomer that the leader
+//! has just answered asks no other seed.
 
 use clocks::{Duration, Instant};
 
@@ -13,7 +13,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The number of retries before backoff starts, so that one lost message costs little.
 const QUICK_PAUSES: u8 = 2;
 
-/// How often the pause between requests quadruples.
+/// How many times the pause between requests quadruples.
 #[cfg(feature = "runner")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -24,10 +24,12 @@ pub(crate) enum Backoff {
     Long = 3,
 }
 
+/// The timing of one node's admission requests.
 #[derive(Clone, Debug)]
 pub(super) struct Pace {
+    /// The shortest election timeout, but at least `DEFAULT_TIMEOUT`.
     timeout: Duration,
-    /// How often the pause may quadruple.
+    /// How many times the pause may quadruple.
     steps_max: u8,
     /// The requests sent since the last progress. It stays zero without backoff.
     requests: u8,
@@ -50,16 +52,19 @@ impl Pace {
         }
     }
 
-    /// Unless the caller knows better, a long timeout means scarce airtime.
+    /// Enables backoff. If the caller does not choose one, a long timeout is taken to mean scarce
+    /// airtime.
     #[cfg(feature = "runner")]
     pub(super) fn back_off(&mut self, backoff: Option<Backoff>) {
-        self.steps_max = backoff.unwrap_or(match self.timeout > DEFAULT_TIMEOUT {
-            true => Backoff::Long,
-            false => Backoff::Short,
-        }) as u8;
+        let by_timeout = if self.timeout > DEFAULT_TIMEOUT {
+            Backoff::Long
+        } else {
+            Backoff::Short
+        };
+        self.steps_max = backoff.unwrap_or(by_timeout) as u8;
     }
 
-    /// Three fifths of the timeout.
+    /// The pause between requests before any backoff: three fifths of the timeout.
     fn first_interval(&self) -> Duration {
         self.timeout.saturating_div(5).saturating_mul(3)
     }
@@ -84,10 +89,11 @@ impl Pace {
 
     /// The number of the current stamp period. A period lasts two to four timeouts.
     pub(super) const fn period(&self, now: Instant) -> u64 {
+        // The timeout is rounded down to a power of two, so that shifts replace a division.
         (now.as_micros() >> (self.timeout.as_micros() | 1).ilog2()) >> 2
     }
 
-    /// Returns whether this request goes only to the leader, if that is known.
+    /// Counts a request, and returns whether it goes only to the leader, if that is known.
     pub(super) const fn note_asked(&mut self) -> bool {
         if self.steps_max > 0 {
             self.requests = self.requests.saturating_add(1);
@@ -100,14 +106,16 @@ impl Pace {
     /// each other busy.
     pub(super) const fn note_heard(&mut self, position: usize) -> bool {
         let bit = 1 << (position % 32);
-        let (is_news, is_backing_off) = (self.heard & bit == 0, self.requests > QUICK_PAUSES);
+        let is_first_message = self.heard & bit == 0;
+        let is_backing_off = self.requests > QUICK_PAUSES;
         self.heard |= bit;
-        if is_news {
+        if is_first_message {
             self.restart();
         }
-        is_news && is_backing_off
+        is_first_message && is_backing_off
     }
 
+    /// Resets the backoff, after progress.
     pub(super) const fn restart(&mut self) {
         self.requests = 0;
     }
@@ -118,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backoff_for_radios_delayed_every_node_with_a_long_timeout() {
+    fn long_timeout_alone_does_not_enable_backoff() {
         let mut pace = Pace::new(Duration::from_secs(5));
         assert!((0..20).all(|_| !pace.note_asked()));
         assert_eq!(pace.interval(), Duration::from_secs(3));

@@ -49,6 +49,7 @@ pub enum Forwarding {
     RequireGroup,
 }
 
+/// The forwarding state of a node, both as a sender and as the leader.
 #[derive(Clone, Debug)]
 pub(super) struct Forward<const N: usize> {
     mode: Forwarding,
@@ -60,10 +61,12 @@ pub(super) struct Forward<const N: usize> {
     repeat: Option<Instant>,
     /// This node has woken a quiescent group, and no leader has answered since.
     is_waking: bool,
+    /// On the leader: the recent commands of each member, for deduplication.
     senders: Senders<N>,
 }
 
 impl<const N: usize> Forward<N> {
+    /// `start` distinguishes this run's sequence numbers from those before a restart.
     pub(super) const fn new(start: u32) -> Self {
         Forward {
             mode: Forwarding::Compatible,
@@ -80,8 +83,8 @@ impl<const N: usize> Forward<N> {
     }
 
     /// Whether the next command to apply may be one that this node has forwarded, and whose index
-    /// the leader's answer has not told yet. Applying it now would lose the state's answer, so it
-    /// waits until the leader answers again, the term ends, or the client times out.
+    /// the leader has not reported yet. Applying it now would lose its result, so it waits until
+    /// the leader answers again, the term ends, or the client times out.
     #[inline]
     pub(super) fn awaits_index<C, W>(
         &self,
@@ -95,6 +98,8 @@ impl<const N: usize> Forward<N> {
         if self.repeat.is_none() || self.term != raft.term() {
             return false;
         }
+
+        // Only the first committed command matters, because commands are applied in order.
         let mut index = raft.delivered();
         while index < raft.commit() {
             index = index.next();
@@ -102,12 +107,12 @@ impl<const N: usize> Forward<N> {
                 break;
             };
             if entry.kind == EntryKind::Command {
-                let mut counts = (1..)
+                let mut recent_counts = (1..)
                     .take(SPAN)
                     .map(|back| self.next.count.wrapping_sub(back));
                 return entry.id.term == self.term
                     && !clients.is_awaited(entry.id)
-                    && counts.any(|count| clients.may_have_sent(count, &entry));
+                    && recent_counts.any(|count| clients.may_have_sent(count, &entry));
             }
         }
         false
@@ -142,24 +147,26 @@ where
         if self.admission.is_bootstrapping() {
             return answer(client, Outcome::Not(Why::Alone), out);
         }
-        let place = self.clients.room(raft.last().index.next());
-        if place.is_none() && raft.is_leader() {
+
+        // Find the client's slot first: once the command is in the log, it cannot be refused.
+        let slot = self.clients.available_slot(raft.last().index.next());
+        if slot.is_none() && raft.is_leader() {
             return answer(client, Outcome::Not(Why::Busy), out);
         }
         let why = match raft.propose(client.as_ref()) {
             Ok(id) => {
-                let before = match place {
-                    Some(place) => place.put(id, now, client),
+                let displaced = match slot {
+                    Some(slot) => slot.put(id, now, client),
                     None => Some(client),
                 };
-                return match before {
-                    Some(before) => answer(before, Outcome::Unknown, out),
-                    None => self.clients.note(now),
+                return match displaced {
+                    Some(displaced) => answer(displaced, Outcome::Unknown, out),
+                    None => self.clients.note_waiting(now),
                 };
             }
             Err(ProposeError::NotLeader {
                 leader: Some(leader),
-            }) => return self.send_on(now, leader, client, out),
+            }) => return self.forward_to(now, leader, client, out),
             Err(ProposeError::NotLeader { leader: None }) => Why::NoLeader,
             Err(ProposeError::TooLarge { .. }) => self.too_large(),
             Err(ProposeError::Faulted(_)) => Why::Stopped,
@@ -204,24 +211,28 @@ where
 
     /// How long to wait for the leader's answer before retransmitting.
     #[inline(never)]
-    pub(super) fn interval(&self) -> Duration {
+    pub(super) fn retry_interval(&self) -> Duration {
         let stickiness = self.raft().map_or(STICKINESS_MIN, P::stickiness);
         Duration::from_micros(stickiness.max(STICKINESS_MIN).as_micros() / 4)
     }
 
     /// The client timeout. It is longer than an election plus a round trip.
     pub(super) fn client_timeout(&self) -> Duration {
-        Duration::from_micros(self.interval().as_micros().saturating_mul(16))
+        Duration::from_micros(self.retry_interval().as_micros().saturating_mul(16))
     }
 
+    /// The longest command that both the log and a forwarded message can hold.
     fn command_bytes_max(&self) -> usize {
         // A witness holds no commands, so its own window says nothing about the group's limit.
-        let of_group = self.raft().map_or(0, |raft| match raft.is_witness() {
-            true => usize::MAX,
-            false => raft.payload_bytes_max(),
+        let log_limit = self.raft().map_or(0, |raft| {
+            if raft.is_witness() {
+                usize::MAX
+            } else {
+                raft.payload_bytes_max()
+            }
         });
         let group_bytes = self.addressee().0.map_or(0, |_| size_of::<u64>());
-        of_group.min(F.saturating_sub(COMMAND_HEADER_BYTES + group_bytes))
+        log_limit.min(F.saturating_sub(COMMAND_HEADER_BYTES + group_bytes))
     }
 
     fn too_large(&self) -> Why {
@@ -229,29 +240,33 @@ where
         Why::TooLarge { command_bytes_max }
     }
 
+    /// Forwards a command to the leader `to`, and makes its client wait for the answer.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "`SPAN` is a small constant"
     )]
-    fn send_on(&mut self, now: Instant, to: NodeId, client: C, out: &mut Out<'_, S, C>) {
+    fn forward_to(&mut self, now: Instant, to: NodeId, client: C, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
         if client.as_ref().len() > self.command_bytes_max() {
             let why = self.too_large();
             return answer(client, Outcome::Not(why), out);
         }
-        let (number, addressee) = (self.forward.next, self.addressee());
+
+        let number = self.forward.next;
+        let addressee = self.addressee();
         // Every command that may be retransmitted must stay within the leader's deduplication
         // window.
         let oldest = number.count.wrapping_sub(SPAN as u32);
         if !self.clients.can_send(number.count) || self.clients.is_sent(oldest) {
             return answer(client, Outcome::Not(Why::Busy), out);
         }
+
         self.forward.next.count = number.count.wrapping_add(1);
-        let repeat = now.saturating_add(self.interval());
+        let repeat = now.saturating_add(self.retry_interval());
         self.forward.repeat.get_or_insert(repeat);
         send_command::<S, C, F>(to, addressee, number, client.as_ref(), out);
         let commit = self.raft().map_or(LogIndex::ZERO, P::commit);
-        self.clients.send(number.count, commit, now, client);
+        self.clients.put_sent(number.count, commit, now, client);
     }
 
     /// If the term has changed, resets forwarding and ends the commands in flight as unknown.
@@ -268,14 +283,16 @@ where
     }
 
     /// Retransmits the commands that the leader has not answered.
-    pub(super) fn repeat(&mut self, out: &mut Out<'_, S, C>) {
+    pub(super) fn retransmit(&mut self, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
         let now = self.latest.now();
         if self.forward.repeat.is_none_or(|at| now < at) {
             return;
         }
+
         let leader = self.raft().and_then(P::leader);
-        let (addressee, start) = (self.addressee(), self.forward.next.start);
+        let addressee = self.addressee();
+        let start = self.forward.next.start;
         let mut is_waiting = false;
         self.clients.each_sent(|count, client| {
             is_waiting = true;
@@ -284,12 +301,13 @@ where
                 send_command::<S, C, F>(to, addressee, number, client.as_ref(), out);
             }
         });
-        let next = now.saturating_add(self.interval());
+        let next = now.saturating_add(self.retry_interval());
         self.forward.repeat = is_waiting.then_some(next);
     }
 
-    /// Handles a command that a member has forwarded.
-    pub(super) fn take_command(
+    /// On the leader: proposes a forwarded command unless it is a duplicate, and answers with its
+    /// log index. Index zero means that the command was refused.
+    pub(super) fn handle_forwarded(
         &mut self,
         from: NodeId,
         (group, term): (Option<GroupId>, Term),
@@ -298,41 +316,45 @@ where
         out: &mut Out<'_, S, C>,
     ) {
         self.enter_term(out);
-        let (now, timeout) = (self.latest.now(), self.client_timeout());
+        let now = self.latest.now();
+        let timeout = self.client_timeout();
         let Machine::Member(raft) = &mut self.machine else {
             return;
         };
+
+        // Duplicates are detected only within one term, so a command for another term is dropped.
         let is_member = |node| raft.members().any(|seat| seat.identity.node == node);
-        let is_ours = match group {
+        let is_our_group = match group {
             Some(group) => group == raft.group(),
             None => self.forward.mode != Forwarding::RequireGroup,
         };
-        if term != raft.term() || !raft.is_leader() || !is_member(from) || !is_ours {
+        if term != raft.term() || !raft.is_leader() || !is_member(from) || !is_our_group {
             return;
         }
-        let Some(heard) = self
-            .forward
-            .senders
-            .of((from, number), (now, timeout), is_member)
-        else {
+
+        let senders = &mut self.forward.senders;
+        let Some(history) = senders.history_of((from, number), (now, timeout), is_member) else {
             return;
         };
-        let index = match heard.arrive(now, timeout, number) {
+        let index = match history.classify(now, timeout, number) {
             Arrival::First => {
-                let is_open = !self.admission.is_bootstrapping();
-                let proposed = is_open.then(|| raft.propose(command));
+                let accepts_commands = !self.admission.is_bootstrapping();
+                let proposed = accepts_commands.then(|| raft.propose(command));
                 if matches!(proposed, Some(Err(ProposeError::Full))) {
                     self.snapshots.note_lack_of_room();
                 }
+                // A refusal is remembered too, so that a duplicate cannot take effect after the
+                // client was told that its command did not.
                 let id = proposed.and_then(Result::ok);
                 match id {
-                    Some(id) => heard.note_taken(number.count, id.index),
-                    None => heard.note(number.count, REFUSED),
+                    Some(id) => history.note_taken(number.count, id.index),
+                    None => history.set_state(number.count, REFUSED),
                 }
                 id.map_or(LogIndex::ZERO, |id| id.index)
             }
             Arrival::Refused => LogIndex::ZERO,
             Arrival::Taken(low) => {
+                // Restore the high bits of the index from the end of the log.
                 let last = raft.last().index.value();
                 let back = low_half(last).wrapping_sub(low);
                 LogIndex::new(last.saturating_sub(back.into()))
@@ -342,31 +364,40 @@ where
             // window has passed.
             Arrival::Doubtful => return,
         };
+
         let id = EntryId::new(index, term);
         send::<S, C>(from, DriverMessage::Taken { number, id }, out);
     }
 
     /// Handles the leader's answer, which has the log index of a forwarded command.
-    pub(super) fn take_answer(&mut self, number: Number, id: EntryId, out: &mut Out<'_, S, C>) {
+    pub(super) fn handle_leader_answer(
+        &mut self,
+        number: Number,
+        id: EntryId,
+        out: &mut Out<'_, S, C>,
+    ) {
+        // Ignore answers to commands from before a restart, or of another term.
         if number.start != self.forward.next.start || id.term != self.forward.term {
             return;
         }
         self.forward.is_waking = false;
-        let Some((since, client)) = self.clients.sent(number.count) else {
+        let Some((since, client)) = self.clients.take_sent(number.count) else {
             return;
         };
         let delivered = self.raft().map_or(LogIndex::ZERO, P::delivered);
         if id.index == LogIndex::ZERO {
             return answer(client, Outcome::Not(Why::Busy), out);
         }
-        let is_open = id.index > delivered && id.index != FORGOTTEN;
-        let before = match self.clients.room(id.index) {
-            Some(place) if is_open => place.put(id, since, client),
+
+        // The client can learn its result only if the entry is known and has yet to be applied.
+        let is_pending = id.index > delivered && id.index != FORGOTTEN;
+        let displaced = match self.clients.available_slot(id.index) {
+            Some(slot) if is_pending => slot.put(id, since, client),
             _ => Some(client),
         };
-        match before {
-            Some(before) => answer(before, Outcome::Unknown, out),
-            None => self.clients.note(since),
+        match displaced {
+            Some(displaced) => answer(displaced, Outcome::Unknown, out),
+            None => self.clients.note_waiting(since),
         }
     }
 
@@ -376,13 +407,13 @@ where
         self.observe(now);
         let refused = match &mut self.machine {
             Machine::Member(raft) if self.clients.can_read() => match raft.read(now) {
-                Ok(ticket) => self.clients.read(ticket, self.latest.now(), client),
+                Ok(ticket) => self.clients.put_reader(ticket, self.latest.now(), client),
                 Err(_) => Some(client),
             },
             _ => Some(client),
         };
         if let Some(client) = refused {
-            give::<S, C>(client, None, None, out);
+            answer_read::<S, C>(client, None, None, out);
         }
     }
 }
@@ -421,7 +452,7 @@ pub(super) fn send<S: State, C>(to: NodeId, message: DriverMessage<'_>, out: &mu
 
 /// Completes a read, with `None` if it has failed.
 #[inline(never)]
-pub(super) fn give<S: State, C>(
+pub(super) fn answer_read<S: State, C>(
     client: C,
     state: Option<&S>,
     valid_until: Option<Instant>,
@@ -434,7 +465,7 @@ pub(super) fn give<S: State, C>(
     });
 }
 
-/// Not inlined, to save code size: it has many callers.
+/// Completes a command. Not inlined, to save code size: it has many callers.
 #[inline(never)]
 pub(super) fn answer<S: State, C>(client: C, outcome: Outcome<S::Answer>, out: &mut Out<'_, S, C>) {
     out(Output::Answer { client, outcome });

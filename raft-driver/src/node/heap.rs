@@ -1,5 +1,7 @@
-//! What a node keeps on the heap to save time. Without `std` it keeps nothing, so firmware spends
-//! no RAM on it: frames are built on the stack, and a received snapshot is loaded twice.
+//! Buffers and a cached state that a node keeps on the heap to save time.
+//!
+//! Without `std` these types are empty, so firmware spends no RAM on them: frames are built on the
+//! stack, and a received snapshot is loaded twice, once to check it and once to use it.
 
 #[cfg(feature = "std")]
 use std::{boxed::Box, vec, vec::Vec};
@@ -9,7 +11,7 @@ use raft_core::Snapshot;
 use super::snapshot::load;
 use crate::{Disk, State};
 
-/// Room for a frame of `F` bytes.
+/// A buffer for a frame of `F` bytes.
 #[derive(Clone)]
 pub(super) struct Buffer<const F: usize>(#[cfg(feature = "std")] Vec<u8>);
 
@@ -37,6 +39,7 @@ impl<const F: usize> Buffer<F> {
         Buffer()
     }
 
+    /// A new buffer, on the caller's stack.
     #[inline(always)]
     pub(super) const fn bytes(&self) -> impl AsMut<[u8]> {
         [0; F]
@@ -52,7 +55,7 @@ pub(super) struct Loaded<S>(
 
 #[cfg(feature = "std")]
 impl<S: State> Loaded<S> {
-    /// Whether the snapshot can be loaded.
+    /// Returns whether the snapshot can be loaded, and caches its state if so.
     pub(super) fn check<D: Disk<S>>(
         &mut self,
         disk: &mut D,
@@ -62,6 +65,7 @@ impl<S: State> Loaded<S> {
         Ok(self.0.is_some())
     }
 
+    /// Takes the cached state if it belongs to this snapshot, and loads it otherwise.
     pub(super) fn take<D: Disk<S>>(
         &mut self,
         disk: &mut D,

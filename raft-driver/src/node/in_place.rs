@@ -21,8 +21,8 @@ where
     W: AsMut<[Place<C>]>,
 {
     /// Starts an uninitialised node from the replayed records, or from the seeds if there were
-    /// none. The state is that of their snapshot. The first write of a restarted node is a full
-    /// record.
+    /// none. The node must already hold the state of the records' snapshot. The first write of a
+    /// restarted node is a full record.
     #[inline(never)]
     pub(crate) fn resume_in(
         &mut self,
@@ -37,10 +37,13 @@ where
         let config = complete(settings.members_alike(), frame_bytes).build();
         let config = config.map_err(Failure::Config)?;
         let id = config.id();
+
         if is_blank {
             sizes::check_seeds::<_, &'w mut [u8], Raft<_, N>, N>(seeds, frame_bytes)?;
             self.machine = Machine::blank(config, recovered.into_memory());
         } else {
+            // Restore in place, to save stack. The placeholder needs no window, because `recovered`
+            // brings it.
             self.machine.vacate(&mut []);
             if let Some(raft) = self.machine.raft_mut() {
                 let applied = recovered.snapshot().last.index;
@@ -49,6 +52,7 @@ where
                 raft.rewrite();
             }
         }
+
         let admission = Admission::new(id, seed, Origin::Seeds(seeds), &self.machine);
         self.admission = admission.with_election_timeout(timeout);
         self.admission.resume_founding(founders);
@@ -59,8 +63,8 @@ where
         Ok(())
     }
 
-    /// Like [`serve`](Node::serve), but it sends no frame of the Raft node, and `load` makes the
-    /// state of a snapshot that has arrived.
+    /// Like [`serve`](Node::serve), but it sends no Raft frame, and `load` builds the state from a
+    /// received snapshot. The runner takes the frames with `transmit_one`.
     #[inline(never)]
     pub(crate) fn serve_silently(
         &mut self,
@@ -72,7 +76,7 @@ where
         self.serve_with(now, Ready::Only(&[]), load, out)
     }
 
-    /// Whether this incarnation still asks to be admitted, or for its vote.
+    /// Whether this incarnation still requests admission, or promotion to voter.
     pub(crate) fn is_joining(&self) -> bool {
         self.admission.deadline(self.raft()).is_some()
     }
@@ -88,25 +92,30 @@ where
     }
 
     /// The members that this leader could not reach with the last entries before it became
-    /// quiescent. One that was quiescent already does not know that it has missed them.
+    /// quiescent. A member that was quiescent already does not know that it has missed them.
     pub(crate) fn lagging_while_quiet(&self) -> impl Iterator<Item = NodeId> {
         let raft = self.raft().filter(|raft| raft.is_quiet());
         raft.into_iter().flat_map(|raft| {
             let nodes = raft.members().map(|seat| seat.identity.node);
-            nodes.filter(|node| raft.matched(*node).is_some_and(|it| it < raft.commit()))
+            nodes.filter(|node| {
+                raft.matched(*node)
+                    .is_some_and(|matched| matched < raft.commit())
+            })
         })
     }
 
-    /// Wakes a member, which then wakes the leader. Waking the group instead would cost every board
-    /// energy for as long as one is dead. Nodes of 14c6d6c0 too wake at a request for admission,
-    /// and one without a stamp changes nothing else.
+    /// Wakes a lagging member, which then wakes the leader. Waking the whole group instead would
+    /// cost every board energy for as long as one board is dead.
+    ///
+    /// The message is an admission request without a stamp. That wakes nodes of commit 14c6d6c0
+    /// too, and changes nothing else.
     pub(crate) fn remind(&self, member: NodeId, out: &mut Out<'_, S, C>) {
         if let Some(raft) = self.raft() {
             send::<S, C>(member, newcomer(raft, 0), out);
         }
     }
 
-    /// Outputs the next frame of the Raft node, if one is due.
+    /// Outputs the next Raft frame, if one is due.
     pub(crate) fn transmit_one(
         &mut self,
         now: Instant,

@@ -24,8 +24,8 @@ where
     W: AsMut<[Place<C>]>,
     P: Start<B>,
 {
-    /// Handles an admission message.
-    pub(super) fn meet(
+    /// Handles an admission message. On the leader, a valid request leads to a membership change.
+    pub(super) fn handle_admission(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -38,14 +38,16 @@ where
             && raft.is_quiet()
             && group == raft.group()
         {
-            // The leader that the newcomer is sent to may be gone.
+            // A quiescent group does not notice that its leader is gone, and would send the
+            // newcomer to a dead node.
             raft.wake(now)?;
         }
+
         let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
-        let met = self
+        let handled = self
             .admission
             .meet(&mut self.machine, now, from, message, send);
-        if let Some(newcomer) = met.map_err(Failure::Restore)?
+        if let Some(newcomer) = handled.map_err(Failure::Restore)?
             && let Some(raft) = self.machine.raft_mut()
         {
             let caught_up = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
@@ -61,23 +63,26 @@ where
     }
 
     /// Bootstraps the group if that is due, or requests admission.
-    pub(super) fn introduce(
+    pub(super) fn drive_admission(
         &mut self,
         now: Instant,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
         let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
-        let (latest, was_founding) = (self.latest.now(), self.admission.is_founding());
-        let introduced = self
+        let latest = self.latest.now();
+        let was_founding = self.admission.is_founding();
+        let result = self
             .admission
             .introduce(&mut self.machine, now, latest, send);
+
         if was_founding
             && !self.admission.is_founding()
             && let Some(raft) = self.machine.raft_mut()
         {
-            // Earlier releases cannot read records with the initial members, so replace them.
+            // The bootstrap has ended. Earlier releases cannot read records that are prefixed with
+            // the initial members, so a full record replaces them.
             raft.rewrite();
         }
-        introduced.map_err(Failure::Restore)
+        result.map_err(Failure::Restore)
     }
 }

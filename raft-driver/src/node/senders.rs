@@ -1,4 +1,9 @@
 //! The leader's deduplication of forwarded commands, so that it proposes none of them twice.
+//!
+//! A command's sequence number has two parts: a *start*, which identifies one run of the sender
+//! between two restarts, and a count. For each member, the leader remembers the results of the last
+//! `SPAN` counts of the latest start. It never proposes a command that could be a duplicate of one
+//! that it has forgotten.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -15,8 +20,8 @@ const LATE: Duration = Duration::from_secs(10);
 
 /// The members that have forwarded commands in this term.
 ///
-/// A member that was removed may come back and ask again, so it stays until another needs its slot.
-/// After that its commands are dropped for as long as a copy of an earlier one may arrive.
+/// A member that was removed may come back and retransmit, so it stays until another member needs
+/// its slot. After that its commands are dropped for as long as a duplicate may still arrive.
 #[derive(Clone, Debug)]
 pub(super) struct Senders<const N: usize> {
     heard: Vec<Heard, N>,
@@ -25,6 +30,7 @@ pub(super) struct Senders<const N: usize> {
     evicted_at: Instant,
 }
 
+/// The bit of a node in `Senders::evicted`.
 const fn bit(id: NodeId) -> u32 {
     1 << (id.value() % 32)
 }
@@ -38,7 +44,7 @@ impl<const N: usize> Senders<N> {
         }
     }
 
-    /// The term is over.
+    /// Forgets all members, at the end of a term.
     pub(super) fn clear(&mut self) {
         self.heard.clear();
         self.evicted = 0;
@@ -52,9 +58,10 @@ impl<const N: usize> Senders<N> {
         }
     }
 
-    /// What is known of this member's commands; `None` if some may have been forgotten. A member
-    /// repeats a command for at most `timeout`.
-    pub(super) fn of(
+    /// Finds or creates the history of a member's commands. Returns `None` if an earlier history
+    /// may have been evicted, or no slot is available. A member retransmits a command for at most
+    /// `timeout`.
+    pub(super) fn history_of(
         &mut self,
         (from, number): (NodeId, Number),
         (now, timeout): (Instant, Duration),
@@ -63,6 +70,8 @@ impl<const N: usize> Senders<N> {
         if let Some(known) = self.heard.iter().position(|heard| heard.from == from) {
             return self.heard.get_mut(known);
         }
+
+        // An eviction can be forgotten once the last retransmission can no longer be in flight.
         let late = LATE.max(timeout);
         if now >= self.evicted_at.saturating_add(late).saturating_add(timeout) {
             self.evicted = 0;
@@ -70,20 +79,24 @@ impl<const N: usize> Senders<N> {
         if self.evicted & bit(from) != 0 {
             return None;
         }
+
         let Err(new) = self.heard.push(Heard::new(from, number, now)) else {
             return self.heard.last_mut();
         };
-        let gone = self.heard.iter_mut().find(|heard| !is_member(heard.from))?;
-        (self.evicted, self.evicted_at) = (self.evicted | bit(gone.from), now);
-        *gone = new;
-        Some(gone)
+        // The table is full, so evict a node that is no longer a member.
+        let slot = self.heard.iter_mut().find(|heard| !is_member(heard.from))?;
+        self.evicted |= bit(slot.from);
+        self.evicted_at = now;
+        *slot = new;
+        Some(slot)
     }
 }
 
-/// The latest commands of a member.
+/// The history of the commands that one member has forwarded recently.
 #[derive(Clone, Debug)]
 pub(super) struct Heard {
     from: NodeId,
+    /// The highest sequence number that has arrived from the latest start.
     latest: Number,
     /// The member's previous start, or the current one if there was none. Commands from the
     /// previous start are late.
@@ -93,27 +106,30 @@ pub(super) struct Heard {
     /// The low 32 bits of the log index of the member's last proposed command.
     last: u32,
     /// The state of each recent command: [`ABSENT`], [`REFUSED`], or the distance of its index from
-    /// `last` plus [`TAKEN`].
+    /// `last` plus [`TAKEN`]. Indexed by the command's count modulo `SPAN`.
     places: [u16; SPAN],
 }
 
 /// The command has not arrived.
 const ABSENT: u16 = 0;
+/// The command arrived, and was not proposed.
 pub(super) const REFUSED: u16 = 1;
 /// The command was proposed at `last`. Greater values mean earlier indexes.
 const TAKEN: u16 = 2;
 /// The distance from `last` does not fit into 16 bits.
 const FAR: u16 = u16::MAX;
 
+/// What the leader knows of a forwarded command that has just arrived.
 pub(super) enum Arrival {
     /// A new command, which is to be proposed.
     First,
+    /// Already refused.
     Refused,
     /// Already proposed, with these low 32 bits of its index.
     Taken(u32),
     /// Too old: its result is forgotten.
     Late,
-    /// It may come from a start that precedes the two that are remembered.
+    /// The command may come from a start that precedes the two that are remembered.
     Doubtful,
 }
 
@@ -129,15 +145,19 @@ impl Heard {
         }
     }
 
+    /// Classifies an arriving command, and advances the history if its number is the newest.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "`SPAN` is a small constant"
     )]
-    pub(super) fn arrive(&mut self, now: Instant, timeout: Duration, number: Number) -> Arrival {
+    pub(super) fn classify(&mut self, now: Instant, timeout: Duration, number: Number) -> Arrival {
         if number.start != self.latest.start {
             if number.start == self.before {
                 return Arrival::Late;
             }
+
+            // Starts are not ordered, so an unknown one may be newer or older. If the member has
+            // restarted recently, messages from its older starts may still be in flight.
             let before = self.latest.start;
             if self.before != before && now < self.since.saturating_add(LATE.max(timeout)) {
                 return Arrival::Doubtful;
@@ -145,14 +165,17 @@ impl Heard {
             *self = Heard::new(self.from, number, now);
             self.before = before;
         }
+
+        // Counts wrap around, so a count is newer if it is ahead by less than half their range.
         let ahead = number.count.wrapping_sub(self.latest.count);
         if ahead < 1 << 31 {
             // Clear the slots that are reused: their commands are `SPAN` numbers older.
             for step in 0..ahead.min(SPAN as u32) {
-                self.note(number.count.wrapping_sub(step), ABSENT);
+                self.set_state(number.count.wrapping_sub(step), ABSENT);
             }
             self.latest = number;
         }
+
         if self.latest.count.wrapping_sub(number.count) >= SPAN as u32 {
             return Arrival::Late;
         }
@@ -164,9 +187,9 @@ impl Heard {
         }
     }
 
-    pub(super) fn note(&mut self, count: u32, what: u16) {
+    pub(super) fn set_state(&mut self, count: u32, state: u16) {
         if let Some(place) = self.places.get_mut(count as usize % SPAN) {
-            *place = what;
+            *place = state;
         }
     }
 
@@ -174,10 +197,11 @@ impl Heard {
     pub(super) fn note_taken(&mut self, count: u32, index: LogIndex) {
         let index = low_half(index.value());
         let ahead = u16::try_from(index.wrapping_sub(self.last)).unwrap_or(FAR);
+        // `last` moves forward, so all distances from it grow. They saturate at `FAR`.
         let taken = self.places.iter_mut().filter(|place| **place >= TAKEN);
         taken.for_each(|place| *place = place.saturating_add(ahead));
         self.last = index;
-        self.note(count, TAKEN);
+        self.set_state(count, TAKEN);
     }
 }
 
@@ -187,14 +211,19 @@ mod tests {
 
     #[test]
     fn a_sender_that_lost_its_slot_is_not_new_while_its_copies_may_arrive() {
-        let (mut senders, number) = (Senders::<1>::new(), Number { start: 1, count: 0 });
+        let mut senders = Senders::<1>::new();
+        let number = Number { start: 1, count: 0 };
         let mut has_slot = |id, seconds| {
-            let (id, timeout) = (NodeId::new(id), Duration::from_secs(2));
+            let id = NodeId::new(id);
+            let timeout = Duration::from_secs(2);
             let now = Instant::ZERO.saturating_add(Duration::from_secs(seconds));
             senders
-                .of((id, number), (now, timeout), |it| it == id)
+                .history_of((id, number), (now, timeout), |node| node == id)
                 .is_some()
         };
+
+        // There is one slot, so each sender evicts the previous one. The evictions are remembered
+        // for `LATE` plus the timeout: 12 seconds.
         assert!(has_slot(1, 100) && has_slot(2, 100) && has_slot(3, 100));
         assert!(!has_slot(1, 111) && !has_slot(2, 111));
         assert!(has_slot(1, 112));

@@ -34,16 +34,21 @@ pub(crate) fn check_frames<const N: usize>(
     if frame_bytes > CHUNK_HEADER_BYTES + configuration_bytes_max(N) || seeds.len() < 2 {
         return Ok(());
     }
-    // Version, stickiness of up to four minutes and count; then id, incarnation and standing.
+
+    // A member takes a varint id, five bytes of incarnation and one for its role. The members
+    // follow a version, a stickiness of up to four minutes, and their count.
     let member_bytes = |id: &NodeId| (id.value() | 1).ilog2() as usize / 7 + 1 + 5 + 1;
     let configuration = 1 + 4 + 1 + seeds.iter().map(member_bytes).sum::<usize>();
+    // A chunk must also carry at least one byte of the snapshot.
     let needed = CHUNK_HEADER_BYTES + configuration + 1;
-    match frame_bytes < needed {
-        true => Err(ConfigError::FrameTooSmall { needed }),
-        false => Ok(()),
+    if frame_bytes < needed {
+        Err(ConfigError::FrameTooSmall { needed })
+    } else {
+        Ok(())
     }
 }
 
+/// The longest encoding of a configuration with this many members.
 const fn configuration_bytes_max(members: usize) -> usize {
     13 + 16 * members
 }

@@ -1,0 +1,224 @@
+//! The exchange of messages by which a node discovers its group and requests admission.
+//!
+//! 1. A blank node sends `Blank` to the seeds. A seed that is blank too answers `BlankToo`, and a
+//!    member of a group answers `Member`, upon which the node joins that group.
+//! 2. Once its new incarnation is durable, the node sends `Newcomer` without a stamp. Members
+//!    answer `Member`, which names the leader and carries the sender's stamp.
+//! 3. The node sends `Newcomer` again with the leader's stamp, and the leader takes one step of the
+//!    admission. Steps 2 and 3 repeat until the node is a voter.
+
+use clocks::Instant;
+use quorum::NodeId;
+use raft_core::error::RestoreError;
+use raft_core::{GroupId, Identity};
+
+use super::{Admission, Blanks, Holder, Machine, Stage, changes_voters, newcomer, stamp, voters};
+use crate::message::DriverMessage;
+use crate::protocol::Protocol;
+use crate::state::fnv1a;
+
+impl<const N: usize> Admission<N> {
+    /// Whether this is the lowest seed, and all others have recently reported empty storage.
+    fn may_found(&self, blanks: &Blanks<N>, now: Instant) -> bool {
+        let mut founders = self.listed().iter().zip(&blanks.0).peekable();
+        let is_ready = |(seed, until): (&NodeId, &Instant)| {
+            *seed == self.id || *seed > self.id && now < *until
+        };
+        founders.peek().is_some() && founders.all(is_ready)
+    }
+
+    /// Records that a seed has just reported empty storage.
+    fn note_blank(&self, blanks: &mut Blanks<N>, from: NodeId, now: Instant) {
+        let seeds = self.seeds.iter().zip(&mut blanks.0);
+        for (_, until) in seeds.filter(|(seed, _)| **seed == from) {
+            *until = now.saturating_add(self.pace.answer_lifetime());
+        }
+    }
+
+    /// Joins `group`, or bootstraps a new group if it is `None`.
+    fn begin<B, P: Holder<B>>(
+        &mut self,
+        machine: &mut Machine<B, P, N>,
+        group: Option<GroupId>,
+        now: Instant,
+    ) -> Result<(), RestoreError> {
+        let Some((config, raft)) = machine.leave_blank() else {
+            return Ok(());
+        };
+        self.stage = match group {
+            _ if self.listed().len() < 2 => Stage::Formed,
+            None => Stage::Founding,
+            Some(_) => Stage::Forming,
+        };
+        self.pace.restart();
+        match group {
+            None => raft.found_in(config, self.seed, now),
+            Some(group) => raft.join_in(config, group, self.seed, now),
+        }
+    }
+
+    /// Handles an admission message. Returns the joining node that this node, as the leader, is to
+    /// [`admit`](super::admit).
+    pub(crate) fn meet<B, P: Holder<B>>(
+        &mut self,
+        machine: &mut Machine<B, P, N>,
+        now: Instant,
+        from: NodeId,
+        message: DriverMessage<'_>,
+        send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
+    ) -> Result<Option<Identity>, RestoreError> {
+        let seed = self.seed;
+        let period = self.pace.period(now);
+
+        // A seed that was silent so far has become reachable, so the backoff ends.
+        if let Some(position) = self.seeds.iter().position(|seed| *seed == from)
+            && self.pace.note_heard(position)
+        {
+            self.next = now;
+        }
+
+        // Whether a message echoes this node's stamp of the current or the previous period.
+        let is_fresh = |echoed| {
+            [period, period.wrapping_sub(1)]
+                .map(|period| stamp(seed, period))
+                .contains(&echoed)
+        };
+
+        let raft = match machine {
+            Machine::Member(raft) => raft.get(),
+            Machine::Blank(_, blanks) => {
+                match message {
+                    DriverMessage::Blank { stamp } => {
+                        send(from, DriverMessage::BlankToo { stamp });
+                    }
+                    DriverMessage::BlankToo { stamp } if is_fresh(stamp) => {
+                        self.note_blank(blanks, from, now);
+                    }
+                    DriverMessage::Member { group, stamp, .. } => {
+                        // The stamp depends on the sender's incarnation and clock, so even a device
+                        // without an entropy source gets a new incarnation.
+                        self.seed = fnv1a(Some(self.seed), &stamp.to_le_bytes());
+                        self.next = now;
+                        self.begin(machine, Some(group), now)?;
+                    }
+                    _ => {}
+                }
+                return Ok(None);
+            }
+        };
+
+        let group = raft.group();
+        let leader = raft.leader().unwrap_or(self.id);
+        let redirect = DriverMessage::Member {
+            group,
+            stamp: stamp(seed, period),
+            leader,
+        };
+        let answer = match message {
+            // The requester derives its incarnation from this stamp, so it differs each time. A
+            // bootstrap node announces its group only once that is durable.
+            DriverMessage::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
+                DriverMessage::Member {
+                    group,
+                    stamp: stamp(seed, now.as_micros()),
+                    leader,
+                }
+            }
+            // A node must not be admitted under an incarnation that is not durable yet.
+            DriverMessage::Member {
+                group: other,
+                stamp,
+                leader,
+            } if other == group && self.is_stored && self.wants_admission(raft) => {
+                self.leader = leader;
+                if leader != from {
+                    // Wait for the next retry, or two nodes that name each other as leader would
+                    // keep this node busy.
+                    return Ok(None);
+                }
+                // The leader is reachable, and each request advances the admission one step.
+                self.pace.restart();
+                self.next = self.next.min(now.saturating_add(self.pace.interval()));
+                newcomer(raft, stamp)
+            }
+            DriverMessage::Newcomer {
+                group: other,
+                incarnation,
+                stamp,
+            } if other == group => {
+                // A request without a valid stamp may be a delayed one of an earlier incarnation.
+                // It only gets the redirect, which carries a stamp.
+                if raft.is_leader() && is_fresh(stamp) {
+                    return Ok(Some(Identity::new(from, incarnation)));
+                }
+                if raft.leader().is_none() {
+                    // The redirect would name this node as leader, and cause another request at
+                    // once.
+                    return Ok(None);
+                }
+                redirect
+            }
+            _ => return Ok(None),
+        };
+        send(from, answer);
+        Ok(None)
+    }
+
+    /// Bootstraps the group if that is due, or sends the next discovery or admission request.
+    ///
+    /// `now` is the raw clock reading, and `latest` is the clock of the driver's timers.
+    pub(crate) fn introduce<B, P: Holder<B>>(
+        &mut self,
+        machine: &mut Machine<B, P, N>,
+        now: Instant,
+        latest: Instant,
+        send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
+    ) -> Result<(), RestoreError> {
+        if let Machine::Blank(_, blanks) = machine
+            && self.may_found(blanks, latest)
+        {
+            self.begin(machine, None, now)?;
+        }
+
+        let raft = machine.raft();
+        // The bootstrap ends with a configuration of several voters that is no longer joint. A node
+        // that was partitioned meanwhile may miss that, and next see the group shrinking back to
+        // one voter.
+        let is_formed = |raft: &P::Target| match voters(raft) {
+            0 | 1 => changes_voters(raft),
+            _ => !raft.is_joint(),
+        };
+        if self.is_bootstrapping() && raft.is_some_and(is_formed) {
+            self.stage = Stage::Formed;
+        }
+        raft.into_iter().for_each(|raft| self.note_membership(raft));
+
+        if latest < self.next {
+            return Ok(());
+        }
+        self.next = latest.saturating_add(self.pace.interval());
+        if self.deadline(raft).is_none() {
+            return Ok(());
+        }
+
+        // With backoff, the first request after progress goes only to the known leader.
+        let is_direct = self.pace.note_asked() && self.leader != self.id;
+        let message = match raft {
+            None => DriverMessage::Blank {
+                stamp: stamp(self.seed, self.pace.period(now)),
+            },
+            Some(_) if !self.is_stored => return Ok(()),
+            // Zero is never a valid stamp, so the leader answers this request with a valid one.
+            Some(raft) => newcomer(raft, 0),
+        };
+
+        let seeds = self.seeds.iter().copied();
+        let leader = Some(self.leader).filter(|leader| !self.seeds.contains(leader));
+        for to in seeds.chain(leader) {
+            if to != self.id && (!is_direct || to == self.leader) {
+                send(to, message);
+            }
+        }
+        Ok(())
+    }
+}
