@@ -2,8 +2,8 @@
 //!
 //! The journal is created first, then the file `identity`, and the cluster id is added to that when
 //! the journal names the group. So an identity without those records means that they were lost. A
-//! journal without an identity is whole: its records name the node and the group, and the identity
-//! is made from them again.
+//! journal without an identity is intact: its records name the node and the group, and the
+//! identity is rebuilt from them.
 
 use std::format;
 use std::io::{Error, ErrorKind, Result};
@@ -17,15 +17,17 @@ use raft_core::GroupId;
 
 use crate::files::JOURNAL;
 
+/// The program name of a `Member`, in its identity and in its handshakes.
 pub(crate) const PROGRAM: &str = "raft-driver";
-/// Exists once the node has learned that it has lost acknowledged entries. Without it, a node that
-/// a supervisor restarts could vote before it is told again.
+/// A marker file, which exists once the node has learned that it has lost acknowledged entries.
+/// Without it, a node that a supervisor restarts could vote before it is told again.
 pub(crate) const LOST: &str = "lost-entries";
-/// Exists after another cluster has claimed this node's id and address. The next start then waits
-/// for that cluster before it acknowledges anything.
+/// A marker file, which exists after another cluster has claimed this node's id and address. The
+/// next start then waits for that cluster before it acknowledges anything.
 const DISPLACED: &str = "displaced";
-/// The cure for a node whose data cannot be used. That data may be the only copy of some commands. A
-/// host of many groups replaces this text, because its directory has the other groups too.
+/// The advice for a node whose data cannot be used. That data may be the only copy of some
+/// commands. A host of many groups replaces this text, because its directory has the other groups
+/// too.
 pub(crate) const REJOIN: &str =
     "move its data aside, start the node with an empty directory, and it joins again";
 
@@ -34,14 +36,17 @@ pub(crate) const REJOIN: &str =
 pub(crate) struct Data {
     pub(crate) folder: Folder,
     pub(crate) identity: Identity,
+    /// Whether the file `identity` exists.
     is_stored: bool,
 }
 
+/// Prefixes an error's message with a path.
 fn within(path: &Path, error: impl Into<Error>) -> Error {
     let error = error.into();
     Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
+/// The error with which a node stops, or refuses to start, after losing acknowledged entries.
 pub(crate) fn lost_entries() -> Error {
     let why = "this node has lost entries that it had acknowledged, so its directory is an older \
                copy, or the end of its journal was damaged";
@@ -56,9 +61,11 @@ impl Data {
     }
 
     fn check(mut folder: Folder, program: &str, id: NodeId) -> Result<Self> {
-        let (wanted, stored) = (Identity::new(program, id)?, Identity::load(&mut folder)?);
+        let wanted = Identity::new(program, id)?;
+        let stored = Identity::load(&mut folder)?;
         if let Some(stored) = &stored {
             stored.check(&wanted)?;
+            // The journal is created before the identity, so it must have been lost.
             if folder.len(JOURNAL)?.is_none() {
                 return Err(node_io::Error::damaged(JOURNAL, 0, "it is missing").into());
             }
@@ -66,6 +73,7 @@ impl Data {
         if folder.len(LOST)?.is_some() {
             return Err(lost_entries());
         }
+
         Ok(Data {
             folder,
             is_stored: stored.is_some(),
@@ -83,10 +91,12 @@ impl Data {
         stored.map_err(|error| within(self.folder.path(), error))
     }
 
+    /// Stores the identity with this cluster, unless that contradicts the stored one.
     fn store(&mut self, cluster: Option<ClusterId>) -> std::result::Result<(), node_io::Error> {
         if cluster.is_none() && self.identity.cluster.is_some() {
             return Err(node_io::Error::damaged(JOURNAL, 0, "its records are gone"));
         }
+
         let mut found = self.identity.clone();
         found.cluster = cluster;
         if found.check(&self.identity).is_err() {
@@ -97,14 +107,17 @@ impl Data {
             let wanted = self.identity.to_string();
             return Err(node_io::Error::Foreign { found, wanted });
         }
+
         found.store(&mut self.folder)?;
-        (self.identity, self.is_stored) = (found, true);
+        self.identity = found;
+        self.is_stored = true;
         Ok(())
     }
 
-    /// Says why a peer has stopped the node and what to do, and prepares the next start for it.
+    /// Handles a stop that a peer has caused. Stores the marker file that the next start needs, and
+    /// returns an error that says what to do.
     pub(crate) fn note_stop(&mut self, stop: Stop) -> Error {
-        let (marker, cure) = match stop {
+        let (marker, advice) = match stop {
             Stop::RolledBack { .. } => (
                 Some(LOST),
                 " (an empty directory is enough: the leader removes the old member by itself)",
@@ -113,10 +126,11 @@ impl Data {
             Stop::Replaced { .. } => (None, " (`server::resume` does that)"),
             _ => (None, ""),
         };
+
         if let Some(Err(error)) = marker.map(|name| file::store(&mut self.folder, name, b"")) {
             tracing::error!("do not restart this node from its directory: {error}");
         }
-        within(self.folder.path(), Error::other(format!("{stop}{cure}")))
+        within(self.folder.path(), Error::other(format!("{stop}{advice}")))
     }
 
     pub(crate) fn was_displaced(&mut self) -> Result<bool> {
@@ -127,13 +141,15 @@ impl Data {
         self.folder.remove(DISPLACED)
     }
 
-    /// Lets the journal name another group, for a recovery.
+    /// Removes the cluster from the identity, so that a recovery may give the journal another
+    /// group.
     pub(crate) fn forget_group(&mut self) -> Result<()> {
         self.identity.cluster = None;
         Ok(self.identity.store(&mut self.folder)?)
     }
 
-    /// Keeps the node from starting from this directory again.
+    /// Records that acknowledged entries were lost, so that the node never starts from this
+    /// directory again.
     pub(crate) fn note_amnesia(&mut self) {
         if let Err(error) = file::store(&mut self.folder, LOST, b"") {
             tracing::error!("do not restart this node from its directory: {error}");

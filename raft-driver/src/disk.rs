@@ -134,8 +134,8 @@ pub trait Disk<S> {
     }
 
     /// Whether the records take so much space that the node should make a snapshot, even though its
-    /// log window has room. It is asked often, and must be quick. A disk that wraps another one
-    /// passes the call on.
+    /// log window has room. The node calls this often, so it must be quick. A disk that wraps
+    /// another one passes the call on.
     fn wants_snapshot(&self) -> bool {
         false
     }
@@ -146,9 +146,9 @@ pub trait Disk<S> {
         false
     }
 
-    /// Whether a record of this length fits, together with the largest snapshot. The node asks once,
-    /// after it has opened empty storage, and does not start otherwise. A disk that wraps another
-    /// one passes the call on.
+    /// Whether a record of this length fits, together with the largest snapshot. The node asks
+    /// once, after it has opened empty storage, and does not start otherwise. A disk that wraps
+    /// another one passes the call on.
     fn has_room(&mut self, _record_bytes: usize) -> bool {
         true
     }
@@ -161,7 +161,7 @@ pub trait Disk<S> {
         false
     }
 
-    /// No record names this complete snapshot, and none will, so the disk may remove it. A disk that
+    /// Lets the disk remove a complete snapshot that no record names or ever will. A disk that
     /// wraps another one passes the call on.
     fn discard(&mut self, _of: &Snapshot) {}
 
@@ -171,7 +171,7 @@ pub trait Disk<S> {
     ///
     /// # Errors
     ///
-    /// The storage failed. What was stored before is still there.
+    /// The storage failed. Data that was stored earlier is intact.
     fn close(&mut self) -> Result<(), Self::Error> {
         Ok(())
     }
@@ -179,12 +179,14 @@ pub trait Disk<S> {
 
 /// Serializes a snapshot of the state to `out`, and returns its descriptor.
 pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> Snapshot {
-    let (mut size, mut checksum) = (0, S::checksum(None, &[]));
+    let mut size = 0;
+    let mut checksum = S::checksum(None, &[]);
     let mut put = |bytes: &[u8]| {
         size += bytes.len() as u64;
         checksum = S::checksum(Some(checksum), bytes);
         out(bytes);
     };
+
     let mut sink = Sink::new(last, &mut put);
     state.save(&mut sink);
     sink.flush_gathered();
@@ -210,7 +212,8 @@ pub fn load<S: State>(bytes: &[u8]) -> Option<S> {
     S::load(&mut Source::new(bytes.len() as u64, &mut read))
 }
 
+/// The low 32 bits of a value.
 #[expect(clippy::cast_possible_truncation, reason = "the low half is the name")]
-pub(crate) const fn low_half(checksum: u64) -> u32 {
-    checksum as u32
+pub(crate) const fn low_half(value: u64) -> u32 {
+    value as u32
 }

@@ -39,16 +39,16 @@ const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 /// Storage in a directory. Clones share it, so that one can append records, another write
 /// snapshots, and a third read. Only the one that was opened, or a later clone of it, may append.
 ///
-/// On a full disk it gives up the journal's reserve, and [asks for a snapshot](Disk::wants_snapshot)
-/// so that the journal's space can be reused. If that is not enough, the call fails with
-/// [`io::ErrorKind::StorageFull`]. A snapshot that is being received does not use the reserve.
-/// Opening needs no free space, unless it migrates.
+/// On a full disk it gives up the journal's reserve, and
+/// [asks for a snapshot](Disk::wants_snapshot) so that the journal's space can be reused. If that
+/// is not enough, the call fails with [`io::ErrorKind::StorageFull`]. A snapshot that is being
+/// received does not use the reserve. Opening needs no free space, unless it migrates.
 #[derive(Clone, Debug)]
 pub struct Files<D = Folder> {
     journal: Journal<D>,
     options: Options,
     recovery: Option<Recovery>,
-    /// The size of the records in the journal, without the rest of their blocks.
+    /// The size of the records in the journal, without the padding of their blocks.
     record_bytes: u64,
     /// The snapshot that is being received.
     received: Option<Writer>,
@@ -68,11 +68,12 @@ struct Shared {
     snapshot_bytes: AtomicU64,
     /// The disk has been full since the journal was last rewritten.
     is_short_of_space: AtomicBool,
-    /// Counts up when a snapshot file is replaced or removed.
+    /// Incremented when a snapshot file is replaced or removed, so that open readers are renewed.
     snapshot_changes: AtomicU64,
 }
 
-/// Allocates at its first use, because [`Files::within`] is `const`.
+/// The pointer to the shared state. It allocates at its first use, because [`Files::within`] is
+/// `const`.
 #[derive(Debug)]
 struct Link(OnceLock<Arc<Shared>>);
 
@@ -88,8 +89,9 @@ impl Clone for Link {
     }
 }
 
-/// Keeps the message in the error, because [`Failure`](crate::Failure) prints it with `Debug`.
-fn told(error: Error) -> Arc<io::Error> {
+/// Converts an error, and keeps its message in it, because [`Failure`](crate::Failure) prints it
+/// with `Debug`.
+fn to_disk_error(error: Error) -> Arc<io::Error> {
     let error = io::Error::from(error);
     Arc::new(io::Error::new(error.kind(), error.to_string()))
 }
@@ -110,9 +112,11 @@ fn create_journal<D: Directory>(
     journal: &mut Journal<D>,
     each: &mut dyn FnMut(&[u8]),
 ) -> std::result::Result<Recovery, Error> {
+    // The current format does not exist here, so a file of this name is in the old format.
     if let Some(bytes) = node_io::file::read(journal.directory(), JOURNAL)? {
         return released::migrate(journal, &bytes, each);
     }
+    // No snapshot is written before the journal exists, so the journal must have been lost.
     if snapshots::exist(journal.directory())? {
         return Err(Error::damaged(JOURNAL, 0, "it is missing"));
     }
@@ -151,17 +155,17 @@ impl<D: Directory> Files<D> {
         }
     }
 
-    /// The directory.
+    /// The directory that holds the files.
     pub const fn directory(&mut self) -> &mut D {
         self.journal.directory()
     }
 
-    /// How [`Disk::open`] found the journal. It is `None` before that.
+    /// The condition in which [`Disk::open`] found the journal. It is `None` before that.
     pub const fn recovery(&self) -> Option<Recovery> {
         self.recovery
     }
 
-    /// Also returns the size of the records.
+    /// Opens or creates the journal, and gives its records to `each`. Also returns their size.
     fn open_journal(
         &mut self,
         each: &mut dyn FnMut(&[u8]),
@@ -177,13 +181,19 @@ impl<D: Directory> Files<D> {
         Ok((recovery, record_bytes))
     }
 
+    /// Appends a batch to the journal, or replaces the journal with it. On a full disk it releases
+    /// the reserve and tries once more.
     fn write(&mut self, batch: &mut Batch, replaces: bool) -> std::result::Result<(), Error> {
         let shared = self.link.shared();
-        let mut first = lock(&shared.segments);
-        let mut write = |journal: &mut Journal<D>| match replaces {
-            true => journal.replace(batch),
-            false => journal.append(batch),
+        let mut last_rewrite = lock(&shared.segments);
+        let mut write = |journal: &mut Journal<D>| {
+            if replaces {
+                journal.replace(batch)
+            } else {
+                journal.append(batch)
+            }
         };
+
         let mut written = write(&mut self.journal);
         if written.as_ref().is_err_and(Error::is_full) {
             tracing::warn!("the disk is full, so the journal uses its reserve; free some space");
@@ -191,17 +201,21 @@ impl<D: Directory> Files<D> {
             self.journal.release_space();
             written = write(&mut self.journal);
         }
+
         let position = written?;
         if replaces {
-            *first = Some(position);
+            *last_rewrite = Some(position);
             shared.is_short_of_space.store(false, Ordering::SeqCst);
         }
-        (shared.journal_bytes).store(self.journal.bytes(), Ordering::SeqCst);
+        shared
+            .journal_bytes
+            .store(self.journal.bytes(), Ordering::SeqCst);
         Ok(())
     }
 
-    /// Whether the records are to be written again as one batch. That bounds the journal of a caller
-    /// that never asks [`Disk::wants_snapshot`], such as a wrapper that is older than that method.
+    /// Whether the journal is so much larger than its records that they should be rewritten as one
+    /// batch. That bounds the journal of a caller that never asks [`Disk::wants_snapshot`], such as
+    /// a wrapper that is older than that method.
     fn is_mostly_padding(&self) -> bool {
         let bytes = self.journal.bytes();
         bytes / 2 > self.journal_bytes_max()
@@ -210,18 +224,22 @@ impl<D: Directory> Files<D> {
             && self.record_bytes < BATCH_BYTES_MAX as u64 / 4
     }
 
+    /// The size of the journal above which a snapshot is due.
     fn journal_bytes_max(&self) -> u64 {
         let segments = SEGMENTS_PER_SNAPSHOT.saturating_mul(self.options.segment_bytes);
         segments.max(self.link.shared().snapshot_bytes.load(Ordering::SeqCst))
     }
 
+    /// Frees the journal's reserve and spare segments, to make room for a snapshot.
     fn release_space(&mut self) {
         tracing::warn!("the disk is full, so a snapshot uses the reserve; free some space");
         let segments = &self.link.shared().segments;
-        let first = lock(segments);
-        first
-            .iter()
-            .for_each(|first| self.journal.note_first(*first));
+        let last_rewrite = lock(segments);
+        // Another clone may have rewritten the journal, so this one has to learn which segments are
+        // obsolete.
+        if let Some(position) = *last_rewrite {
+            self.journal.note_first(position);
+        }
         self.journal.release_space();
     }
 
@@ -232,13 +250,15 @@ impl<D: Directory> Files<D> {
         shared.snapshot_changes.fetch_add(1, Ordering::SeqCst);
     }
 
+    /// Writes a chunk to the temporary file. The last chunk gives the file its final name.
     fn receive(&mut self, part: &Part<'_>) -> std::result::Result<(), Error> {
-        let begun = self.received.take();
+        let in_progress = self.received.take();
         let writer = match part.offset {
             0 => Some(Writer::new(snapshots::RECEIVED)),
-            offset => begun.filter(|writer| writer.size() == offset),
+            offset => in_progress.filter(|writer| writer.size() == offset),
         };
         let mut writer = writer.ok_or(Error::Misuse("a snapshot chunk came out of order"))?;
+
         writer.write(self.directory(), part.bytes)?;
         if part.is_last() {
             writer.finish(self.directory(), &snapshots::file_of(&part.of))?;
@@ -249,14 +269,18 @@ impl<D: Directory> Files<D> {
         Ok(())
     }
 
-    /// Returns whether the snapshot has the size given in its descriptor.
+    /// Reads from a snapshot file. Returns `false`, and reads nothing, if the file's size is not
+    /// the one in the descriptor.
     fn read_snapshot(
         &mut self,
         of: &Snapshot,
         offset: u64,
         into: &mut [u8],
     ) -> std::result::Result<bool, Error> {
-        let (shared, directory) = (self.link.shared(), self.journal.directory());
+        let shared = self.link.shared();
+        let directory = self.journal.directory();
+
+        // The open reader can be reused only if no clone has changed a snapshot file since.
         let changes = shared.snapshot_changes.load(Ordering::SeqCst);
         let reader = match &mut self.reader {
             Some((name, opened, reader)) if name == of && *opened == changes => reader,
@@ -266,11 +290,12 @@ impl<D: Directory> Files<D> {
                 &mut stale.insert((*of, changes, reader)).2
             }
         };
-        let is_there = reader.size() == of.size;
-        if is_there {
+
+        let has_right_size = reader.size() == of.size;
+        if has_right_size {
             reader.read_at(directory, offset, into)?;
         }
-        Ok(is_there)
+        Ok(has_right_size)
     }
 }
 
@@ -278,11 +303,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     type Error = Arc<io::Error>;
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> std::result::Result<(), Self::Error> {
-        (self.received, self.reader) = (None, None);
-        let first = &self.link.shared().segments;
-        *lock(first) = None;
-        let (recovery, record_bytes) = self.open_journal(each).map_err(told)?;
-        (self.recovery, self.record_bytes) = (Some(recovery), record_bytes);
+        self.received = None;
+        self.reader = None;
+        *lock(&self.link.shared().segments) = None;
+
+        let (recovery, record_bytes) = self.open_journal(each).map_err(to_disk_error)?;
+        self.recovery = Some(recovery);
+        self.record_bytes = record_bytes;
         snapshots::remove_leftovers(self.directory());
         let bytes = &self.link.shared().journal_bytes;
         bytes.store(self.journal.bytes(), Ordering::SeqCst);
@@ -297,23 +324,29 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         let mut batch = Batch::new();
         let repacks = rewrite.is_none() && self.is_mostly_padding();
         if repacks {
+            // Read all records into the batch, which then replaces the journal.
             let reread = self.journal.close().and_then(|()| {
                 let each = |_, record: Record<'_>| batch.push(STREAM, &[record.bytes]);
                 self.journal.recover(each)
             });
-            reread.map_err(told)?;
+            reread.map_err(to_disk_error)?;
         }
+
         batch.push(STREAM, record);
-        let (replaces, len) = (repacks || rewrite.is_some(), batch.len() as u64);
+        let replaces = repacks || rewrite.is_some();
+        let len = batch.len() as u64;
         match self.write(&mut batch, replaces) {
-            // The disk counts as short of space now, so this appends the record alone.
+            // The disk now counts as short of space, so the second call does not repack, and
+            // appends the record alone.
             Err(error) if repacks && error.is_full() => {
                 return Disk::<S>::append(self, record, None);
             }
-            written => written.map_err(told)?,
+            written => written.map_err(to_disk_error)?,
         }
+
         self.record_bytes = len + if replaces { 0 } else { self.record_bytes };
         if let Some(name) = rewrite {
+            // The full record is durable, so no record needs an older snapshot any more.
             snapshots::prune(self.directory(), name);
             self.note_snapshot(name);
         }
@@ -330,13 +363,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             self.release_space();
             saved = snapshots::save(self.directory(), state, last);
         }
-        let name = saved.map_err(told)?;
+        let name = saved.map_err(to_disk_error)?;
         self.note_snapshot(&name);
         Ok(Stored::Done(name))
     }
 
     fn keep(&mut self, part: &Part<'_>) -> std::result::Result<Stored, Self::Error> {
-        self.receive(part).map(Stored::Done).map_err(told)
+        self.receive(part).map(Stored::Done).map_err(to_disk_error)
     }
 
     fn read(
@@ -346,12 +379,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         into: &mut [u8],
     ) -> std::result::Result<bool, Self::Error> {
         self.read_snapshot(of, offset, into).or_else(|error| {
-            // Checked after the read, because a clone may remove the file at any time.
+            // A missing file is no error. That is checked after the read, because a clone may
+            // remove the file at any time.
             match self.directory().len(&snapshots::file_of(of)) {
                 Ok(None) => Ok(false),
                 Ok(Some(_)) | Err(_) => {
                     tracing::warn!("{error}");
-                    Err(told(error))
+                    Err(to_disk_error(error))
                 }
             }
         })
@@ -368,14 +402,17 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     }
 
     fn discard(&mut self, of: &Snapshot) {
-        // If the removal fails, the file is removed together with the next obsolete snapshot.
         self.reader = None;
+        // If the removal fails, the file is removed together with the next obsolete snapshot.
         let _ = self.directory().remove_gradually(&snapshots::file_of(of));
-        (self.link.shared().snapshot_changes).fetch_add(1, Ordering::SeqCst);
+        self.link
+            .shared()
+            .snapshot_changes
+            .fetch_add(1, Ordering::SeqCst);
     }
 
     fn close(&mut self) -> std::result::Result<(), Self::Error> {
-        self.journal.close().map_err(told)
+        self.journal.close().map_err(to_disk_error)
     }
 }
 
@@ -413,6 +450,7 @@ mod tests {
             assert_eq!(records.is_empty(), old.is_none());
             journal.append(&mut Batch::new()).unwrap();
 
+            // The journal exists now, so preparing it again changes no file.
             let before = directory.files();
             prepare_journal(&mut Journal::new(directory.clone(), Options::new())).unwrap();
             assert!(directory.files() == before);

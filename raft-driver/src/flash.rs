@@ -1,5 +1,7 @@
 //! Storage on NOR flash, for states that fit into RAM three times.
 //!
+//! The three copies are the state itself, its stored snapshot, and a newer snapshot.
+//!
 //! A new snapshot stays in RAM until it is written together with the record that names it. A power
 //! cut before that leaves the old snapshot and its log intact.
 
@@ -26,6 +28,7 @@ pub struct Flash<F, B, const BYTES: usize> {
     fresh: (Snapshot, Vec<u8, BYTES>),
 }
 
+/// The flash, which the journal owns once it is open.
 #[derive(Debug)]
 enum Medium<F> {
     Closed(F),
@@ -54,6 +57,7 @@ impl<F, B, const BYTES: usize> Flash<F, B, BYTES> {
         }
     }
 
+    /// Whether this is the newer snapshot, and all of its bytes are in RAM.
     fn is_fresh(&self, name: &Snapshot) -> bool {
         let (fresh, bytes) = &self.fresh;
         fresh == name && name.size > 0 && bytes.len() as u64 == name.size
@@ -67,16 +71,21 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         let Medium::Closed(flash) = core::mem::replace(&mut self.medium, Medium::Lost) else {
             return Err(Error::Unfit);
         };
-        // What cannot be read back must not be written.
+
+        // The journal is read through this buffer, so a snapshot that does not fit into it could be
+        // written but never read back.
         if self.record.as_mut().len() <= BYTES {
             return Err(Error::BufferTooShort(BYTES + 1));
         }
-        let (stored, mut unfit_bytes) = (&mut self.stored, None);
+
+        let stored = &mut self.stored;
+        // The size of the last snapshot in the journal, if it exceeds `BYTES`.
+        let mut oversized_bytes = None;
         let range = whole_flash(&flash);
         let journal = Journal::open_range(flash, range, self.record.as_mut(), |item| {
             match item.split_at_checked(SNAPSHOT.len()) {
                 Some((SNAPSHOT, bytes)) => {
-                    unfit_bytes = Some(bytes.len()).filter(|len| *len > BYTES);
+                    oversized_bytes = Some(bytes.len()).filter(|len| *len > BYTES);
                     *stored = Vec::from_slice(bytes).unwrap_or_default();
                 }
                 Some((_, bytes)) => each(bytes),
@@ -84,8 +93,9 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
             }
         });
         let journal = journal?;
+
         // The next full record would replace a snapshot that could not be loaded with an empty one.
-        if let Some(bytes) = unfit_bytes {
+        if let Some(bytes) = oversized_bytes {
             return Err(Error::BufferTooShort(bytes));
         }
         self.medium = Medium::Open(journal);
@@ -101,23 +111,27 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         let Medium::Open(journal) = &mut self.medium else {
             return Err(Error::Unfit);
         };
+
         let mut parts = Vec::<&[u8], 6>::from_array([RECORD]);
         parts.extend_from_slice(record).map_err(|_| Error::Unfit)?;
         let len: usize = parts.iter().map(|part| part.len()).sum();
+        // A longer record could not be read back at the next start.
         if len > self.record.as_mut().len() {
             return Err(Error::BufferTooShort(len));
         }
+
         let stored = if rewrite.is_some() {
             let snapshot = if is_fresh {
                 &self.fresh.1
             } else {
                 &self.stored
             };
-            // The snapshot and the log after it change in one step.
+            // The snapshot and the log after it are replaced atomically.
             journal.begin_anew(&[&[SNAPSHOT, snapshot], &parts])
         } else {
             journal.append(&parts, self.record.as_mut())
         };
+
         match stored {
             Ok(()) => {
                 if is_fresh {
@@ -166,14 +180,16 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         };
         let from = usize::try_from(offset).unwrap_or(usize::MAX);
         let rest = bytes.get(from..).unwrap_or_default();
-        let piece = rest
+
+        // The descriptor of the stored snapshot is not kept here, so only its size is compared.
+        let chunk = rest
             .get(..into.len())
             .filter(|_| bytes.len() as u64 == of.size);
-        Ok(piece.map(|piece| into.copy_from_slice(piece)).is_some())
+        Ok(chunk.map(|chunk| into.copy_from_slice(chunk)).is_some())
     }
 
     fn has_room(&mut self, record_bytes: usize) -> bool {
-        // The first byte, and the most that the journal adds to a record.
+        // The tag, and the most that the journal adds to a record. The snapshot has both too.
         let overhead = 1 + 4 * F::WRITE_SIZE.max(8);
         let needed = record_bytes.saturating_add(BYTES + 2 * overhead);
         record_bytes < self.record.as_mut().len()

@@ -1,5 +1,7 @@
-//! The handle of [`tcp`](crate::tcp) and [`udp`](crate::udp): a [`State`] with commands of bytes, on
-//! the engine of [`server`].
+//! The handle that [`tcp`](crate::tcp) and [`udp`](crate::udp) return, which is the older API for
+//! servers. It runs a [`State`], whose commands are plain bytes, on the engine of [`server`].
+//!
+//! Each call is posted to the node's mailbox with a slot, through which its result comes back.
 
 mod bare;
 
@@ -33,7 +35,7 @@ use bare::Bare;
 pub(crate) const MEMBERS_MAX: usize = 7;
 /// How long a command or read is retried while it cannot be accepted.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Commit a278bbd8 has the same window.
+/// The settings of every `Member`. Commit a278bbd8 has the same window.
 const SETTINGS: Settings = Settings::new()
     .window_bytes(16 << 20)
     .snapshot_log_bytes_min(7 << 20);
@@ -44,21 +46,23 @@ pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 /// A handle to a running node, which any number of threads can share. New programs use
 /// [`server::Handle`], which has typed and async calls and says why one fails.
 ///
-/// The node stops when the handle is dropped. It first lets commands in flight end, and transfers its
-/// leadership. By then it has closed its journal, and freed its port and its directory.
+/// The node stops when the handle is dropped. It first lets commands in flight finish, and
+/// transfers its leadership. When the drop returns, it has closed its journal, and freed its port
+/// and its directory.
 ///
 /// A call is tried again for ten seconds while no leader is known or too much is in flight.
 #[doc(alias = "handle")]
 pub struct Member<S: State> {
-    // A panic of the caller cannot leave the node half changed.
+    // Unwind safe, because a panic of the caller cannot leave the node half changed.
     node: AssertUnwindSafe<Running>,
+    /// The reason for the stop, kept so that `failure` can return a reference to it.
     failure: OnceLock<Error>,
     state: PhantomData<fn() -> S>,
 }
 
 /// Maps the server's errors to outcomes, using only the reasons that this API has always had.
 fn outcome<A>(result: std::result::Result<A, server::Error>) -> Outcome<A> {
-    Outcome::Not(match result {
+    let why = match result {
         Ok(answer) => return Outcome::Done(answer),
         Err(error) if error.may_have_applied() => return Outcome::Unknown,
         Err(server::Error::TooLarge { bytes_max }) => Why::TooLarge {
@@ -72,7 +76,8 @@ fn outcome<A>(result: std::result::Result<A, server::Error>) -> Outcome<A> {
         Err(server::Error::Unavailable(Waiting::Removed)) => Why::Stopped,
         Err(server::Error::Unavailable(_)) => Why::NoLeader,
         Err(_) => Why::Stopped,
-    })
+    };
+    Outcome::Not(why)
 }
 
 impl<S> Member<S>
@@ -80,6 +85,7 @@ where
     S: State + Clone + Send + 'static,
     S::Answer: Send + 'static,
 {
+    /// Starts a node from the data directory at `path`.
     pub(crate) fn start(setup: Setup, path: &Path) -> Result<Self> {
         let data = Data::open(path, PROGRAM, setup.id)?;
         let found = Found::read(
@@ -88,10 +94,12 @@ where
             &SETTINGS,
         );
         let found = found.map_err(|error| data.within(error))?;
-        // The list of a running cluster may have kept members that were replaced.
+        // Only a new node is checked, because the list of a running cluster may still name members
+        // that were replaced.
         if found.is_blank() {
             server::check_size(setup.listed.len())?;
         }
+
         let parts = Parts {
             id: setup.id,
             settings: Settings {
@@ -102,7 +110,7 @@ where
             listed: setup
                 .seeds()
                 .into_iter()
-                .map(|it| (it, String::new()))
+                .map(|seed| (seed, String::new()))
                 .collect(),
             frame_bytes: setup.frame_bytes_max,
             begin: Begin::Seeds,
@@ -124,50 +132,49 @@ where
         };
         let slot = Slot::new(Some(charge));
         let call = slot.call();
-        (self.node.shared).post(Mail::Call(
-            Request::Command(command.to_vec()),
-            slot,
-            TIMEOUT,
-        ));
+        let request = Request::Command(command.to_vec());
+        self.node.shared.post(Mail::Call(request, slot, TIMEOUT));
         outcome(call.wait())
     }
 
-    /// The same without waiting: `answer` is called exactly once, on one of the node's threads, and
-    /// must be quick.
+    /// Like `execute`, but does not wait. `answer` is called exactly once, on one of the node's
+    /// threads, and must be quick.
     ///
     /// Commands without an outcome may take 64 MiB, where each counts 256 bytes more than its
     /// length. Beyond that, the command is dropped, and `answer` gets [`Why::Busy`].
     pub fn submit(&self, command: &[u8], answer: impl FnOnce(Outcome<S::Answer>) + Send + 'static) {
         let Some(charge) = self.node.shared.charge(command.len()) else {
-            // Not on this thread: `answer` may submit again, or take a lock that the caller holds.
+            // The refusal must not run on this thread: `answer` may submit again, or take a lock
+            // that the caller holds. So it is posted as the callback of an empty request.
             let refuse = |result: std::result::Result<(), _>| {
                 answer(Outcome::Not(result.map_or(Why::Stopped, |()| Why::Busy)));
             };
             let slot = Slot::with_callback(None, Box::new(refuse));
-            let nothing = Request::Operate(Box::new(|_, _| ()));
-            return self.node.shared.post(Mail::Call(nothing, slot, TIMEOUT));
+            let no_op = Request::Operate(Box::new(|_, _| ()));
+            return self.node.shared.post(Mail::Call(no_op, slot, TIMEOUT));
         };
+
         let slot = Slot::with_callback(Some(charge), Box::new(|result| answer(outcome(result))));
-        (self.node.shared).post(Mail::Call(
-            Request::Command(command.to_vec()),
-            slot,
-            TIMEOUT,
-        ));
+        let request = Request::Command(command.to_vec());
+        self.node.shared.post(Mail::Call(request, slot, TIMEOUT));
     }
 
     /// A linearizable read: `look` sees every command that any member acknowledged before this
-    /// call. Returns `None` if this node cannot confirm such a state. Commands wait while `look` runs.
+    /// call. Returns `None` if this node cannot confirm such a state. Commands wait while `look`
+    /// runs.
     #[doc(alias = "ReadIndex")]
     pub fn read<R: Send + 'static>(
         &self,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Option<R> {
         let slot = Slot::new(None);
-        let (call, filled) = (slot.call(), Arc::clone(&slot));
+        let call = slot.call();
+        let result_slot = Arc::clone(&slot);
         let look = Look::Read(Box::new(move |state| {
-            filled.finish(Ok(state.downcast_ref().map(look)))
+            result_slot.finish(Ok(state.downcast_ref().map(look)))
         }));
-        (self.node.shared).post(Mail::Call(Request::Read(look), slot, TIMEOUT));
+        let request = Request::Read(look);
+        self.node.shared.post(Mail::Call(request, slot, TIMEOUT));
         call.wait().ok().flatten()
     }
 
@@ -181,21 +188,29 @@ where
         &self,
         act: impl FnOnce(&mut Machine, Instant) -> R + Send + 'static,
     ) -> Option<R> {
-        let ((answer, result), slot) = (channel(), Slot::<()>::new(None));
+        // The slot only reports that the call has run. Its result comes through the channel.
+        let (sender, receiver) = channel();
+        let slot = Slot::<()>::new(None);
         let act = move |machine: &mut server::Machine, now| {
             if let Some(raft) = (machine as &mut dyn Any).downcast_mut() {
-                drop(answer.send(act(raft, now)));
+                drop(sender.send(act(raft, now)));
             }
         };
+
         let call = slot.call();
-        (self.node.shared).post(Mail::Call(Request::Operate(Box::new(act)), slot, TIMEOUT));
-        call.wait().ok().and_then(|()| result.try_recv().ok())
+        let request = Request::Operate(Box::new(act));
+        self.node.shared.post(Mail::Call(request, slot, TIMEOUT));
+        call.wait().ok().and_then(|()| receiver.try_recv().ok())
     }
 
     /// Why the node has stopped, if it has, and what to do. A panic on one of its threads, such as
     /// one in [`State::apply`], is reported here too.
     pub fn failure(&self) -> Option<&Error> {
-        let stop = self.node.shared.stop().filter(|it| *it != Stop::Shutdown)?;
+        let stop = self
+            .node
+            .shared
+            .stop()
+            .filter(|stop| *stop != Stop::Shutdown)?;
         Some(self.failure.get_or_init(|| stop.into()))
     }
 
@@ -210,7 +225,7 @@ where
     }
 }
 
-/// Begins the shutdown, which the node's handle then waits for.
+/// Begins the shutdown. Dropping the field `node` then waits for it.
 impl<S: State> Drop for Member<S> {
     fn drop(&mut self) {
         self.node.shared.post(Mail::Shutdown);

@@ -1,4 +1,8 @@
-//! Connects a node to its peers, on the node's own thread.
+//! Connects a server node to its peers. It is driven by the node's own thread.
+//!
+//! `Network` joins a transport (`carrier.rs`) with the address book. It answers address lookups
+//! itself, keeps the transport informed of the cluster and its members (`roster.rs`), and stops a
+//! wiped node from creating a second cluster (`bootstrap.rs`).
 
 mod bootstrap;
 mod carrier;
@@ -28,7 +32,7 @@ use raft_core::{GroupId, LogIndex};
 use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
 use crate::server::Machine;
-use bootstrap::{Bootstrap, Witness};
+use bootstrap::{Bootstrap, RunningCluster};
 use carrier::Carrier;
 pub(crate) use custom::{FRAME_BYTES_MIN, TAG_BYTES};
 pub use custom::{Inbox, Transport};
@@ -40,7 +44,7 @@ pub(crate) const TIMEOUT: time::Duration = time::Duration::from_secs(1);
 /// How often unknown addresses of members are asked for, and learned ones are stored.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where a node's frames go.
+/// The sending side of a transport.
 pub(crate) trait Link {
     /// Queues a frame, which may be lost.
     fn send(&mut self, to: NodeId, frame: &[u8]);
@@ -48,7 +52,8 @@ pub(crate) trait Link {
     /// Whether nothing more should be sent to this node for now.
     fn is_busy(&self, to: NodeId) -> bool;
 
-    /// Queues a short frame that overtakes those of [`send`](Self::send), where the link can do that.
+    /// Queues a short frame that overtakes those of [`send`](Self::send), where the link can do
+    /// that.
     fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
         self.send(to, frame);
     }
@@ -64,17 +69,20 @@ pub(crate) trait Link {
     }
 }
 
+/// The kind of transport that a node uses.
 pub(crate) enum Protocol {
     Tcp,
     Udp,
     Custom(Box<dyn Transport>),
 }
 
-/// How a node is connected.
+/// The network settings of a node.
 pub(crate) struct Setup {
     pub(crate) id: NodeId,
     pub(crate) protocol: Protocol,
+    /// The address to bind.
     pub(crate) listen: String,
+    /// The address at which other nodes should reach this one.
     pub(crate) announce: String,
     pub(crate) security: Security,
     /// The seed nodes. A node that joins later is not among them.
@@ -85,7 +93,7 @@ pub(crate) struct Setup {
     pub(crate) succession: Succession,
 }
 
-/// What the handshakes have to know of a restore or a recovery, besides the stored lineage.
+/// The facts about a restore or a recovery that handshakes need, besides the stored lineage.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Succession {
     /// The backup from which the node is to restore a cluster.
@@ -95,9 +103,10 @@ pub(crate) struct Succession {
 }
 
 impl Succession {
-    /// Whether the operator has named this predecessor. Fails if it is another cluster.
+    /// Whether the operator has named `predecessor` as the cluster to replace. Fails if the
+    /// operator has named a different one.
     pub(crate) fn names(self, predecessor: Option<ClusterId>) -> Result<bool> {
-        let Some(named) = self.replaces.map(|it| ClusterId::new(it.value())) else {
+        let Some(named) = self.replaces.map(|group| ClusterId::new(group.value())) else {
             return Ok(false);
         };
         let why = match predecessor {
@@ -140,9 +149,9 @@ pub(crate) struct Network {
     book: Arc<Mutex<Book>>,
     book_file: BookFile,
     roster: Roster,
-    /// While the node has empty storage and would create the cluster.
+    /// Present while the node has empty storage, and is the one to create the cluster.
     bootstrap: Option<Bootstrap>,
-    /// What the last review of the members saw, and when the next is due.
+    /// The view at the last review of the members, and when the next review is due.
     reviewed: Option<View>,
     next_review: Instant,
 }
@@ -150,36 +159,42 @@ pub(crate) struct Network {
 /// The index of the configuration, whether it is committed, and the leader.
 type View = (LogIndex, bool, Option<NodeId>);
 
-/// Locks a mutex whose contents stay whole if a thread panics, so poison is ignored.
+/// Locks a mutex whose contents stay consistent if a thread panics, so poison is ignored.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Network {
     pub(crate) fn open(mut setup: Setup, data: &Data) -> Result<Self> {
-        let (id, seeds, listed) = (setup.id, setup.seeds(), std::mem::take(&mut setup.listed));
+        let id = setup.id;
+        let seeds = setup.seeds();
+        let listed = std::mem::take(&mut setup.listed);
         let (book, book_file) = Book::open(id, listed, data.folder.clone())?;
-        let (book, witness) = (Arc::new(Mutex::new(book)), Witness::default());
+        let book = Arc::new(Mutex::new(book));
+        let running_cluster = RunningCluster::default();
         let was_empty = data.identity.cluster.is_none();
+        let carrier = Carrier::open(setup, data, Arc::clone(&book), Arc::clone(&running_cluster))?;
+
         Ok(Network {
             id,
-            carrier: Carrier::open(setup, data, Arc::clone(&book), Arc::clone(&witness))?,
+            carrier,
             was_empty,
             book,
             book_file,
-            bootstrap: Bootstrap::new(id, &seeds, witness).filter(|_| was_empty),
+            bootstrap: Bootstrap::new(id, &seeds, running_cluster).filter(|_| was_empty),
             roster: Roster::new(id, seeds),
             reviewed: None,
             next_review: Instant::ZERO,
         })
     }
 
-    /// Makes the current or the next [`wait`](Self::wait) return. It may outlive the network.
+    /// Returns a function that ends the current or the next [`wait`](Self::wait). It may outlive
+    /// the network.
     pub(crate) fn waker(&self) -> Arc<dyn Fn() + Send + Sync> {
         self.carrier.waker()
     }
 
-    /// Sends what is queued.
+    /// Sends the queued frames.
     pub(crate) fn flush(&mut self) {
         self.carrier.flush();
     }
@@ -189,6 +204,8 @@ impl Network {
     pub(crate) fn wait(&mut self, timeout: time::Duration, inbound: &mut Inbound) -> Result<()> {
         let first = inbound.len();
         self.carrier.wait(timeout, inbound)?;
+
+        // Address lookups among the new frames are handled here, and never reach the node.
         inbound.retain_from(first, |from, frame| {
             if let Some(bootstrap) = &mut self.bootstrap {
                 bootstrap.handle_frame(from, frame);
@@ -206,7 +223,7 @@ impl Network {
         Ok(())
     }
 
-    /// Names the members of the cluster's replicated list. From the next [`follow`](Self::follow) on
+    /// Sets the members of the cluster's replicated list. From the next [`follow`](Self::follow) on
     /// they are dialled, at these addresses too.
     pub(crate) fn set_addresses(&mut self, addresses: &BTreeMap<NodeId, String>) {
         if lock(&self.book).set_replicated(addresses) {
@@ -220,14 +237,14 @@ impl Network {
         lock(&self.book).address(node).cloned()
     }
 
-    /// Asks the other nodes for this one's address, if that is unknown. A custom transport may need
-    /// no addresses.
-    fn look_for(&mut self, node: NodeId) {
+    /// Asks the other nodes for the address of `node`, if it is unknown. A custom transport may
+    /// need no addresses, so it never asks.
+    fn request_address(&mut self, node: NodeId) {
         let is_needed = self.carrier.peers.is_some();
-        let question = is_needed.then(|| lock(&self.book).question(node));
-        if let Some((question, others)) = question.flatten() {
+        let lookup = is_needed.then(|| lock(&self.book).lookup_request(node));
+        if let Some((request, others)) = lookup.flatten() {
             for other in others {
-                self.carrier.send(other, &question);
+                self.carrier.send(other, &request);
             }
         }
     }
@@ -244,13 +261,15 @@ impl Network {
 
     /// The first running cluster found to know this node, while this node is in no cluster.
     pub(crate) fn witness(&self) -> Option<GroupId> {
-        let cluster = self.bootstrap.as_ref()?.witness()?;
+        let cluster = self.bootstrap.as_ref()?.running_cluster()?;
         Some(GroupId::new(cluster.value()))
     }
 
     /// Whether the node would create a cluster, and has not heard of a running one.
     pub(crate) fn may_bootstrap(&self) -> bool {
-        (self.bootstrap.as_ref()).is_some_and(|bootstrap| bootstrap.witness().is_none())
+        self.bootstrap
+            .as_ref()
+            .is_some_and(|bootstrap| bootstrap.running_cluster().is_none())
     }
 
     /// Tells the transport of the cluster and its members. Call it before the node is served.
@@ -259,10 +278,11 @@ impl Network {
     ///
     /// The node would create a second cluster if it were served.
     pub(crate) fn follow(&mut self, now: Instant, raft: Option<&Machine>) -> Result<()> {
+        // This is the first call since the node has a group.
         if let (Some(raft), None) = (raft, self.reviewed) {
             if let Some(peers) = &self.carrier.peers {
-                // It has joined a cluster and not created one. A member of the cluster that this
-                // one was recovered from may be connected, and must not stop it.
+                // The node has joined a cluster and not created one. A member of the cluster that
+                // this one was recovered from may be connected, and must not stop the node.
                 if self.was_empty && !raft.is_voter() {
                     peers.settle();
                 }
@@ -270,18 +290,21 @@ impl Network {
             }
             self.bootstrap = None;
         }
+
         let view = raft.map(|raft| {
             let index = raft.configuration_index();
             (index, index <= raft.commit(), raft.leader())
         });
         if view != self.reviewed || now >= self.next_review {
-            (self.reviewed, self.next_review) = (view, now.saturating_add(REVIEW_INTERVAL));
+            self.reviewed = view;
+            self.next_review = now.saturating_add(REVIEW_INTERVAL);
             self.review(now, raft);
         }
+
         self.bootstrap.as_ref().map_or(Ok(()), Bootstrap::check)
     }
 
-    /// The same for a host of many groups, which knows all hosts and their addresses.
+    /// Like `follow`, for a host of many groups, which knows all hosts and their addresses.
     pub(crate) fn follow_hosts(&mut self, cluster: GroupId, hosts: &BTreeMap<NodeId, String>) {
         lock(&self.book).set_replicated(hosts);
         self.bootstrap = None;
@@ -298,19 +321,33 @@ impl Network {
         }
     }
 
+    /// Requests and stores the addresses of the current members, and tells the transport who they
+    /// are.
     fn review(&mut self, now: Instant, raft: Option<&Machine>) {
         let mut members = self.roster.update(now, raft);
-        members.extend(lock(&self.book).replicated().filter(|it| *it != self.id));
-        // Before they are needed: the nodes that know the addresses may be gone by then.
-        members.iter().for_each(|member| self.look_for(*member));
+        members.extend(
+            lock(&self.book)
+                .replicated()
+                .filter(|node| *node != self.id),
+        );
+
+        // Ask for addresses before they are needed: the nodes that know them may be gone by then.
+        for member in &members {
+            self.request_address(*member);
+        }
+
         let mut book = lock(&self.book);
-        members.iter().for_each(|member| book.keep(*member));
+        for member in &members {
+            book.keep(*member);
+        }
+        // The roster includes this node only if it is complete. Otherwise no address is dropped.
         if members.contains(&self.id) {
             book.keep_only(&members);
         }
         let text = book.text();
         drop(book);
         self.book_file.update(text);
+
         if let Some(peers) = &self.carrier.peers {
             peers.set_members(members);
         }
@@ -319,7 +356,7 @@ impl Network {
 
 impl Link for Network {
     fn send(&mut self, to: NodeId, frame: &[u8]) {
-        self.look_for(to);
+        self.request_address(to);
         self.carrier.send(to, frame);
     }
 
@@ -328,7 +365,7 @@ impl Link for Network {
     }
 
     fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
-        self.look_for(to);
+        self.request_address(to);
         self.carrier.send_urgent(to, frame);
     }
 
@@ -339,6 +376,7 @@ impl Link for Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
+        // Store the latest addresses. `update` would skip them while an earlier write is in flight.
         self.book_file.wait();
         let text = lock(&self.book).text();
         self.book_file.update(text);

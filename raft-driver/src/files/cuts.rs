@@ -2,9 +2,11 @@
 //!
 //! A server compacts its window without making a snapshot. The full record that follows is a *cut*:
 //! its snapshot has the size [`CUT_SIZE`], and the records before it stay. A cut counts as a
-//! snapshot once a file with its index and term exists. Callers of [`Files`](super::Files) know
-//! nothing of cuts, so they get such a cut under the name of its file, any other cut as an ordinary
-//! record, and nothing from before the first snapshot.
+//! snapshot once a file with its index and term exists.
+//!
+//! Callers of [`Files`](super::Files) know nothing of cuts. So a cut that has a file is passed to
+//! them as a full record with that snapshot, and any other cut as an incremental record. Records
+//! before the first full one are skipped.
 
 use std::vec::Vec;
 
@@ -27,24 +29,31 @@ pub(super) fn recover<D: Directory>(
     journal: &mut Journal<D>,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(Recovery, u64), Error> {
-    let mut saved = saved(journal.directory())?;
-    let (mut has_begun, mut has_skipped, mut unreadable) = (false, false, None);
+    let mut saved = saved_snapshots(journal.directory())?;
+    // Whether a full record was passed on. The log cannot be replayed from an earlier record.
+    let mut has_begun = false;
+    let mut has_skipped = false;
+    let mut unreadable = None;
     let mut stored_bytes = 0;
+
     let recovery = journal.recover(|_, stored| {
         stored_bytes += stored.bytes.len() as u64;
         // Bytes that do not decode as a record are left to the caller.
         let Some(record) = Record::decode(stored.bytes) else {
             return each(stored.bytes);
         };
+
+        // The snapshot that the record starts from: its own, or for a cut the one in its file.
         let cut = record.snapshot().filter(|name| name.size == CUT_SIZE);
         let name = cut.map_or(record.snapshot(), |cut| {
-            let place = saved.iter().position(|(last, _)| *last == cut.last)?;
-            if let Some((_, Ok(name))) = saved.get(place) {
+            let position = saved.iter().position(|(last, _)| *last == cut.last)?;
+            if let Some((_, Ok(name))) = saved.get(position) {
                 return Some(*name);
             }
-            unreadable = saved.remove(place).1.err();
+            unreadable = saved.remove(position).1.err();
             None
         });
+
         has_begun |= name.is_some();
         if !has_begun {
             has_skipped = true;
@@ -55,6 +64,7 @@ pub(super) fn recover<D: Directory>(
             each(stored.bytes);
         }
     })?;
+
     // While an earlier snapshot and the log after it are there, an unreadable file loses nothing.
     match unreadable {
         Some(error) if !has_begun => return Err(error),
@@ -68,7 +78,8 @@ pub(super) fn recover<D: Directory>(
     Ok((recovery, stored_bytes))
 }
 
-fn saved(directory: &mut dyn Directory) -> Result<Saved, Error> {
+/// Opens all snapshot files, because their sizes are not part of their names.
+fn saved_snapshots(directory: &mut dyn Directory) -> Result<Saved, Error> {
     let mut saved = Saved::new();
     for file in snapshots::names(directory)? {
         if let Some((last, checksum)) = snapshots::name_of(&file) {

@@ -23,7 +23,7 @@ const MARK: u8 = 0xa5;
 /// The size of the batches that are written, and of the reads of a snapshot.
 const COPY_BYTES: usize = 1 << 20;
 
-/// Replaces the journal that has these bytes, and gives its records to `each`.
+/// Replaces the old journal, whose contents are `bytes`, and gives its records to `each`.
 pub(super) fn migrate<D: Directory>(
     journal: &mut Journal<D>,
     bytes: &[u8],
@@ -35,6 +35,7 @@ pub(super) fn migrate<D: Directory>(
             copy_snapshot(journal.directory(), &file)?;
         }
     }
+
     journal.create(|journal| {
         let mut batch = Batch::new();
         for record in &records {
@@ -48,6 +49,7 @@ pub(super) fn migrate<D: Directory>(
         }
         Ok::<(), Error>(())
     })?;
+
     records.into_iter().for_each(each);
     tracing::info!("migrated the data directory; earlier releases can no longer open it");
     if end < bytes.len() {
@@ -58,14 +60,16 @@ pub(super) fn migrate<D: Directory>(
     Ok(Recovery::Crashed)
 }
 
+/// Copies a snapshot file into the current format.
 fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error> {
     let len = directory.len(file).map_err(Error::io(file))?;
     let len = len.ok_or_else(|| Error::damaged(file, 0, "it is missing"))?;
     let copy = format!("{file}{}", snapshots::ENDING);
-    // An interrupted migration may have left one, and the disk may have no room for a second.
+    // An interrupted migration may have left a copy, and the disk may have no room for a second.
     if directory.remove(&copy).is_ok() {
         directory.sync_names().map_err(Error::io(&copy))?;
     }
+
     let mut writer = Writer::new(snapshots::SAVED);
     while writer.size() < len {
         let left = usize::try_from(len - writer.size()).unwrap_or(usize::MAX);
@@ -79,12 +83,13 @@ fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error>
 
 /// The result of parsing the next record of a journal.
 enum Found<'a> {
-    /// A record, and what follows it.
+    /// An intact record, and the bytes after it.
     Whole(&'a [u8], &'a [u8]),
     /// The end of the file, or a record that reaches it and lacks its last byte.
     Unfinished,
-    /// A header that ends in a zero, which no length has.
+    /// The last byte of the header is zero, which it never is for a real length.
     NoHeader,
+    /// The header, the checksum or the last byte is damaged.
     Wrong,
 }
 
@@ -99,6 +104,7 @@ fn read_record(bytes: &[u8]) -> Found<'_> {
     if inverse != &(!len).to_le_bytes() {
         return Found::Wrong;
     }
+
     let Some((record, tail)) = rest.split_at_checked(len as usize) else {
         return Found::Unfinished;
     };
@@ -111,7 +117,7 @@ fn read_record(bytes: &[u8]) -> Found<'_> {
     }
 }
 
-/// All records but a torn last one, and where they end.
+/// Parses all records except a torn last one. Also returns the offset at which they end.
 fn records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
     let (mut records, mut rest) = (Vec::new(), bytes);
     loop {
@@ -123,6 +129,7 @@ fn records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
                 continue;
             }
             Found::Wrong => "a record is wrong",
+            // Only the last record can be torn, so zeros before an intact record are damage.
             Found::NoHeader if has_record(rest) => "a record is wrong, and later ones follow it",
             // All of a short journal may have been lost. If only its first write was torn, treating
             // that as damage loses nothing.

@@ -1,7 +1,7 @@
 //! The snapshot files of a directory: their names, and how they are written and removed.
 //!
-//! A file is called `snapshot-INDEX-TERM-CHECKSUM.blocks`. Without that ending it is one of commit
-//! a278bbd8, which holds the bare bytes.
+//! A file is called `snapshot-INDEX-TERM-CHECKSUM.blocks`. A file without that ending has the
+//! format of commit a278bbd8, and holds only the snapshot's bytes.
 
 use std::format;
 use std::string::String;
@@ -14,12 +14,16 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 use crate::State;
 
 pub(super) const ENDING: &str = ".blocks";
-/// The names of files that are not complete.
+/// The temporary file of a snapshot that is being saved.
 pub(crate) const SAVED: &str = "saved.new";
+/// The temporary file of a saved snapshot that a server has yet to read back.
 pub(crate) const CHECKED: &str = "checked.new";
+/// The temporary file of a snapshot that is being received.
 pub(crate) const RECEIVED: &str = "received.new";
+/// The temporary file of a journal of commit a278bbd8.
 const RELEASED_JOURNAL: &str = "journal.new";
 
+/// The file name of a snapshot.
 pub(crate) fn file_of(name: &Snapshot) -> String {
     let EntryId { index, term } = name.last;
     format!("snapshot-{index}-{term}-{:08x}{ENDING}", name.checksum)
@@ -38,10 +42,12 @@ fn parse(stem: &str) -> Option<(EntryId, u32)> {
     Some((last, u32::from_str_radix(checksum, 16).ok()?))
 }
 
+/// Whether this is the name of a snapshot in the format of commit a278bbd8.
 pub(super) fn is_released(file: &str) -> bool {
     parse(file).is_some()
 }
 
+/// The names of all files in the directory.
 pub(super) fn names(directory: &mut dyn Directory) -> Result<Vec<String>, Error> {
     directory.names().map_err(Error::io("the directory"))
 }
@@ -52,12 +58,15 @@ pub(crate) fn exist(directory: &mut dyn Directory) -> Result<bool, Error> {
     Ok(names.iter().any(|file| name_of(file).is_some()))
 }
 
+/// Writes the state to a new snapshot file, and returns its descriptor.
 pub(super) fn save<S: State>(
     directory: &mut dyn Directory,
     state: &S,
     last: EntryId,
 ) -> Result<Snapshot, Error> {
-    let (mut writer, mut written) = (Writer::new(SAVED), Ok(()));
+    let mut writer = Writer::new(SAVED);
+    // The callback cannot fail, so the first error is kept for afterwards.
+    let mut written = Ok(());
     let name = crate::save(state, last, |bytes| {
         if written.is_ok() {
             written = writer.write(directory, bytes);
@@ -70,13 +79,15 @@ pub(super) fn save<S: State>(
 
 /// Removes all snapshots that are older than this one.
 pub(super) fn prune(directory: &mut dyn Directory, name: &Snapshot) {
-    let (kept, last) = (file_of(name), name.last.index);
+    let kept = file_of(name);
+    let last = name.last.index;
     remove(directory, |file| {
         name_of(file).is_some_and(|(id, _)| id.index <= last) && file != kept
     });
 }
 
-/// Removes what a crash left incomplete, and what a migration has copied.
+/// Removes the temporary files that a crash has left, and old snapshots that a migration has
+/// copied.
 pub(crate) fn remove_leftovers(directory: &mut dyn Directory) {
     let files = directory.names().unwrap_or_default();
     remove(directory, |file| {
@@ -85,7 +96,7 @@ pub(crate) fn remove_leftovers(directory: &mut dyn Directory) {
     });
 }
 
-/// What cannot be removed now is removed next time.
+/// Removes the obsolete files. Errors are ignored: such a file is removed next time.
 fn remove(directory: &mut dyn Directory, is_obsolete: impl Fn(&str) -> bool) {
     for file in directory.names().unwrap_or_default() {
         if is_obsolete(&file) {

@@ -1,5 +1,5 @@
 //! Runs a [`State`] on the server's engine, in the formats of commit a278bbd8: an entry is the
-//! command, and a snapshot is what [`State::save`] writes.
+//! command, and a snapshot is the output of [`State::save`].
 
 use std::any::Any;
 use std::io::{self, ErrorKind, Read as _};
@@ -13,6 +13,8 @@ use crate::server::call::answer;
 use crate::server::prelude::*;
 use crate::server::{SnapshotReader, Stop};
 
+/// Adapts a [`State`] to the server's `App`. It is bare in that entries have no envelope around the
+/// command.
 pub(super) struct Bare<S>(pub(super) S);
 
 impl<S: State + Send + 'static> Bare<S> {
@@ -41,15 +43,16 @@ where
     fn apply(&mut self, entries: &mut Entries<'_>) -> Result<(), Stop> {
         while let Some((entry, reply, rest)) = entries.split_first() {
             *entries = rest;
-            let given = self.0.apply(&entry);
+            let result = self.0.apply(&entry);
             if let Some(reply) = reply {
-                answer(reply, given);
+                answer(reply, result);
             }
         }
         Ok(())
     }
 
     fn freeze(&mut self, _: Content) -> Result<Export, Stop> {
+        // The export runs later, while further commands are applied, so it needs its own copy.
         let state = self.0.clone();
         Ok(Box::new(move |last, _, out| {
             let mut written = Ok(());
@@ -69,6 +72,8 @@ where
     }
 }
 
+/// Reads a whole snapshot into memory, verifies it against `checksum` if there is one, and loads
+/// it.
 fn load<S: State + Send + 'static>(
     mut reader: SnapshotReader,
     checksum: Option<u32>,
@@ -77,15 +82,18 @@ fn load<S: State + Send + 'static>(
     let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
     let mut bytes = Vec::new();
     reader.read_to_end(&mut bytes)?;
-    let sum = || low_half(S::checksum(Some(S::checksum(None, &[])), &bytes));
+
+    let actual = || low_half(S::checksum(Some(S::checksum(None, &[])), &bytes));
     let state = match checksum {
-        // A snapshot without bytes is a new state.
+        // An empty snapshot is the default state.
         _ if bytes.is_empty() => S::default(),
-        Some(checksum) if checksum != sum() => return Err(invalid("its checksum is wrong")),
+        Some(checksum) if checksum != actual() => return Err(invalid("its checksum is wrong")),
         Some(_) | None => crate::load::<S>(&bytes).ok_or_else(|| {
             invalid("it is whole, and `State::load` does not know it; it may be of a later version")
         })?,
     };
+
+    // This format holds nothing but the state, so the other fields are empty.
     Ok(Loaded {
         last: EntryId::ZERO,
         roster: Default::default(),

@@ -15,27 +15,36 @@ use quorum::NodeId;
 
 use crate::message::DriverMessage;
 
-/// A member of a running cluster that has met this node's id at this address.
-pub(super) type Witness = Arc<OnceLock<(NodeId, ClusterId)>>;
+/// The first peer whose handshake says that it has met this node's id at this address, and that
+/// peer's cluster. The transport's handler sets it.
+pub(super) type RunningCluster = Arc<OnceLock<(NodeId, ClusterId)>>;
 
 /// The checks of a node with empty storage that would create the cluster.
 pub(super) struct Bootstrap {
-    witness: Witness,
+    running_cluster: RunningCluster,
     /// The other initial members that have not reported empty storage.
     undecided: BTreeSet<NodeId>,
 }
 
 impl Bootstrap {
     /// Returns `None` if it is not up to this node to create the cluster.
-    pub(super) fn new(id: NodeId, seeds: &[NodeId], witness: Witness) -> Option<Self> {
-        let undecided = seeds.iter().copied().filter(|it| *it != id).collect();
-        (seeds.iter().min() == Some(&id)).then_some(Bootstrap { witness, undecided })
+    pub(super) fn new(
+        id: NodeId,
+        seeds: &[NodeId],
+        running_cluster: RunningCluster,
+    ) -> Option<Self> {
+        let undecided = seeds.iter().copied().filter(|seed| *seed != id).collect();
+        (seeds.iter().min() == Some(&id)).then_some(Bootstrap {
+            running_cluster,
+            undecided,
+        })
     }
 
-    pub(super) fn witness(&self) -> Option<ClusterId> {
-        self.witness.get().map(|(_, cluster)| *cluster)
+    pub(super) fn running_cluster(&self) -> Option<ClusterId> {
+        self.running_cluster.get().map(|(_, cluster)| *cluster)
     }
 
+    /// Notes which initial members report empty storage.
     pub(super) fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
         if let Some(DriverMessage::BlankToo { .. }) = DriverMessage::read(frame) {
             self.undecided.remove(&from);
@@ -44,7 +53,7 @@ impl Bootstrap {
 
     /// Fails if the node would now create a cluster although its own is running.
     pub(super) fn check(&self) -> Result<()> {
-        match self.witness.get() {
+        match self.running_cluster.get() {
             Some((peer, cluster)) if self.undecided.is_empty() => Err(Error::other(format!(
                 "the data directory was wiped: node {peer} of the running cluster {cluster} knows \
                  this id at this address, and this node must not create a second cluster; put the \

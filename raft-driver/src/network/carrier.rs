@@ -1,4 +1,7 @@
-//! The three kinds of transport behind one interface.
+//! The three kinds of transport behind one interface: TCP, UDP and the application's own.
+//!
+//! TCP is polled on the node's thread. The other two deliver frames from other threads, through a
+//! queue.
 
 use std::boxed::Box;
 use std::format;
@@ -10,7 +13,7 @@ use std::time::Duration;
 use node_io::peer::{Lineage, Peers, Security, Settings, tcp, udp};
 use quorum::NodeId;
 
-use super::bootstrap::Witness;
+use super::bootstrap::RunningCluster;
 use super::custom::Custom;
 use super::inbound::{Inbound, Queue};
 use super::reception::Reception;
@@ -18,10 +21,12 @@ use super::{Link, Protocol, Setup, legacy};
 use crate::book::{Book, is_address};
 use crate::data::{Data, PROGRAM};
 
+/// A running transport of any kind.
 pub(super) struct Carrier {
     kind: Kind,
     /// The state of the handshakes, which a custom transport does not have.
     pub(super) peers: Option<Peers>,
+    /// Within this time every running member that knows this node's address dials it.
     pub(super) dial_time_max: Duration,
 }
 
@@ -31,22 +36,28 @@ enum Kind {
     Custom(Custom),
 }
 
+/// Creates the handshake state of the TCP or UDP transport.
 fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     if !is_address(&setup.announce) {
         let why = format!("the address {:?} is not host:port", setup.announce);
         return Err(Error::new(ErrorKind::InvalidInput, why));
     }
+
     let mut settings = Settings::new(&setup.announce);
     settings.security = setup.security.clone();
     settings.timeout = setup.timeout;
     settings.frame_bytes_max = setup.frame_bytes_max;
-    // The released handshake knows neither TLS nor cluster names.
+    // The handshake of commit a278bbd8 knows neither TLS nor cluster names.
     let is_plain = matches!(setup.security, Security::Loopback | Security::Insecure);
     if is_plain && data.identity.program == PROGRAM {
         settings.legacy = Some(Arc::new(legacy::Released));
     }
     settings.backup = setup.succession.backup;
-    let (mut folder, identity) = (data.folder.clone(), data.identity.clone());
+
+    let mut folder = data.folder.clone();
+    let identity = data.identity.clone();
+    // If the operator has named the cluster that this one replaces, its members are to be stopped
+    // even at other addresses.
     if let Some(mut lineage) = Lineage::load(&mut folder)?
         && setup.succession.names(lineage.predecessor())?
     {
@@ -61,7 +72,7 @@ impl Carrier {
         setup: Setup,
         data: &Data,
         book: Arc<Mutex<Book>>,
-        witness: Witness,
+        running_cluster: RunningCluster,
     ) -> Result<Self> {
         if let Protocol::Custom(transport) = setup.protocol {
             let program = &data.identity.program;
@@ -78,28 +89,32 @@ impl Carrier {
                 dial_time_max: Duration::ZERO,
             });
         }
-        let (peers, listen) = (open_peers(&setup, data)?, &setup.listen);
+
+        let peers = open_peers(&setup, data)?;
+        let listen = &setup.listen;
         let mut reception = Reception {
             book,
             announce: setup.announce,
-            witness,
+            running_cluster,
             queue: None,
             inbound: Inbound::default(),
         };
-        let unbound =
+
+        let bind_error =
             |error: Error| Error::new(error.kind(), format!("cannot listen on {listen}: {error}"));
         let (local, kind) = if matches!(setup.protocol, Protocol::Udp) {
-            let socket = UdpSocket::bind(listen).map_err(unbound)?;
+            let socket = UdpSocket::bind(listen).map_err(bind_error)?;
             let queue = Arc::clone(reception.queue.insert(Arc::default()));
             let local = socket.local_addr()?;
             let transport = udp::Transport::start(&peers, socket, |_| reception)?;
             (local, Kind::Udp(transport, queue))
         } else {
-            let socket = TcpListener::bind(listen).map_err(unbound)?;
+            let socket = TcpListener::bind(listen).map_err(bind_error)?;
             let local = socket.local_addr()?;
             let reactor = Box::new(tcp::Reactor::new(&peers, socket)?);
             (local, Kind::Tcp(reactor, reception))
         };
+
         // Twice the pause between two dials, plus the timeout of a dial where that may get no
         // answer at all.
         let mut dial_time_max = peers.settings().redial_time_max() * 2;
@@ -136,6 +151,8 @@ impl Carrier {
     pub(super) fn wait(&mut self, timeout: Duration, inbound: &mut Inbound) -> Result<()> {
         match &mut self.kind {
             Kind::Tcp(reactor, reception) => {
+                // The handler holds the caller's buffer during the poll, so frames go straight into
+                // it.
                 std::mem::swap(inbound, &mut reception.inbound);
                 let polled = reactor.poll(timeout, reception);
                 std::mem::swap(inbound, &mut reception.inbound);

@@ -33,9 +33,9 @@ const ANNOUNCED_MAX: usize = 256;
 
 /// Carries frames between the nodes of a cluster, in place of the built-in TCP transport.
 ///
-/// Frames may be lost, duplicated and reordered, but each one that arrives has to be whole, unchanged
-/// and attributed to its true sender. All methods but `start` run on the node's thread and must not
-/// block. The transport is dropped when the node stops.
+/// Frames may be lost, duplicated and reordered, but each one that arrives has to be complete,
+/// unchanged and attributed to its true sender. All methods but `start` run on the node's thread
+/// and must not block. The transport is dropped when the node stops.
 ///
 /// # What it does not check
 ///
@@ -55,31 +55,34 @@ pub trait Transport: Send + 'static {
     /// Any error keeps the node from starting.
     fn start(&mut self, inbox: Inbox) -> io::Result<()>;
 
-    /// Sends, queues or drops a frame. `address` is the text that the node `to` has announced or was
-    /// listed with, if one is known. It means nothing to the cluster, and has at most 255 bytes.
+    /// Sends, queues or drops a frame. `address` is the text that the node `to` has announced or
+    /// was listed with, if one is known. It means nothing to the cluster, and has at most 255
+    /// bytes.
     fn send(&mut self, to: NodeId, address: Option<&str>, frame: &[u8]);
 
     /// A batch of frames is complete, so frames that `send` has queued should leave now.
     fn flush(&mut self) {}
 
     /// Whether the node should make no more frames for `to` for now. Call [`Inbox::wake`] when that
-    /// ends.
+    /// changes.
     fn is_busy(&self, to: NodeId) -> bool {
         let _ = to;
         false
     }
 
-    /// The longest frame that it carries, at least 1,024 bytes. It is asked at the start, and all
-    /// nodes have to agree. The default is 64 MiB.
+    /// The longest frame that the transport carries, at least 1,024 bytes. It is read at the start,
+    /// and all nodes have to agree. The default is 64 MiB.
     fn frame_bytes_max(&self) -> usize {
         64 << 20
     }
 }
 
-/// Where a [`Transport`] delivers the frames that arrive. It does nothing once the node has stopped.
+/// Where a [`Transport`] delivers the frames that arrive. It does nothing once the node has
+/// stopped.
 #[derive(Clone)]
 pub struct Inbox(Arc<Shared>);
 
+/// The state that the node shares with all clones of its [`Inbox`].
 struct Shared {
     tag: u32,
     frame_bytes_max: usize,
@@ -89,8 +92,8 @@ struct Shared {
 }
 
 impl Inbox {
-    /// Copies a frame for the node, and never waits for the node. The frame is dropped with a warning
-    /// if 16 MiB are already waiting, or if it is not of this cluster.
+    /// Copies a frame for the node, and never waits for the node. The frame is dropped with a
+    /// warning if 16 MiB are already waiting, or if it is not of this cluster.
     pub fn deliver(&self, from: NodeId, frame: &[u8]) {
         let shared = &*self.0;
         let tagged = frame.split_first_chunk::<TAG_BYTES>();
@@ -102,6 +105,7 @@ impl Inbox {
             Some((tag, _)) if tag == shared.tag => {
                 "a frame above this node's limit was dropped; give all nodes the same limits"
             }
+            // An announcement of the sender's address.
             Some((tag, rest)) if tag == !shared.tag && rest.len() <= ADDRESS_BYTES_MAX => {
                 if let Ok(address) = str::from_utf8(rest) {
                     lock(&shared.book).note(from, address.into());
@@ -139,9 +143,11 @@ impl defmt::Format for Inbox {
 pub(super) struct Custom {
     pub(super) transport: Box<dyn Transport>,
     shared: Arc<Shared>,
+    /// This node's address.
     announce: String,
+    /// When the address was last announced to each node.
     announced: BTreeMap<NodeId, Instant>,
-    /// The frame with its tag, and the address that it is sent to.
+    /// Reused buffers for the frame with its tag, and for the address that it is sent to.
     frame: Vec<u8>,
     address: String,
 }
@@ -166,6 +172,8 @@ impl Custom {
                 "the address {announce:?} is longer than {ADDRESS_BYTES_MAX} bytes; shorten it"
             ));
         }
+
+        // The 32-bit FNV-1a hash.
         let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
         let shared = Arc::new(Shared {
             tag: program.bytes().fold(0x811c_9dc5, step),
@@ -174,6 +182,7 @@ impl Custom {
             book,
             complaints: Complaints::default(),
         });
+
         transport.start(Inbox(Arc::clone(&shared)))?;
         Ok(Custom {
             transport,
@@ -189,28 +198,36 @@ impl Custom {
         &self.shared.queue
     }
 
+    /// Sends a frame, preceded by an announcement if one is due.
     pub(super) fn send(&mut self, to: NodeId, frame: &[u8]) {
-        // The transport may deliver within `send`, so the book is not locked meanwhile.
+        // The transport may deliver within `send`, which locks the book. So the address is copied,
+        // and the lock is released first.
         let book = lock(&self.shared.book);
-        let known = book.address(to).map(|it| self.address.clone_from(it));
+        let copied = book
+            .address(to)
+            .map(|address| self.address.clone_from(address));
         drop(book);
-        let (is_due, tag) = (self.is_announcement_due(to), self.shared.tag);
+
+        let is_due = self.is_announcement_due(to);
+        let tag = self.shared.tag;
         let announcement = is_due.then_some((!tag, self.announce.as_bytes()));
         for (tag, bytes) in announcement.into_iter().chain([(tag, frame)]) {
             self.frame.clear();
             self.frame.extend(tag.to_le_bytes());
             self.frame.extend_from_slice(bytes);
-            let address = known.map(|()| self.address.as_str());
+            let address = copied.map(|()| self.address.as_str());
             self.transport.send(to, address, &self.frame);
         }
     }
 
+    /// Whether to announce this node's address to `to` now. If so, it counts as announced.
     fn is_announcement_due(&mut self, to: NodeId) -> bool {
         let now = Instant::now();
         let is_recent = |at: &Instant| now.saturating_duration_since(*at) < ANNOUNCE_INTERVAL;
         if self.announce.is_empty() || self.announced.get(&to).is_some_and(is_recent) {
             return false;
         }
+
         if self.announced.len() >= ANNOUNCED_MAX {
             self.announced.clear();
         }

@@ -21,8 +21,9 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct Inbound {
     bytes: Vec<u8>,
+    /// The sender of each frame, and its range in `bytes`.
     frames: Vec<(NodeId, Range<usize>)>,
-    /// The long transfers that have advanced, each once.
+    /// The peers with which a long transfer has made progress, without duplicates.
     pub(crate) contacts: Vec<(NodeId, Contact)>,
     /// The peers whose processes seem to have ended, and that have not connected since.
     pub(crate) down: Vec<NodeId>,
@@ -48,7 +49,8 @@ impl Inbound {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &[u8])> {
-        (self.frames.iter())
+        self.frames
+            .iter()
             .filter_map(|(from, range)| Some((*from, self.bytes.get(range.clone())?)))
     }
 
@@ -62,7 +64,7 @@ impl Inbound {
         self.bytes.len() + size_of_val(&self.frames[..])
     }
 
-    /// Removes the frames from the index `first` on that `keep` does not want.
+    /// Of the frames from the index `first` on, keeps only those for which `keep` returns `true`.
     pub(super) fn retain_from(
         &mut self,
         first: usize,
@@ -72,9 +74,11 @@ impl Inbound {
             !self
                 .bytes
                 .get(range.clone())
-                .is_some_and(|it| keep(*from, it))
+                .is_some_and(|frame| keep(*from, frame))
         };
         self.frames.extract_if(first.., is_removed).for_each(drop);
+
+        // Only trailing bytes are freed. Gaps between frames stay until the buffer is cleared.
         let end = self.frames.last().map_or(0, |(_, range)| range.end);
         self.bytes.truncate(end);
     }
@@ -91,6 +95,7 @@ pub(super) struct Queue {
 #[derive(Debug, Default)]
 struct State {
     inbound: Inbound,
+    /// A wake-up is pending, so the current or the next wait returns.
     is_woken: bool,
     /// The node waits, and has not been notified.
     is_waiting: bool,
@@ -99,7 +104,7 @@ struct State {
 }
 
 impl Queue {
-    /// Drops the frame if the queue is full.
+    /// Queues a frame, or drops it if the queue is full or closed.
     pub(super) fn push(&self, from: NodeId, frame: &[u8]) {
         let mut is_full = false;
         self.change(|state| {
@@ -120,9 +125,13 @@ impl Queue {
     }
 
     pub(super) fn close(&self) {
-        self.change(|state| (state.is_closed, state.inbound) = (true, Inbound::default()));
+        self.change(|state| {
+            state.is_closed = true;
+            state.inbound = Inbound::default();
+        });
     }
 
+    /// Changes the state, and notifies the node's thread if it is waiting.
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = lock(&self.state);
         change(&mut state);
@@ -139,16 +148,25 @@ impl Queue {
             state.is_waiting = state.inbound.is_empty() && !state.is_woken && !state.is_closed;
             state.is_waiting
         };
-        let waited = (self.changed).wait_timeout_while(lock(&self.state), timeout, is_idle);
+        let waited = self
+            .changed
+            .wait_timeout_while(lock(&self.state), timeout, is_idle);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        (state.is_waiting, state.is_woken) = (false, false);
+        state.is_waiting = false;
+        state.is_woken = false;
+        // The node does not wait after it has stopped, so only a panic can have closed the queue.
         if state.is_closed {
             let why = "the transport's thread has panicked; restart the node";
             return Err(Error::other(why));
         }
-        match inbound.is_empty() {
-            true => std::mem::swap(inbound, &mut state.inbound),
-            false => (state.inbound.iter()).for_each(|(from, frame)| inbound.push(from, frame)),
+
+        // Swapping the buffers saves a copy, but works only if the caller's has no frames.
+        if inbound.is_empty() {
+            std::mem::swap(inbound, &mut state.inbound);
+        } else {
+            for (from, frame) in state.inbound.iter() {
+                inbound.push(from, frame);
+            }
         }
         state.inbound.clear();
         Ok(())

@@ -12,6 +12,7 @@ use quorum::NodeId;
 use crate::book::{ADDRESS_BYTES_MAX, is_address};
 use crate::data::PROGRAM;
 
+/// The handshake of the release at commit a278bbd8.
 #[derive(Debug)]
 pub(super) struct Released;
 
@@ -30,6 +31,7 @@ impl Legacy for Released {
         let Some(len) = len.filter(|len| *len <= ADDRESS_BYTES_MAX) else {
             return Parsed::Invalid;
         };
+
         match rest.get(..len).map(str::from_utf8) {
             None => Parsed::Incomplete,
             Some(Ok(address)) if is_address(address) => {
@@ -47,6 +49,7 @@ impl Legacy for Released {
     }
 
     fn read_answer(&self, own: &Greeting, _bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
+        // No answer is sent, so the peer is assumed to be the node that was dialled.
         let answer = |node| Parsed::Done(Ok(Greeting::new(PROGRAM, None, node, 0)), 0);
         own.to.map_or(Parsed::Invalid, answer)
     }

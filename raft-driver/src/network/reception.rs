@@ -8,18 +8,20 @@ use std::thread;
 use node_io::peer::{Contact, Greeting, Handler, Stop};
 use quorum::NodeId;
 
-use super::bootstrap::Witness;
+use super::bootstrap::RunningCluster;
 use super::inbound::{Inbound, Queue};
 use super::lock;
 use crate::book::{Book, is_address};
 
+/// The node's handler for the TCP and UDP transports.
 pub(super) struct Reception {
     pub(super) book: Arc<Mutex<Book>>,
+    /// This node's address.
     pub(super) announce: String,
-    pub(super) witness: Witness,
+    pub(super) running_cluster: RunningCluster,
     /// Where frames go over UDP, whose transport has a thread.
     pub(super) queue: Option<Arc<Queue>>,
-    /// Where frames go over TCP: the caller's buffer, for the time of a wait.
+    /// Where frames go over TCP: the caller's buffer, for the duration of a wait.
     pub(super) inbound: Inbound,
 }
 
@@ -30,24 +32,33 @@ impl Handler for Reception {
 
     fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String> {
         self.inbound.down.retain(|node| *node != peer.node());
+
         let address = match self.queue {
             None => peer.address.clone(),
-            // An answer to the source also reaches a node that listens on all of its addresses.
+            // Over UDP, use the source address. It also reaches a node that listens on all of its
+            // addresses.
             Some(_) => remote.to_string(),
         };
         if !is_address(&address) {
             return Err("its address is not of the form host:port; correct it".into());
         }
-        // `0.0.0.0` leads to this host, and the released handshake would not notice a wrong node.
-        let is_wildcard = (address.parse()).is_ok_and(|it: SocketAddr| it.ip().is_unspecified());
+
+        // Two kinds of address must not override a configured one: `0.0.0.0`, which leads to this
+        // host, and one from the legacy handshake, which would not notice a wrong node.
+        let is_wildcard = address
+            .parse()
+            .is_ok_and(|socket: SocketAddr| socket.ip().is_unspecified());
         let mut book = lock(&self.book);
         if !(is_wildcard || peer.is_legacy()) || !book.contradicts(peer.node(), &address) {
             book.note(peer.node(), address);
         }
+
+        // A member of a running cluster remembers this id at this address. If this node is empty,
+        // it must not create a second cluster.
         if let (Some(cluster), Some(seen)) = (peer.identity.cluster, &peer.remembers)
             && seen.address == self.announce
         {
-            self.witness.get_or_init(|| (peer.node(), cluster));
+            self.running_cluster.get_or_init(|| (peer.node(), cluster));
         }
         Ok(())
     }
@@ -72,6 +83,7 @@ impl Handler for Reception {
     }
 
     fn handle_stop(&mut self, _: Stop) {
+        // End the node's wait, so that it notices the stop.
         if let Some(queue) = &self.queue {
             queue.wake();
         }
@@ -80,7 +92,10 @@ impl Handler for Reception {
 
 impl Drop for Reception {
     fn drop(&mut self) {
-        if let (Some(queue), true) = (&self.queue, thread::panicking()) {
+        // If the UDP thread has panicked, closing the queue makes the node's next wait fail.
+        if let Some(queue) = &self.queue
+            && thread::panicking()
+        {
             queue.close();
         }
     }

@@ -1,3 +1,5 @@
+//! Tests of `Network` with each kind of transport. The node under test has the id 1.
+
 use std::net::TcpListener;
 use std::string::ToString as _;
 use std::vec;
@@ -40,7 +42,7 @@ fn open(protocol: Protocol, data: &Data) -> Result<Network> {
     Network::open(setup, data)
 }
 
-/// A custom transport that records what it is given.
+/// A custom transport that records the frames that it is to send.
 #[derive(Clone, Default)]
 struct Recorder(Arc<Mutex<Recorded>>);
 
@@ -67,6 +69,7 @@ impl Transport for Recorder {
     }
 }
 
+/// Opens a network on a `Recorder`. Frames for the node go into the returned inbox.
 fn custom(data: &Data) -> (Network, Recorder, Inbox) {
     let recorder = Recorder::default();
     let network = open(Protocol::Custom(Box::new(recorder.clone())), data).unwrap();
@@ -78,13 +81,19 @@ fn custom(data: &Data) -> (Network, Recorder, Inbox) {
 fn fixture() -> Vec<Vec<u8>> {
     let byte = |digits| u8::from_str_radix(digits, 16).unwrap();
     let lines = include_str!("../../tests/specimens/custom-1.hex").lines();
-    lines.map(|it| it.split(' ').map(byte).collect()).collect()
+    lines
+        .map(|line| line.split(' ').map(byte).collect())
+        .collect()
 }
 
+/// Takes the frames that have arrived, without waiting.
 fn receive(network: &mut Network) -> Vec<(NodeId, Vec<u8>)> {
     let mut inbound = Inbound::default();
     network.wait(time::Duration::ZERO, &mut inbound).unwrap();
-    inbound.iter().map(|(id, it)| (id, it.to_vec())).collect()
+    inbound
+        .iter()
+        .map(|(id, frame)| (id, frame.to_vec()))
+        .collect()
 }
 
 #[test]
@@ -96,12 +105,14 @@ fn a_custom_transport_carries_the_frames_of_the_fixture() {
     let sent = std::mem::take(&mut lock(&recorder.0).sent);
     assert_eq!(
         sent,
-        Vec::from_iter(fixture().into_iter().map(|it| (None, it)))
+        Vec::from_iter(fixture().into_iter().map(|frame| (None, frame)))
     );
     network.send(id(3), b"frame");
     assert_eq!(lock(&recorder.0).sent[1].0.as_deref(), Some("any text\n"));
 
-    fixture().iter().for_each(|it| inbox.deliver(id(3), it));
+    fixture()
+        .iter()
+        .for_each(|frame| inbox.deliver(id(3), frame));
     assert_eq!(receive(&mut network), [(id(3), b"frame".to_vec())]);
     assert_eq!(network.address(id(3)).unwrap(), ANNOUNCE, "it has moved");
 }
@@ -127,6 +138,8 @@ fn the_inbox_is_bounded_in_bytes() {
     frame.resize((1 << 16) + 1, 0);
     inbox.deliver(id(2), &frame);
     assert!(receive(&mut network).is_empty(), "it is too long");
+
+    // 256 frames of 64 KiB fill the queue. The second round shows that receiving frees it.
     frame.pop();
     for _ in 0..2 {
         (0..300).for_each(|_| inbox.deliver(id(2), &frame));
@@ -136,7 +149,8 @@ fn the_inbox_is_bounded_in_bytes() {
 
 #[test]
 fn a_transport_with_tiny_frames_is_refused() {
-    let ((_directory, data), recorder) = (data("cluster-shop"), Recorder::default());
+    let (_directory, data) = data("cluster-shop");
+    let recorder = Recorder::default();
     lock(&recorder.0).frame_bytes_max = Some(3);
     let error = open(Protocol::Custom(Box::new(recorder)), &data).err();
     assert!(error.unwrap().to_string().contains("has to carry 1024"));
@@ -146,8 +160,11 @@ fn a_transport_with_tiny_frames_is_refused() {
 fn a_wait_keeps_earlier_frames_and_takes_out_address_lookups() {
     let (_directory, data) = data("cluster-shop");
     let (mut network, _, inbox) = custom(&data);
-    let (mut inbound, tag) = (Inbound::default(), &fixture()[1][..4]);
+    let mut inbound = Inbound::default();
+    let tag = &fixture()[1][..4];
     inbound.push(id(3), b"kept");
+
+    // 14 and 15 are the message kinds of an address request and its response.
     for frame in [&[14][..], b"new", &[15]] {
         inbox.deliver(id(2), &[tag, frame].concat());
     }
@@ -161,7 +178,8 @@ fn the_waker_ends_a_wait_of_each_transport_and_outlives_it() {
     for protocol in [Protocol::Tcp, Protocol::Udp, own] {
         let (_directory, data) = data("cluster-shop");
         let mut network = open(protocol, &data).unwrap();
-        let (wake, mut inbound) = (network.waker(), Inbound::default());
+        let wake = network.waker();
+        let mut inbound = Inbound::default();
         for _ in 0..50 {
             std::thread::scope(|scope| {
                 scope.spawn(|| wake());
@@ -183,7 +201,9 @@ fn a_member_of_the_replicated_list_is_dialled_without_a_frame() {
     member.set_nonblocking(true).unwrap();
     network.set_addresses(&[(id(2), member.local_addr().unwrap().to_string())].into());
     network.follow(Instant::ZERO, None).unwrap();
-    let (step, mut inbound) = (time::Duration::from_millis(10), Inbound::default());
+
+    let step = time::Duration::from_millis(10);
+    let mut inbound = Inbound::default();
     assert!((0..6000).any(|_| {
         network.wait(step, &mut inbound).unwrap();
         member.accept().is_ok()
@@ -217,7 +237,9 @@ fn dial_from_old_group(network: &Network) -> Connection {
     identity.cluster = Some(ClusterId::new(7));
     let history = History::parse(&format!("own 1\nnode 1 5 5 {ANNOUNCE}")).unwrap();
     let old = Peers::new(identity, Settings::new("host-2:1"), history, 1).unwrap();
-    let (now, remote) = (time::Instant::now(), ([127, 0, 0, 1], 1).into());
+
+    let now = time::Instant::now();
+    let remote = ([127, 0, 0, 1], 1).into();
     let dialer = Dialer::new(&old, Some(id(1))).connect(now, remote, &[]);
     let mut acceptor = Connection::incoming(now, network.carrier.peers.as_ref().unwrap(), remote);
     acceptor.handle_input(now, dialer.poll_output());
@@ -249,7 +271,8 @@ fn a_recovered_node_that_has_claimed_its_address_refuses_its_old_group() {
 
 #[test]
 fn the_old_group_stops_a_node_that_bootstraps_and_not_one_that_joins_another_group() {
-    let (config, now) = (|| Config::builder(id(1)).build().unwrap(), Instant::ZERO);
+    let config = || Config::builder(id(1)).build().unwrap();
+    let now = Instant::ZERO;
     let joined = crate::Machine::join(config(), GroupId::new(8), vec![0; 1 << 20], 1, now);
     let created = crate::Machine::found(config(), vec![0; 1 << 20], 1, now);
     for (raft, has_joined) in [(joined.unwrap(), true), (created.unwrap(), false)] {
