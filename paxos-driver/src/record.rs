@@ -6,9 +6,10 @@
 //!    | length 4 | committed entries | votes
 //! ```
 //!
-//! The second kind is a full record, which needs no earlier one. The votes are a record of
-//! `paxos_core::multi`, or nothing. Each record has all committed entries that no earlier one has, so
-//! a vote is never dropped from the disk before its entry is there.
+//! The first kind is an incremental record, which continues the log after the index `after`. The
+//! second is a full record, which needs no earlier one. The votes are a record of
+//! `paxos_core::multi`, or nothing. Each record has all committed entries that no earlier one has,
+//! so a vote is never dropped from the disk before its entry is there.
 
 use paxos_core::multi::{self, Entry as Decision};
 use quorum::NodeId;
@@ -22,9 +23,11 @@ use crate::configuration::Configuration;
 use crate::log::{Log, Refusal, entry_of, slot_after};
 use crate::wire::{Reader, Writer};
 
+/// The first byte of an incremental record.
 const FOLLOWING: u8 = 0xf1;
+/// The first byte of a full record.
 const FULL: u8 = 0xf2;
-/// What precedes the configuration.
+/// The length of a full record's head: the fields before the configuration.
 pub(crate) const HEAD_BYTES_MAX: usize = 48;
 
 /// The owner of a journal.
@@ -36,35 +39,49 @@ pub(crate) struct Owner {
     pub(crate) was_member: bool,
 }
 
-/// Writes what precedes the configuration, and returns it.
-pub(crate) fn head<'b>(owner: Owner, of: &Record<'_>, buffer: &'b mut [u8]) -> Option<&'b [u8]> {
+/// Writes a record's head to the front of `buffer`, and returns it.
+pub(crate) fn head<'b>(
+    owner: Owner,
+    record: &Record<'_>,
+    buffer: &'b mut [u8],
+) -> Option<&'b [u8]> {
     let mut out = Writer::new(buffer);
-    let len = match &of.snapshot {
-        None => out.put([FOLLOWING]).index(of.after),
-        Some(snapshot) => (out.put([FULL]).put(owner.group.value().to_le_bytes()))
+    let len = match &record.snapshot {
+        None => out.put([FOLLOWING]).index(record.after),
+        Some(snapshot) => out
+            .put([FULL])
+            .put(owner.group.value().to_le_bytes())
             .put(owner.identity.node.value().to_le_bytes())
             .put(owner.identity.incarnation.value().to_le_bytes())
             .put([owner.was_member.into()])
             .snapshot(snapshot)
-            .put(u16::try_from(of.configuration.len()).ok()?.to_le_bytes()),
+            .put(
+                u16::try_from(record.configuration.len())
+                    .ok()?
+                    .to_le_bytes(),
+            ),
     }
     .finish()?;
     buffer.get(..len)
 }
 
-/// A record, its owner if it is a full one, and its votes.
+/// Decodes a record, its owner if it is a full record, and its encoded votes.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(Record<'_>, Option<Owner>, &[u8])> {
-    let mut from = Reader(bytes);
-    let (owner, snapshot, configuration, after) = match from.u8()? {
-        FOLLOWING => (None, None, &[][..], from.index()?),
+    let mut reader = Reader(bytes);
+    let (owner, snapshot, configuration, after) = match reader.u8()? {
+        FOLLOWING => (None, None, &[][..], reader.index()?),
         FULL => {
             let owner = Owner {
-                group: GroupId::new(from.u64()?),
-                identity: Identity::new(NodeId::new(from.u64()?), Incarnation::new(from.u32()?)),
-                was_member: from.u8()? != 0,
+                group: GroupId::new(reader.u64()?),
+                identity: Identity::new(
+                    NodeId::new(reader.u64()?),
+                    Incarnation::new(reader.u32()?),
+                ),
+                was_member: reader.u8()? != 0,
             };
-            let (snapshot, len) = (from.snapshot()?, from.u16()?);
-            let configuration = from.bytes(len.into())?;
+            let snapshot = reader.snapshot()?;
+            let len = reader.u16()?;
+            let configuration = reader.bytes(len.into())?;
             (
                 Some(owner),
                 Some(snapshot),
@@ -74,8 +91,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Record<'_>, Option<Owner>, &[u8])>
         }
         _ => return None,
     };
-    let len = from.u32()?;
-    let entries = from.bytes(len as usize)?;
+
+    let len = reader.u32()?;
+    let entries = reader.bytes(len as usize)?;
     let last = Entries::from_bytes(entries).iter(after.next()).last();
     let record = Record {
         after,
@@ -84,7 +102,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Record<'_>, Option<Owner>, &[u8])>
         snapshot,
         configuration,
     };
-    Some((record, owner, from.0))
+    Some((record, owner, reader.0))
 }
 
 /// The state that is recovered from the journal of a [`Paxos`](crate::Paxos).
@@ -108,6 +126,7 @@ where
         }
     }
 
+    /// The vote for the entry after `index`, if it was cast in `epoch`.
     fn vote_after(
         votes: &multi::Recovered<V, W>,
         index: LogIndex,
@@ -117,13 +136,17 @@ where
         (ballot.epoch().number() == u32::from(epoch)).then_some(decision)
     }
 
-    /// The end of the log if the votes of its epoch were chosen, up to the first slot without one.
-    /// Later votes would skip commands that others may have acknowledged.
+    /// Where the log would end if the votes of its epoch were chosen.
+    ///
+    /// It stops at the first slot without a vote. Taking later votes would skip commands that other
+    /// members may have acknowledged.
     fn last_vote(&self) -> EntryId {
-        let (mut last, epoch) = (self.log.end.id, self.log.configuration.epoch);
+        let mut last = self.log.end.id;
+        let epoch = self.log.configuration.epoch;
         while let Some(vote) = Self::vote_after(&self.votes, last.index, epoch) {
             let entry = entry_of(last, vote);
             last = entry.id;
+            // A configuration ends the epoch.
             if entry.kind == EntryKind::Configuration {
                 break;
             }
@@ -131,24 +154,25 @@ where
         last
     }
 
-    /// Takes those votes as chosen, up to `index`.
-    pub(crate) fn adopt(&mut self, index: LogIndex) -> Result<(), RestoreError> {
-        let (last, epoch) = (
-            self.last_vote().index.min(index),
-            self.log.configuration.epoch,
-        );
+    /// Treats the votes as chosen, and appends them to the log, up to `index` or `last_vote`.
+    pub(crate) fn adopt_votes(&mut self, index: LogIndex) -> Result<(), RestoreError> {
+        let last = self.last_vote().index.min(index);
+        let epoch = self.log.configuration.epoch;
         while self.log.end.id.index < last
             && let Some(vote) = Self::vote_after(&self.votes, self.log.end.id.index, epoch)
         {
             let entry = entry_of(self.log.end.id, vote);
-            self.log.push(&entry).map_err(|it| self.log.explain(it))?;
+            self.log
+                .push(&entry)
+                .map_err(|refusal| self.log.restore_error(refusal))?;
         }
         Ok(())
     }
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
-    pub(crate) fn explain(&self, refusal: Refusal) -> RestoreError {
+    /// The error to report if the log refuses an entry while a node starts.
+    pub(crate) fn restore_error(&self, refusal: Refusal) -> RestoreError {
         match refusal {
             Refusal::NoRoom => RestoreError::WindowTooSmall {
                 needed: self.size().saturating_mul(2),
@@ -168,28 +192,42 @@ where
             Some(&(FOLLOWING | FULL)) | None => RestoreError::DamagedRecord,
             Some(other) => RestoreError::UnknownVersion(*other),
         })?;
-        let (last, after) = (self.log.end.id.index, record.after);
+
+        let last = self.log.end.id.index;
+        let after = record.after;
         match (record.snapshot, self.owner) {
+            // A full record replaces everything that was replayed before it.
             (Some(snapshot), _) => {
                 let configuration = Configuration::decode(record.configuration);
-                (self.log).reset(snapshot, configuration.ok_or(RestoreError::TooManyMembers)?);
-                (self.owner, self.votes) = (owner, multi::Recovered::blank());
+                let configuration = configuration.ok_or(RestoreError::TooManyMembers)?;
+                self.log.reset(snapshot, configuration);
+                self.owner = owner;
+                self.votes = multi::Recovered::blank();
             }
+            // An incremental record needs a full one before it, and must continue the log exactly.
             (None, None) => return Err(RestoreError::NoBeginning),
             (None, Some(_)) if after != last => return Err(RestoreError::Gap { last, after }),
             (None, Some(_)) => {}
         }
+
         let [entries, _] = record.entries;
         for entry in Entries::from_bytes(entries).iter(after.next()) {
-            self.log.push(&entry).map_err(|it| self.log.explain(it))?;
+            self.log
+                .push(&entry)
+                .map_err(|refusal| self.log.restore_error(refusal))?;
+            // Only full records store `was_member`, so later configurations have to update it.
             if let (EntryKind::Configuration, Some(owner)) = (entry.kind, &mut self.owner) {
                 owner.was_member |= self.log.configuration.member(owner.identity).is_some();
             }
         }
         self.log.written = self.log.end;
-        match votes.is_empty() {
-            true => Ok(()),
-            false => (self.votes.replay(votes)).map_err(|_| RestoreError::DamagedRecord),
+
+        if votes.is_empty() {
+            Ok(())
+        } else {
+            self.votes
+                .replay(votes)
+                .map_err(|_| RestoreError::DamagedRecord)
         }
     }
 
@@ -201,11 +239,16 @@ where
         let owner = self
             .owner
             .ok_or(RecoverError::Restore(RestoreError::NoBeginning))?;
-        let (configuration, last) = (&self.log.configuration, self.last_vote());
+        let configuration = &self.log.configuration;
+        let last = self.last_vote();
         if configuration.seats.is_empty() {
             return Err(RecoverError::NothingToKeep);
         }
-        let seat = (configuration.seats.iter()).find(|it| it.identity == owner.identity);
+
+        let seat = configuration
+            .seats
+            .iter()
+            .find(|seat| seat.identity == owner.identity);
         let standing = Some(seat.ok_or(RecoverError::NotAMember)?.standing);
         Ok(Survivor {
             group: owner.group,

@@ -1,4 +1,5 @@
-//! The bytes that a slot decides: inline without an allocator, or on the heap.
+//! The values that Multi-Paxos decides. They are byte strings, held inline on targets without an
+//! allocator, or on the heap.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use paxos_core::Bytes;
@@ -8,13 +9,14 @@ pub(crate) const VOTE_OVERHEAD_BYTES: usize = 48;
 
 /// Where [`Paxos`](crate::Paxos) keeps the commands that are in flight.
 pub trait Value: Canonical + Clone + Eq + AsRef<[u8]> {
-    /// The longest value.
+    /// The length of the longest value, in bytes.
     const BYTES_MAX: usize;
 
-    /// A value of `len` bytes from these parts, unless it is too long.
+    /// Concatenates `parts`, which have `len` bytes in all. Returns `None` if that is too long.
     fn collect(parts: impl Iterator<Item = impl AsRef<[u8]>>, len: usize) -> Option<Self>;
 
-    /// Calls `with` with room for a record of at most `W` votes, which take at most `len` bytes.
+    /// Calls `with` with a temporary buffer for a record of at most `W` votes, which take at most
+    /// `len` bytes.
     fn with_buffer<const W: usize>(len: usize, with: impl FnOnce(&mut [u8]));
 }
 
@@ -46,11 +48,13 @@ impl<const F: usize> Value for Inline<F> {
 
     fn collect(mut parts: impl Iterator<Item = impl AsRef<[u8]>>, len: usize) -> Option<Self> {
         let mut bytes = Bytes::EMPTY;
-        let is_whole = len <= Self::BYTES_MAX && parts.all(|it| bytes.extend(it.as_ref()).is_ok());
+        let is_whole =
+            len <= Self::BYTES_MAX && parts.all(|part| bytes.extend(part.as_ref()).is_ok());
         is_whole.then_some(Inline(bytes))
     }
 
     fn with_buffer<const W: usize>(_: usize, with: impl FnOnce(&mut [u8])) {
+        // `BYTES_MAX` leaves room for the overhead, so each vote fits in `F` bytes.
         with([[0; F]; W].as_flattened_mut());
     }
 }
@@ -102,7 +106,8 @@ impl defmt::Format for Heap {
     }
 }
 
-/// Both kinds have one encoding, so that boards and servers can be in one group.
+/// Encodes a value as its length and its bytes. `Inline` and `Heap` share this encoding, so that
+/// microcontrollers and servers can be in one group.
 fn put<'a>(value: &impl Value, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
     let bytes = value.as_ref();
     let len = u32::try_from(bytes.len()).map_err(|_| BufferTooSmall)?;
@@ -114,6 +119,7 @@ fn put<'a>(value: &impl Value, buffer: &'a mut [u8]) -> Result<&'a mut [u8], Buf
     Ok(rest)
 }
 
+/// Decodes a value from the front of `bytes`, and returns it with the remaining bytes.
 fn take<V: Value>(bytes: &[u8]) -> Result<(V, &[u8]), DecodeError> {
     let (len, mut rest) = u32::take(bytes)?;
     let bytes = rest

@@ -11,36 +11,40 @@
 //! snapshot:    index 8 | term 4 | size 8 | checksum 4
 //! ```
 //!
-//! The driver's own messages begin with a byte below 16, and Raft's frames with their version in the
-//! high half of it. Unknown kinds are dropped, and so are bytes after a status or a request.
+//! The driver's own messages begin with a byte below 16, and Raft's frames have their version in
+//! the high half of the first byte. Frames of an unknown kind are dropped. Extra bytes after a
+//! `Status` or a `Want` are ignored.
 
 use paxos_core::multi::{self, Slot};
 use raft_core::{EntryId, GroupId, Incarnation, LogIndex, Snapshot, Term};
 
-/// No log gets near it, and refusing higher indexes keeps all sums exact.
+/// The highest index that is decoded. No log gets near it, and refusing higher indexes keeps sums
+/// of indexes from overflowing.
 pub(crate) const INDEX_MAX: LogIndex = LogIndex::new((1 << 62) - 1);
+/// The length of the fields before a frame's body.
 pub(crate) const HEADER_BYTES: usize = 23;
 /// The length of a chunk's header, without the configuration.
 pub(crate) const CHUNK_HEADER_BYTES: usize = HEADER_BYTES + 34;
 /// The most that a frame adds to one command: a promise, a vote, a length and a term.
 pub(crate) const COMMAND_OVERHEAD_BYTES: usize = HEADER_BYTES + 33 + 9 + 4 + 4;
 
-/// Whether a server lets this frame overtake those with values. A status stays in order, so that its
-/// commit index names only entries that have arrived or are lost.
+/// Whether a server may send this frame ahead of queued frames that carry values. A status stays in
+/// order, so that its commit index covers only entries that have arrived or are lost.
 pub(crate) fn may_overtake(frame: &[u8]) -> bool {
     match frame {
-        [0xf0, ..] => (frame.get(HEADER_BYTES..)).is_some_and(multi::may_overtake),
+        // Multi-Paxos decides for its own frames. Of the others, only a `Want` may overtake.
+        [0xf0, ..] => frame.get(HEADER_BYTES..).is_some_and(multi::may_overtake),
         [kind, ..] => *kind == 0xf2,
         [] => false,
     }
 }
 
-/// `copy_from_slice` without its panic.
+/// Copies as many bytes as both slices have. Unlike `copy_from_slice`, it cannot panic.
 pub(crate) fn copy(to: &mut [u8], from: &[u8]) {
     to.iter_mut().zip(from).for_each(|(to, from)| *to = *from);
 }
 
-/// Takes fields from the front.
+/// Decodes fields from the front of a slice. Each method returns `None` if too few bytes are left.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -68,8 +72,11 @@ impl<'a> Reader<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
+    /// Also returns `None` for an index above [`INDEX_MAX`].
     pub(crate) fn index(&mut self) -> Option<LogIndex> {
-        self.u64().map(LogIndex::new).filter(|it| *it <= INDEX_MAX)
+        self.u64()
+            .map(LogIndex::new)
+            .filter(|index| *index <= INDEX_MAX)
     }
 
     pub(crate) fn snapshot(&mut self) -> Option<Snapshot> {
@@ -81,10 +88,10 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Appends fields to a buffer.
+/// Appends fields to a buffer. An overflow is reported only at the end, by `finish`.
 pub(crate) struct Writer<'a> {
     buffer: &'a mut [u8],
-    /// It may pass the end of the buffer.
+    /// The number of bytes appended so far, including those that did not fit.
     len: usize,
 }
 
@@ -107,19 +114,20 @@ impl<'a> Writer<'a> {
         self.put(index.value().to_le_bytes())
     }
 
-    pub(crate) fn snapshot(&mut self, name: &Snapshot) -> &mut Self {
-        self.index(name.last.index)
-            .put(name.last.term.value().to_le_bytes())
-            .put(name.size.to_le_bytes())
-            .put(name.checksum.to_le_bytes())
+    pub(crate) fn snapshot(&mut self, snapshot: &Snapshot) -> &mut Self {
+        self.index(snapshot.last.index)
+            .put(snapshot.last.term.value().to_le_bytes())
+            .put(snapshot.size.to_le_bytes())
+            .put(snapshot.checksum.to_le_bytes())
     }
 
-    /// How much was written, unless it did not fit.
+    /// The number of bytes written, or `None` if they did not fit.
     pub(crate) fn finish(&self) -> Option<usize> {
         (self.len <= self.buffer.len()).then_some(self.len)
     }
 }
 
+/// The start of every frame. It describes the sender.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
     pub(crate) group: GroupId,
@@ -140,24 +148,27 @@ pub(crate) struct Capacity {
 /// The heartbeat that each member sends to every other member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {
+    /// The highest term that the sender knows.
     pub(crate) term: Term,
-    /// The sender leads in that term.
+    /// The sender is the leader of `term`.
     pub(crate) leads: bool,
-    /// It knows a leader, and so would not help another member to lead.
+    /// The sender knows a leader, and so would not help to elect another.
     pub(crate) has_leader: bool,
+    /// The sender has not yet seen a majority of the new voters store the latest membership change.
     pub(crate) is_joint: bool,
-    /// A status of the receiver has arrived lately.
+    /// The sender has a status of the receiver, and has heard from it recently.
     pub(crate) hears_you: bool,
-    /// It answers a non-member, and must not be answered.
+    /// This status answers a non-member, and must not be answered in turn.
     pub(crate) is_answer: bool,
-    /// The receiver is to campaign.
+    /// The sender is transferring its leadership to the receiver, which should campaign now.
     pub(crate) is_successor: bool,
-    /// The incarnation with which the receiver is a member.
+    /// The receiver's incarnation in the sender's configuration, if it is a member there.
     pub(crate) seat: Option<Incarnation>,
     /// The end of the committed log on the sender's disk, and the epoch there.
     pub(crate) stored: LogIndex,
     pub(crate) stored_epoch: u16,
-    /// The highest `stored` that the receiver has reported, or [`INDEX_MAX`] if it is to stop.
+    /// The highest `stored` that the receiver has reported, so that it can detect a loss of its
+    /// storage. [`INDEX_MAX`] tells it to stop.
     pub(crate) your_stored: LogIndex,
     /// Set by a leader: the receiver has acknowledged the slots before this one.
     pub(crate) held: Option<Slot>,
@@ -169,16 +180,19 @@ pub(crate) struct Status {
 /// A request for the committed log, which also acknowledges the chunks of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Want {
+    /// The end of the requester's committed log.
     pub(crate) after: LogIndex,
+    /// The most bytes of entries that the requester can take.
     pub(crate) room: u32,
+    /// The snapshot that the requester is receiving, and how many of its bytes it has stored.
     pub(crate) snapshot: Snapshot,
     pub(crate) stored: u64,
 }
 
 impl Want {
     /// The bytes of this snapshot that the requester has stored.
-    pub(crate) fn stored_of(&self, name: &Snapshot) -> u64 {
-        if self.snapshot == *name {
+    pub(crate) fn stored_of(&self, snapshot: &Snapshot) -> u64 {
+        if self.snapshot == *snapshot {
             self.stored
         } else {
             0
@@ -186,6 +200,7 @@ impl Want {
     }
 }
 
+/// A part of a snapshot. `configuration` is the encoded configuration at that snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Chunk<'a> {
     pub(crate) snapshot: Snapshot,
@@ -196,27 +211,34 @@ pub(crate) struct Chunk<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Body<'a> {
+    /// A frame of `paxos_core::multi`.
     Multi(&'a [u8]),
     Status(Status),
     Want(Want),
+    /// Committed entries, and the index that precedes them.
     Entries(LogIndex, &'a [u8]),
     Chunk(Chunk<'a>),
 }
 
+/// Returns `None` if the frame is malformed, or of an unknown kind.
 pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
-    let mut from = Reader(frame);
-    let kind = from.u8()?;
+    let mut reader = Reader(frame);
+    let kind = reader.u8()?;
     let header = Header {
-        group: GroupId::new(from.u64()?),
-        incarnation: Incarnation::new(from.u32()?),
-        epoch: from.u16()?,
-        commit: from.index()?,
+        group: GroupId::new(reader.u64()?),
+        incarnation: Incarnation::new(reader.u32()?),
+        epoch: reader.u16()?,
+        commit: reader.index()?,
     };
+
     let body = match kind {
-        0xf0 => Body::Multi(from.0),
+        0xf0 => Body::Multi(reader.0),
         0xf1 => {
-            let (term, flags) = (Term::new(from.u32()?), from.u8()?);
+            let term = Term::new(reader.u32()?);
+            let flags = reader.u8()?;
             let has = |bit: u8| flags >> bit & 1 == 1;
+            // The fields are read in the order in which they are written here. `then_some` is
+            // eager, so an absent field's bytes are consumed too.
             Body::Status(Status {
                 term,
                 leads: has(0),
@@ -225,34 +247,36 @@ pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
                 hears_you: has(2),
                 is_answer: has(3),
                 is_successor: has(4),
-                seat: has(5).then_some(Incarnation::new(from.u32()?)),
-                stored: from.index()?,
-                stored_epoch: from.u16()?,
-                your_stored: from.index()?,
-                held: has(6).then_some(Slot::new(from.u64()?)),
+                seat: has(5).then_some(Incarnation::new(reader.u32()?)),
+                stored: reader.index()?,
+                stored_epoch: reader.u16()?,
+                your_stored: reader.index()?,
+                held: has(6).then_some(Slot::new(reader.u64()?)),
                 capacity: Capacity {
-                    version: from.u8()?,
-                    members: from.u8()?,
-                    frame_bytes: from.u32()?,
-                    payload_bytes: from.u32()?,
+                    version: reader.u8()?,
+                    members: reader.u8()?,
+                    frame_bytes: reader.u32()?,
+                    payload_bytes: reader.u32()?,
                 },
-                commit_term: Term::new(from.u32()?),
+                commit_term: Term::new(reader.u32()?),
             })
         }
         0xf2 => Body::Want(Want {
-            after: from.index()?,
-            room: from.u32()?,
-            snapshot: from.snapshot()?,
-            stored: from.u64()?,
+            after: reader.index()?,
+            room: reader.u32()?,
+            snapshot: reader.snapshot()?,
+            stored: reader.u64()?,
         }),
-        0xf3 => Body::Entries(from.index()?, from.0),
+        0xf3 => Body::Entries(reader.index()?, reader.0),
         0xf4 => {
-            let (snapshot, offset, len) = (from.snapshot()?, from.u64()?, from.u16()?);
+            let snapshot = reader.snapshot()?;
+            let offset = reader.u64()?;
+            let len = reader.u16()?;
             Body::Chunk(Chunk {
                 snapshot,
                 offset,
-                configuration: from.bytes(len.into())?,
-                data: from.0,
+                configuration: reader.bytes(len.into())?,
+                data: reader.0,
             })
         }
         _ => return None,
@@ -260,7 +284,7 @@ pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
     Some((header, body))
 }
 
-/// Returns the length of the frame, unless it does not fit.
+/// Writes a frame to the front of `buffer`. Returns its length, or `None` if it does not fit.
 pub(crate) fn encode(header: Header, body: Body<'_>, buffer: &mut [u8]) -> Option<usize> {
     let kind = match body {
         Body::Multi(_) => 0xf0,
@@ -269,47 +293,55 @@ pub(crate) fn encode(header: Header, body: Body<'_>, buffer: &mut [u8]) -> Optio
         Body::Entries(..) => 0xf3,
         Body::Chunk(_) => 0xf4,
     };
+
     let mut out = Writer::new(buffer);
     out.put([kind])
         .put(header.group.value().to_le_bytes())
         .put(header.incarnation.value().to_le_bytes())
         .put(header.epoch.to_le_bytes())
         .index(header.commit);
+
     match body {
         Body::Multi(frame) => out.put(frame),
-        Body::Status(it) => {
+        Body::Status(status) => {
+            // The first flag is bit 0.
             let flags = [
-                it.leads,
-                it.is_joint,
-                it.hears_you,
-                it.is_answer,
-                it.is_successor,
-                it.seat.is_some(),
-                it.held.is_some(),
-                it.has_leader,
+                status.leads,
+                status.is_joint,
+                status.hears_you,
+                status.is_answer,
+                status.is_successor,
+                status.seat.is_some(),
+                status.held.is_some(),
+                status.has_leader,
             ];
-            out.put(it.term.value().to_le_bytes())
-                .put([flags
-                    .iter()
-                    .rfold(0, |all, flag| all << 1 | u8::from(*flag))])
-                .put(it.seat.map_or(0, Incarnation::value).to_le_bytes())
-                .index(it.stored)
-                .put(it.stored_epoch.to_le_bytes())
-                .index(it.your_stored)
-                .put(it.held.map_or(0, Slot::number).to_le_bytes())
-                .put([it.capacity.version, it.capacity.members])
-                .put(it.capacity.frame_bytes.to_le_bytes())
-                .put(it.capacity.payload_bytes.to_le_bytes())
-                .put(it.commit_term.value().to_le_bytes())
+            let flags: u8 = flags
+                .iter()
+                .rfold(0, |all, flag| all << 1 | u8::from(*flag));
+            out.put(status.term.value().to_le_bytes())
+                .put([flags])
+                .put(status.seat.map_or(0, Incarnation::value).to_le_bytes())
+                .index(status.stored)
+                .put(status.stored_epoch.to_le_bytes())
+                .index(status.your_stored)
+                .put(status.held.map_or(0, Slot::number).to_le_bytes())
+                .put([status.capacity.version, status.capacity.members])
+                .put(status.capacity.frame_bytes.to_le_bytes())
+                .put(status.capacity.payload_bytes.to_le_bytes())
+                .put(status.commit_term.value().to_le_bytes())
         }
-        Body::Want(it) => (out.index(it.after).put(it.room.to_le_bytes()))
-            .snapshot(&it.snapshot)
-            .put(it.stored.to_le_bytes()),
+        Body::Want(want) => out
+            .index(want.after)
+            .put(want.room.to_le_bytes())
+            .snapshot(&want.snapshot)
+            .put(want.stored.to_le_bytes()),
         Body::Entries(after, entries) => out.index(after).put(entries),
-        Body::Chunk(it) => (out.snapshot(&it.snapshot).put(it.offset.to_le_bytes()))
-            .put(u16::try_from(it.configuration.len()).ok()?.to_le_bytes())
-            .put(it.configuration)
-            .put(it.data),
+        Body::Chunk(chunk) => out
+            .snapshot(&chunk.snapshot)
+            .put(chunk.offset.to_le_bytes())
+            .put(u16::try_from(chunk.configuration.len()).ok()?.to_le_bytes())
+            .put(chunk.configuration)
+            .put(chunk.data),
     }
     .finish()
 }

@@ -1,4 +1,8 @@
 //! The implementation of `Protocol`, through which the driver runs the node.
+//!
+//! `Protocol` is modelled on Raft's API, so this module presents the state of Multi-Paxos as roles,
+//! terms and log indexes. Most inputs first read the clock (`observe`), and end with the steps that
+//! the input may have enabled (`advance`).
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{self, Multi};
@@ -18,7 +22,7 @@ use super::{Acceptor, Paxos};
 use crate::Value;
 use crate::wire::{self, Body, Chunk};
 
-/// Compaction waits for a member that catches up until this share of the window is taken.
+/// Compaction waits for a member that is catching up, until this share of the log window is used.
 const HELD_PERCENT: u8 = 75;
 
 impl<B, V, const N: usize, const W: usize> Seats for Paxos<B, V, N, W> {
@@ -27,8 +31,8 @@ impl<B, V, const N: usize, const W: usize> Seats for Paxos<B, V, N, W> {
     }
 }
 
-/// Stores a new value, and returns it if it differs from the old one.
-fn news<T: Copy + PartialEq>(known: &mut T, value: T) -> Option<T> {
+/// Stores `value` in `known`, and returns it if it differs from the old value.
+fn update<T: Copy + PartialEq>(known: &mut T, value: T) -> Option<T> {
     (core::mem::replace(known, value) != value).then_some(value)
 }
 
@@ -48,8 +52,9 @@ where
     fn role(&self) -> Role {
         match self.multi_role() {
             _ if self.is_established() => Role::Leader,
+            // A Multi-Paxos leader counts as a candidate until its marker has begun a new term.
             multi::Role::Candidate | multi::Role::Leader => Role::Candidate,
-            // It campaigns as soon as a majority answers.
+            // A voter without a leader campaigns as soon as a majority answers.
             _ if self.is_voter() && !self.is_recent(self.leader_heard) => Role::PreCandidate,
             multi::Role::Follower => Role::Follower,
         }
@@ -68,6 +73,7 @@ where
     }
 
     fn is_established(&self) -> bool {
+        // This calls the inherent method of the same name.
         self.is_established()
     }
 
@@ -75,6 +81,8 @@ where
         if voter == self.me() {
             return Some(true);
         }
+
+        // A voter that still knows a leader would not help to elect another.
         let status = self.peer(voter).filter(|peer| self.answers(peer))?.status?;
         Some(!status.has_leader)
     }
@@ -100,7 +108,8 @@ where
     }
 
     fn is_voter(&self) -> bool {
-        // A removed member is told so, but does not get the entry that has removed it.
+        // A removed member learns of its removal from a status. It does not receive the entry that
+        // removed it, so its own configuration still lists it.
         self.is_voter() && !self.is_removed
     }
 
@@ -110,11 +119,15 @@ where
 
     fn progress(&self, member: NodeId) -> Option<MemberProgress> {
         let position = self.entered.position(member)?;
-        let (peer, last) = (self.peers.get(position)?, self.last().index);
+        let peer = self.peers.get(position)?;
+        let last = self.last().index;
         let want = self.want_of(peer);
         let held = self
             .multi()
             .and_then(|multi| multi.held(Member::new(position)?));
+
+        // A catch-up request says where the member's log ends. Without one, use the commit index
+        // that it has reported, or the slots that it has acknowledged to this leader.
         let matched = match want {
             _ if member == self.me() => self.commit_index(),
             Some(want) => want.after,
@@ -122,6 +135,7 @@ where
                 .commit
                 .max(LogIndex::new(held.unwrap_or_default().number())),
         };
+
         Some(MemberProgress {
             matched,
             next: want.map_or(last, |want| want.after).next(),
@@ -139,7 +153,7 @@ where
         self.common_capacity().version
     }
 
-    /// Only at the leader does it include what is not committed.
+    /// Includes uncommitted proposals only on the leader.
     fn last(&self) -> EntryId {
         let window = self
             .multi()
@@ -187,6 +201,7 @@ where
 
     fn is_held(&self, index: LogIndex) -> bool {
         let mut wants = self.others().filter_map(|(_, peer)| self.want_of(peer));
+        // Waiting for a slow member must not keep the next command out of the log.
         let has_room = self.log.room() >= ENTRY_HEADER_BYTES + self.payload_bytes_max();
         wants.any(|want| want.after < index) && has_room && !self.log.is_filled(HELD_PERCENT)
     }
@@ -228,16 +243,16 @@ where
     }
 
     fn compact(&mut self, index: LogIndex, size: u64, checksum: u32) -> Result<(), CompactError> {
-        let (base, delivered) = (self.log.base.id.index, self.storage.delivered);
+        let base = self.log.base.id.index;
+        let delivered = self.storage.delivered;
         if index <= base {
             return Err(CompactError::AlreadyCompacted { base });
         }
+
         let cursor = self.log.seek(index).filter(|_| index <= delivered);
-        (self.log).compact(
-            cursor.ok_or(CompactError::NotDelivered { delivered })?,
-            size,
-            checksum,
-        );
+        let cursor = cursor.ok_or(CompactError::NotDelivered { delivered })?;
+        self.log.compact(cursor, size, checksum);
+        // The memory of the dropped entries is freed when the next full record is built.
         self.storage.is_full_record_due = true;
         Ok(())
     }
@@ -268,10 +283,15 @@ where
             multi.handle_timeout(self.clock.now());
             survey.handle_timeout(self.clock.now(), multi);
         }
+
         if self.clock.now() >= self.next_heartbeat {
-            self.next_heartbeat =
-                (self.clock.now()).saturating_add(self.settings.heartbeat_interval);
+            self.next_heartbeat = self
+                .clock
+                .now()
+                .saturating_add(self.settings.heartbeat_interval);
             self.review_leadership();
+            // Members exchange statuses as heartbeats. A removed member goes on while the change is
+            // joint, because the new members may still need it.
             if self.is_joint || self.acceptor.is_some() && !self.is_removed {
                 self.tell_all();
             }
@@ -306,15 +326,11 @@ where
             self.multi().map(Multi::poll_timeout),
             self.acceptor
                 .as_ref()
-                .and_then(|it| it.survey.poll_timeout()),
+                .and_then(|acceptor| acceptor.survey.poll_timeout()),
             self.clock.poll_timeout(),
         ];
-        Some(
-            timers
-                .into_iter()
-                .flatten()
-                .fold(self.next_heartbeat, Instant::min),
-        )
+        let deadlines = timers.into_iter().flatten();
+        Some(deadlines.fold(self.next_heartbeat, Instant::min))
     }
 
     fn poll_record(&mut self, store: &mut Store<'_>) -> Option<Ticket> {
@@ -343,22 +359,27 @@ where
     }
 
     fn poll_event(&mut self) -> Option<Event> {
-        let (role, term, index) = (self.role(), self.term, self.log.configuration_index);
+        let role = self.role();
+        let term = self.term;
+        let index = self.log.configuration_index;
         let is_stalled = self.multi().is_some_and(Multi::is_stalled);
+
+        // Most events are not queued, but found by comparing the state with the last report.
         let reported = &mut self.reported;
-        Some(if news(&mut reported.role, Some((role, term))).is_some() {
+        let event = if update(&mut reported.role, Some((role, term))).is_some() {
             Event::RoleChanged { role, term }
-        } else if let Some((leader, term)) = news(&mut reported.leader, (self.leader, term)) {
+        } else if let Some((leader, term)) = update(&mut reported.leader, (self.leader, term)) {
             Event::LeaderChanged { leader, term }
-        } else if news(&mut reported.configuration, (index, self.is_joint)).is_some() {
+        } else if update(&mut reported.configuration, (index, self.is_joint)).is_some() {
             Event::ConfigurationChanged { index }
-        } else if news(&mut reported.is_stalled, is_stalled) == Some(true) {
+        } else if update(&mut reported.is_stalled, is_stalled) == Some(true) {
             Event::DiskStalled
-        } else if news(&mut reported.is_removed, self.is_removed) == Some(true) {
+        } else if update(&mut reported.is_removed, self.is_removed) == Some(true) {
             Event::Removed
         } else {
             self.event.take()?
-        })
+        };
+        Some(event)
     }
 
     fn poll_fetch(&mut self) -> Option<Fetch> {
@@ -398,12 +419,12 @@ where
         self.chunk_room(to)
     }
 
-    fn stored_bytes(&self, frame: &[u8], of: &Snapshot) -> Option<u64> {
+    fn stored_bytes(&self, frame: &[u8], snapshot: &Snapshot) -> Option<u64> {
         let (header, Body::Want(want)) = wire::decode(frame)? else {
             return None;
         };
-        let is_needed = header.group == self.owner.group && want.after < of.last.index;
-        is_needed.then(|| want.stored_of(of))
+        let is_needed = header.group == self.owner.group && want.after < snapshot.last.index;
+        is_needed.then(|| want.stored_of(snapshot))
     }
 
     fn has_amnesia(&self) -> bool {

@@ -1,4 +1,8 @@
-//! Linearizable quorum reads. Reads that arrive during one round (a `Survey`) share the next.
+//! Linearizable quorum reads, at any member.
+//!
+//! A `Survey` queries a quorum, and reports when this node has learned every write that completed
+//! before the query. One survey is in flight at a time. It covers all reads that began before it,
+//! and the reads that arrive meanwhile share the next one.
 
 use paxos_core::multi::{ReadState, SurveyTicket};
 use raft_core::{LogIndex, ReadOutcome, ReadTicket, adapter};
@@ -6,14 +10,16 @@ use raft_core::{LogIndex, ReadOutcome, ReadTicket, adapter};
 use super::{Acceptor, Paxos};
 use crate::Value;
 
-/// Reads are numbered from one, and complete in that order.
+/// The progress of this node's reads. They are numbered from one, and complete in that order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reads {
+    /// The number of the latest read.
     begun: u64,
-    /// The last read that the survey in flight covers.
+    /// The survey in flight: the last read that it covers, and its ticket.
     asked: Option<(u64, SurveyTicket)>,
-    /// The reads up to this one may see the state at this index.
+    /// The last confirmed read, and the index that must be delivered before it can be answered.
     confirmed: (u64, LogIndex),
+    /// The number of the last read that `poll` has returned.
     ended: u64,
 }
 
@@ -23,12 +29,13 @@ impl Reads {
         adapter::read_ticket(self.begun)
     }
 
-    /// Discards the survey in flight after an epoch ends, since the next one may have committed
-    /// more.
+    /// Discards the survey in flight when an epoch ends, because the next epoch may already have
+    /// committed newer writes.
     pub(super) const fn ask_again(&mut self) {
         self.asked = None;
     }
 
+    /// Returns the next confirmed read, once the log is delivered up to its index.
     pub(super) fn poll(&mut self, delivered: LogIndex) -> Option<ReadOutcome> {
         let (last, index) = self.confirmed;
         (self.ended < last && index <= delivered).then(|| {
@@ -47,15 +54,19 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
+    /// Starts a survey for the unconfirmed reads, and confirms them when it has completed.
     pub(super) fn advance_reads(&mut self) {
-        let (Some(Acceptor { multi, survey }), reads) = (&mut self.acceptor, &mut self.reads)
-        else {
+        let Some(Acceptor { multi, survey }) = &mut self.acceptor else {
             return;
         };
+        let reads = &mut self.reads;
+
         while reads.confirmed.0 < reads.begun {
-            let ask = || (reads.begun, survey.read(self.clock.now(), multi));
-            let (last, ticket) = reads.asked.get_or_insert_with(ask);
-            // Raising the index of reads that still wait could starve them.
+            let start_survey = || (reads.begun, survey.read(self.clock.now(), multi));
+            let (last, ticket) = reads.asked.get_or_insert_with(start_survey);
+
+            // All confirmed reads share one index, so the earlier ones must end first. Raising the
+            // index while they wait could starve them.
             if survey.read_state(ticket, multi) != ReadState::Ready
                 || reads.ended < reads.confirmed.0
             {

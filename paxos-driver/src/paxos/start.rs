@@ -23,6 +23,7 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
+    /// An idle node that holds only `log`. Its identity and its settings are placeholders.
     #[inline(always)]
     fn with_log(log: Log<B, N>) -> Self {
         let id = NodeId::new(0);
@@ -59,21 +60,26 @@ where
         }
     }
 
+    /// Checks the node's capacities, applies `config`, and starts the timers.
     fn configure(&mut self, config: &Config, seed: u64, now: Instant) -> Result<(), RestoreError> {
-        // Half of it has to hold a configuration.
+        // Half of the log window must have room for the entry of a full configuration.
         let needed = 2 * (raft_core::ENTRY_HEADER_BYTES + Configuration::<N>::BYTES_MAX);
         if self.log.size() < needed {
             return Err(RestoreError::WindowTooSmall { needed });
         } else if !(1..=64).contains(&N) {
             return Err(RestoreError::MembersOutOfRange);
         }
-        (self.settings, self.jitter) = (Common::of(config), Jitter::new(seed));
-        (self.clock, self.next_heartbeat, self.leader_heard) = (Latest::new(now), now, now);
+
+        self.settings = Common::of(config);
+        self.jitter = Jitter::new(seed);
+        self.clock = Latest::new(now);
+        self.next_heartbeat = now;
+        self.leader_heard = now;
         Ok(())
     }
 
-    /// Gives an uninitialised node a new incarnation, in this group or as the only member of a new
-    /// one.
+    /// Gives an uninitialised node a new incarnation. It then waits to be added to `group`, or, if
+    /// that is `None`, bootstraps a new group as its only member.
     pub(super) fn begin(
         &mut self,
         config: &Config,
@@ -82,12 +88,18 @@ where
         now: Instant,
     ) -> Result<(), RestoreError> {
         self.configure(config, seed, now)?;
+
         let incarnation = u32::try_from(self.jitter.next_u64() >> 32).unwrap_or(0);
         self.owner.identity = Identity::new(config.id(), Incarnation::new(incarnation));
         self.owner.group = group.unwrap_or(GroupId::new(self.jitter.next_u64()));
         if group.is_none() {
-            (self.log.push_alone(self.owner.identity)).map_err(|it| self.log.explain(it))?;
+            self.log
+                .push_alone(self.owner.identity)
+                .map_err(|refusal| self.log.restore_error(refusal))?;
         }
+
+        // A journal begins with a full record. No vote holds the first configuration, so it is
+        // treated like a fetched entry: it counts as deliverable only once it is stored.
         self.storage.is_full_record_due = true;
         self.storage.delivered = self.log.delivered.id.index;
         self.storage
@@ -96,8 +108,8 @@ where
         Ok(())
     }
 
-    /// Restores a node that holds only its log, and counts that as delivered up to `applied`, or to
-    /// its end if shorter.
+    /// Restores a node that holds only its replayed log. The log counts as delivered up to
+    /// `applied`, or up to its end if it is shorter.
     fn reopen(
         &mut self,
         config: &Config,
@@ -111,16 +123,23 @@ where
             return Err(RestoreError::ForeignRecord);
         }
         self.configure(config, seed, now)?;
-        let (last, log) = (applied.min(self.commit_index()), &mut self.log);
+
+        let last = applied.min(self.commit_index());
+        let log = &mut self.log;
         log.delivered = log.seek(last).unwrap_or(log.base);
-        (self.storage.delivered, self.storage.is_snapshot_due) = (last, last < log.base.id.index);
-        (self.storage.stored, self.owner) = (log.written.id.index, owner);
+        self.storage.delivered = last;
+        // A state machine that is behind the start of the log needs the snapshot first.
+        self.storage.is_snapshot_due = last < log.base.id.index;
+        self.storage.stored = log.written.id.index;
+        self.owner = owner;
         self.term = log.end.id.term;
         Ok(())
     }
 
-    /// Reopens `paxos`, and enters its epoch with the journal's votes. They come first, so that a
-    /// caller can take them before it moves the log, without another copy on the stack.
+    /// Reopens `paxos`, and enters its epoch with the journal's votes.
+    ///
+    /// `votes` is the first parameter so that a caller can take the votes before it moves the log,
+    /// without another copy on the stack.
     #[inline(never)]
     fn resume<'a>(
         votes: multi::Recovered<V, W>,
@@ -134,7 +153,8 @@ where
         paxos.reopen(config, owner, applied, seed, now)?;
         paxos.storage.epoch = stored_epoch;
         paxos.enter_epoch(votes);
-        // A member without its votes must not run.
+
+        // A member whose votes could not be restored must not run: it could break its promises.
         if paxos.acceptor.is_none() && paxos.entered.member(paxos.owner.identity).is_some() {
             return Err(RestoreError::DamagedRecord);
         }
@@ -142,7 +162,8 @@ where
     }
 }
 
-/// Calls `build` in a stack frame of its own, so that its copies of a node leave the stack again.
+/// Calls `build` in a stack frame of its own, so that its temporary copies of a node, which is
+/// large, are off the stack when it returns.
 #[inline(never)]
 fn in_own_frame<T>(build: impl FnOnce() -> T) -> T {
     build()
@@ -174,9 +195,11 @@ where
         seed: u64,
         now: Instant,
     ) -> Result<Self, RestoreError> {
+        // Read the stored epoch first: a vote that is adopted below may begin the next one.
         let stored = (recovered.owner, recovered.log.configuration.epoch);
-        // What the state has applied was chosen, though the journal may have it only as votes.
-        recovered.adopt(applied)?;
+        // Applied entries were chosen, even if the journal has them only as votes.
+        recovered.adopt_votes(applied)?;
+
         let mut paxos = Self::with_log(recovered.log);
         Self::resume(
             recovered.votes,
@@ -203,11 +226,13 @@ where
     where
         Self: 'a,
     {
+        // The same steps as in `restore`, but the node is moved to its final place early, and
+        // completed there to save stack.
         let missing = RestoreError::NoBeginning;
         let paxos = in_own_frame(|| {
             let replayed = recovered.as_mut().ok_or(missing)?;
             let stored = (replayed.owner, replayed.log.configuration.epoch);
-            replayed.adopt(applied)?;
+            replayed.adopt_votes(applied)?;
             Self::resume(
                 mem::replace(&mut replayed.votes, multi::Recovered::blank()),
                 in_own_frame(|| place(Self::with_log(recovered.take()?.log))).ok_or(missing)?,
@@ -229,12 +254,21 @@ where
         seed: u64,
         now: Instant,
     ) -> Result<Self, RecoverError> {
+        // The lost majority may have chosen any of this node's votes, so they are kept.
         let last = recovered.survivor()?.last.index;
-        recovered.adopt(last)?;
+        recovered.adopt_votes(last)?;
         let mut paxos = Self::with_log(recovered.log);
         paxos.reopen(&config, recovered.owner, applied, seed, now)?;
+
+        // The new group id makes this node ignore the members of the old group.
         paxos.owner.group = GroupId::new(paxos.jitter.next_u64());
-        (paxos.log.push_alone(paxos.owner.identity)).map_err(|it| paxos.log.explain(it))?;
+        paxos
+            .log
+            .push_alone(paxos.owner.identity)
+            .map_err(|refusal| paxos.log.restore_error(refusal))?;
+
+        // Entries after the stored log are delivered only once the new group's first record is
+        // durable.
         paxos.storage.is_full_record_due = true;
         paxos
             .storage
@@ -261,18 +295,21 @@ where
 
     fn record_bytes_max(window_bytes: usize) -> usize {
         let votes = multi::Recovered::<V, W>::RECORD_BYTES_MAX;
+        // The 4 bytes hold the length of the entries.
         (HEAD_BYTES_MAX + Configuration::<N>::BYTES_MAX + 4)
             .saturating_add(votes)
             .saturating_add(window_bytes)
     }
 
     fn check_frames(frame_bytes: usize, _: &[NodeId]) -> Result<(), ConfigError> {
-        // A configuration travels as a value, and in each chunk beside a byte of data.
+        // A frame must hold a configuration: as a proposed value, and in each snapshot chunk,
+        // together with at least one byte of data.
         let needed =
             COMMAND_OVERHEAD_BYTES.max(CHUNK_HEADER_BYTES + 1) + Configuration::<N>::BYTES_MAX;
-        match frame_bytes < needed {
-            true => Err(ConfigError::FrameTooSmall { needed }),
-            false => Ok(()),
+        if frame_bytes < needed {
+            Err(ConfigError::FrameTooSmall { needed })
+        } else {
+            Ok(())
         }
     }
 }
