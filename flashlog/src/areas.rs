@@ -1,4 +1,8 @@
-//! Recognising a journal of version 1, which has three areas and stores no geometry.
+//! Recognises a journal of version 1, and prepares its migration to the current format.
+//!
+//! Version 1 divides the range into three *areas*, and uses them in turn. An area starts with two
+//! copies of its number. The geometry is not stored, so the positions of the areas are the only
+//! evidence that the range is still the same.
 //!
 //! Only the first page of an area starts with a header. Its other pages can start with any payload.
 //! The migration copies the latest area to a segment that starts where the next area would.
@@ -13,19 +17,22 @@ use crate::mode::both;
 use crate::wear::BadPages;
 
 impl Layout {
-    /// The pages of each area, or zero if version 1 did not support this flash.
+    /// The number of pages in each area, or zero if version 1 did not support this flash.
     pub(crate) fn area_pages(&self) -> u32 {
-        match self.field_bytes as usize == size_of::<Field>() {
-            true => self.pages / AREAS,
-            false => 0,
+        if self.field_bytes as usize == size_of::<Field>() {
+            self.pages / AREAS
+        } else {
+            0
         }
     }
 
-    /// The areas are used in turn, and the first has the number 1.
+    /// The first page of the area with this number. The areas are used in turn, and the first has
+    /// the number 1.
     fn area_start(&self, number: u32) -> u32 {
         number.wrapping_sub(1) % AREAS * self.area_pages()
     }
 
+    /// The area that starts at the page `first`, before its records are scanned.
     fn area(&self, number: u32, first: u32) -> Segment {
         Segment {
             number,
@@ -35,7 +42,8 @@ impl Layout {
         }
     }
 
-    /// Whether this label is valid for pages of some number of blocks, up to the whole range.
+    /// Whether `label` is valid for any page size that is a multiple of `block`, up to the whole
+    /// range.
     fn is_label_of_any_grouping(mut self, label: Label, block: u32) -> bool {
         self.page_bytes *= self.pages;
         while self.page_bytes != 0 && self.decode_label(label).is_none() {
@@ -54,7 +62,8 @@ both!(
     impl<F> Device<F, Mode> {
         /// The area with the highest number.
         pub(crate) async fn latest_area(&mut self) -> Result<Option<Segment>, F::Error> {
-            let (mut latest, mut first) = (None::<Segment>, 0);
+            let mut latest: Option<Segment> = None;
+            let mut first = 0;
             while first < AREAS * self.layout.area_pages() {
                 if let Some(number) = wait!(self.area_number(first))?
                     && number > latest.map_or(0, |latest| latest.number)
@@ -66,8 +75,10 @@ both!(
             Ok(latest)
         }
 
-        /// The source of an interrupted migration that has erased the other areas, if its own
-        /// number was half programmed and has faded since. It gets the given number.
+        /// Finds an area that has records but has lost its number, and gives it `number`.
+        ///
+        /// An interrupted migration can leave one: it has erased the other areas, and the number of
+        /// its source was half programmed and has faded since.
         pub(crate) async fn faded_area(
             &mut self,
             number: u32,
@@ -82,8 +93,8 @@ both!(
             Ok(None)
         }
 
-        /// Whether version 1 has written this area with the same thirds, and the pages behind the
-        /// thirds, which it never used, hold no other data.
+        /// Whether version 1 wrote `area` with the same division into thirds, and the pages after
+        /// the last third, which it never used, hold no other data.
         pub(crate) async fn fits_range(&mut self, area: &Segment) -> Result<bool, F::Error> {
             let layout = self.layout;
             if area.first != layout.area_start(area.number) {
@@ -92,6 +103,7 @@ both!(
             if F::ERASE_SIZE < UNGROUPED_BYTES_MIN && wait!(self.has_label_within_page())? {
                 return Ok(false);
             }
+
             for page in AREAS * layout.area_pages()..layout.pages {
                 // An interrupted migration can leave part of a label.
                 let is_label = |offset: u32, stored| {
@@ -105,16 +117,21 @@ both!(
                     return Ok(false);
                 }
             }
-            // A second area in its place confirms the size of the thirds.
+
+            // The previous or the next area, at its expected position, confirms the size of the
+            // thirds.
             for number in [area.number - 1, area.number.wrapping_add(1)] {
                 if number != 0 && wait!(self.has_area_at(layout.area_start(number), number))? {
                     return Ok(true);
                 }
             }
+            // A journal that has used all three areas must have left a second one.
             if area.number > 2 {
                 return Ok(false);
             }
-            // A new journal has no second area yet, unless it is elsewhere.
+
+            // A new journal may have no second area yet. But if the next area's header is at some
+            // other position, the range has changed.
             let successor = Some(encode(area.number + 1));
             for page in layout.other_pages(area) {
                 // Any erase block of a grouped page can start an area.
@@ -131,12 +148,16 @@ both!(
             Ok(true)
         }
 
+        /// Whether any erase block within a grouped page starts with a label.
+        ///
         /// Grouped pages move when the range changes. Their labels are then not where they are
         /// expected, and the length of a record could pass for the number of an area.
         async fn has_label_within_page(&mut self) -> Result<bool, F::Error> {
-            let (layout, block) = (self.layout, saturate(F::ERASE_SIZE));
+            let layout = self.layout;
+            let block = saturate(F::ERASE_SIZE);
             let mut offset = block;
             while offset + layout.label_bytes() <= layout.pages * layout.page_bytes {
+                // The second field of every label encodes zero, so test that one first.
                 if !offset.is_multiple_of(layout.page_bytes)
                     && wait!(self.header_field(0, offset / 8 + 1))? == Some(encode(0))
                     && let Some(first) = wait!(self.header_field(0, offset / 8))?
@@ -155,22 +176,29 @@ both!(
             &mut self,
             area: &Segment,
         ) -> Result<(), Error<F::Error>> {
-            // The next area is about to be erased, and may be all that confirms the thirds.
+            // The next area is about to be erased, and may be all that confirms the thirds. Unless
+            // the previous area confirms them too, a label in its place has to.
             let previous = area.first.checked_sub(area.pages).unwrap_or(2 * area.pages);
             if !wait!(self.has_area_at(previous, area.number.wrapping_sub(1)))
                 .map_err(Error::Flash)?
             {
                 wait!(self.label_pages(previous..previous + 1, &BadPages::NONE))?;
             }
-            // A torn erase can have left garbage here, which is refused once no page has a label.
+
+            // A torn erase can have left garbage in the pages after the last third. `fits_range`
+            // would refuse that once no page has a label.
             wait!(self.label_pages(AREAS * area.pages..self.layout.pages, &BadPages::NONE))
         }
 
-        /// Whether this area, an earlier one in its place, or an unfinished one starts at a page.
+        /// Whether an area starts at the page `first`: any whose number belongs there, or an
+        /// unfinished one with this `number`.
         async fn has_area_at(&mut self, first: u32, number: u32) -> Result<bool, F::Error> {
             if let Some(found @ 1..) = wait!(self.area_number(first))? {
                 return Ok(self.layout.area_start(found) == first);
             }
+
+            // In an unfinished area, the first copy of the number may be torn. If it is blank, only
+            // a record shows that there is an area at all.
             let copy = wait!(self.header_field(first, 0))?;
             Ok(copy.is_none_or(|copy| is_part_of(encode(number), copy))
                 && wait!(self.is_unfinished_area(first))?
@@ -185,16 +213,20 @@ both!(
             }
         }
 
-        /// The second copy of the number is the last word that is written for a new area.
+        /// Whether the second copy of the number is blank. It is the last word that is written for
+        /// a new area.
         async fn is_unfinished_area(&mut self, page: u32) -> Result<bool, F::Error> {
             Ok(wait!(self.header_field(page, 1))? == Some(BLANK))
         }
 
+        /// Whether a valid length follows the header of the area at `page`.
         async fn has_record(&mut self, page: u32) -> Result<bool, F::Error> {
             let length = wait!(self.header_field(page, 2))?;
             Ok(length.and_then(decode).is_some())
         }
 
+        /// The field with this index, counted from the start of `page`, or `None` if it is
+        /// unreadable.
         async fn header_field(&mut self, page: u32, index: u32) -> Result<Option<Field>, F::Error> {
             wait!(self.probe_field(self.layout.page_address(page) + 8 * index))
         }

@@ -1,4 +1,4 @@
-//! Every call of the flash driver, and the buffer that they all go through.
+//! The only module that calls the flash driver. All data passes through one small buffer.
 //!
 //! Every write and erase is read back. A mismatch is [`Error::Damaged`].
 
@@ -12,13 +12,14 @@ use crate::wear::{BadPage, BadPages};
 
 /// The bytes of one read or write: a multiple of every supported word.
 const CHUNK_BYTES: u32 = 64;
-/// How often a read is tried, because a bus can fail in passing.
+/// How often a read is tried, because a bus error can be transient.
 const READ_ATTEMPTS: u32 = 3;
 
-/// In place of a segment's number: the erased page stays blank.
+/// Passed to `erase` in place of a segment's number, to leave the page without a label.
 pub(crate) const UNLABELLED: u32 = u32::MAX;
 
-/// Drivers that use DMA need their buffers in RAM and aligned to four bytes.
+/// The buffer for all reads and writes. Drivers that use DMA need it in RAM and aligned to four
+/// bytes.
 #[derive(Debug)]
 #[repr(align(4))]
 struct Chunk([u8; CHUNK_BYTES as usize]);
@@ -28,7 +29,8 @@ impl Chunk {
         self.0.get_mut(..bytes as usize).unwrap_or_default()
     }
 
-    /// Takes the bytes of `parts` from `skip` on, and pads them with ones.
+    /// Fills the chunk with the concatenation of `parts`, without its first `skip` bytes, and pads
+    /// it with `0xff`.
     fn fill(&mut self, parts: &[&[u8]], mut skip: usize) {
         self.0.fill(0xff);
         let mut slots = self.0.iter_mut();
@@ -47,12 +49,13 @@ fn step(room: &Range<u32>, wanted: u32) -> u32 {
     wanted.min(room.end - room.start).min(CHUNK_BYTES)
 }
 
-/// The journal's range of a flash.
+/// A flash driver, and the journal's range of it.
 #[derive(Debug)]
 pub(crate) struct Device<F, Mode> {
     pub(crate) flash: F,
     pub(crate) layout: Layout,
-    /// The page of the last write or erase, unless that has succeeded.
+    /// The page to blame if the attempt fails now: that of the latest write or erase. A write that
+    /// reads back clears it.
     pub(crate) suspect: Option<BadPage>,
     chunk: Chunk,
     mode: PhantomData<Mode>,
@@ -72,7 +75,8 @@ impl<F, Mode> Device<F, Mode> {
 
 both!(
     impl<F> Device<F, Mode> {
-        /// Reads the start of `room`: at most `wanted` bytes, and at most a chunk.
+        /// Reads from the start of the address range `room`: at most `wanted` bytes, and at most a
+        /// chunk.
         pub(crate) async fn read(
             &mut self,
             room: Range<u32>,
@@ -102,6 +106,8 @@ both!(
             wanted: u32,
         ) -> Result<Option<&[u8]>, F::Error> {
             if wait!(self.read(room.clone(), wanted)).is_err() {
+                // Look for any page that can be read. If there is none, the driver has failed, and
+                // nothing is known about these words.
                 let mut page = 0;
                 while let Err(error) = wait!(self.read(self.layout.page_address(page)..u32::MAX, 8))
                 {
@@ -110,6 +116,7 @@ both!(
                         return Err(error);
                     }
                 }
+                // The driver works, so a second failure is due to the words themselves.
                 if wait!(self.read(room.clone(), wanted)).is_err() {
                     return Ok(None);
                 }
@@ -117,7 +124,7 @@ both!(
             Ok(Some(&*self.chunk.first(step(&room, wanted))))
         }
 
-        /// A field, unless it is unreadable.
+        /// Reads a field that may be torn. Returns `None` if it is unreadable.
         pub(crate) async fn probe_field(
             &mut self,
             address: u32,
@@ -128,7 +135,8 @@ both!(
 
         /// The label of a page, unless it is missing, torn or corrupt.
         pub(crate) async fn read_label(&mut self, page: u32) -> Result<Option<Labelled>, F::Error> {
-            let (layout, address) = (self.layout, self.layout.page_address(page));
+            let layout = self.layout;
+            let address = self.layout.page_address(page);
             let bytes = wait!(self.probe(address..address + layout.label_bytes(), CHUNK_BYTES))?;
             let label = bytes.and_then(|bytes| bytes.as_chunks().0.first_chunk());
             Ok(label.and_then(|label| layout.decode_label(*label)))
@@ -152,14 +160,18 @@ both!(
             Ok(true)
         }
 
-        /// Programs the first `bytes` of the chunk. A checksum saves a second buffer to compare.
+        /// Writes the first `bytes` of the chunk, and reads them back. Comparing checksums saves a
+        /// second buffer.
         async fn program(&mut self, address: u32, bytes: u32) -> Result<(), Error<F::Error>> {
-            let (page, chunk) = (self.layout.page_at(address), self.chunk.first(bytes));
+            let page = self.layout.page_at(address);
+            let chunk = self.chunk.first(bytes);
             let checksum = CRC.checksum(chunk);
             self.suspect = Some(BadPage::refusing(page));
             wait!(self.flash.write(address, chunk)).map_err(Error::Flash)?;
+
             let stored = wait!(self.read(address..u32::MAX, bytes)).map_err(Error::Flash)?;
             if CRC.checksum(stored) != checksum {
+                // A write that had no effect may be due to a busy chip. Wrong bits are a defect.
                 if stored.iter().any(|byte| *byte != 0xff) {
                     self.suspect = Some(BadPage::faulty(page));
                 }
@@ -178,7 +190,7 @@ both!(
             wait!(self.program(address, self.layout.field_bytes))
         }
 
-        /// Adds `bytes` to a segment: the parts, padded with ones.
+        /// Appends `bytes` bytes to a segment: the parts, padded with `0xff`.
         pub(crate) async fn write(
             &mut self,
             segment: &mut Segment,
@@ -197,7 +209,7 @@ both!(
             Ok(())
         }
 
-        /// Adds these offsets of `source` to `target`.
+        /// Appends the bytes at these offsets of `source` to `target`.
         pub(crate) async fn copy(
             &mut self,
             source: &Segment,
@@ -207,6 +219,7 @@ both!(
             while !offsets.is_empty() {
                 let from = self.layout.locate(source, offsets.start);
                 let to = self.layout.locate(target, target.end);
+                // One step must not cross a page boundary in either segment.
                 let step = step(&from, step(&to, offsets.end - offsets.start));
                 wait!(self.read(from, step)).map_err(Error::Flash)?;
                 wait!(self.program(to.start, step))?;
@@ -227,7 +240,7 @@ both!(
             Ok(())
         }
 
-        /// Does the same for the good ones that have no label.
+        /// Erases those of `pages` that have no label and are not `bad`, and labels them as unused.
         pub(crate) async fn label_pages(
             &mut self,
             pages: Range<u32>,
@@ -245,18 +258,22 @@ both!(
             Ok(())
         }
 
-        /// Erases a page and labels it. A page that only looks blank may be half erased.
+        /// Erases a page, and labels it with the segment `number`, where zero means unused. Even a
+        /// page that looks blank is erased, because it may be only half erased.
         pub(crate) async fn erase(
             &mut self,
             page: u32,
             number: u32,
         ) -> Result<(), Error<F::Error>> {
-            let (page, address) = (self.layout.wrap(page), self.layout.page_address(page));
+            let address = self.layout.page_address(page);
+            let page = self.layout.wrap(page);
             self.suspect = Some(BadPage::refusing(page));
             wait!(self.flash.erase(address, address + self.layout.page_bytes))
                 .map_err(Error::Flash)?;
+
             if !wait!(self.is_filled(&Segment::raw(page, 1), 0, 0xff)).map_err(Error::Flash)? {
-                // An erase that the chip has ignored leaves the label.
+                // An erase that the chip has ignored leaves the label, and counts as a refusal.
+                // Anything else is a defect of the page.
                 if wait!(self.read_label(page))
                     .map_err(Error::Flash)?
                     .is_none()
@@ -265,6 +282,7 @@ both!(
                 }
                 return Err(Error::Damaged);
             }
+
             if number == UNLABELLED {
                 return Ok(());
             }

@@ -60,7 +60,8 @@ pub enum OpenError<E> {
     /// The range is neither blank nor a journal that this code can read there. It may hold the
     /// program. Correct the range, and erase it with the driver only if its content is not needed.
     Foreign,
-    /// The range overlaps a journal that was created with another one. Open that range instead.
+    /// The range overlaps a journal that was created with a different range. Open that range
+    /// instead.
     Geometry {
         /// The address at which that journal starts; negative if it is before the partition.
         start: i64,
@@ -112,17 +113,18 @@ impl<E: fmt::Debug> core::error::Error for OpenError<E> {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Misfit {
-    /// It has fewer than 2 or more than 65,535 pages.
+    /// The range has fewer than 2 or more than 65,535 pages.
     Pages,
-    /// It reads words that are not 1, 2, 4 or 8 bytes long.
+    /// The flash reads words that are not 1, 2, 4 or 8 bytes long.
     ReadSize,
-    /// It programs words that are not 1, 2, 4, 8, 16 or 32 bytes long, or are longer than its driver
-    /// claims.
+    /// The flash programs words that are not 1, 2, 4, 8, 16 or 32 bytes long, or are longer than
+    /// its driver claims.
     WriteSize,
-    /// It does not read as `0xff` when erased. From [`Misfit::of`], also: it holds other data.
+    /// The flash does not read as `0xff` when erased. [`Misfit::of`] also returns this if the flash
+    /// holds other data.
     Erased,
-    /// A page is no larger than its header, is not a multiple of 8 bytes and of the write word, or is
-    /// smaller than what the chip erases.
+    /// A page is no larger than its header, is not a multiple of 8 bytes and of the write word, or
+    /// is smaller than the sector that the chip erases.
     PageSize,
     /// The range does not start and end at page boundaries within the flash. Most drivers take
     /// offsets from the start of the flash, not addresses.
@@ -134,6 +136,7 @@ impl Misfit {
     pub fn of<F: NorFlash>(flash: &F) -> Self {
         let sizes = [F::READ_SIZE, F::WRITE_SIZE, F::ERASE_SIZE];
         let layout = Layout::new(whole_flash(flash), flash.capacity(), sizes);
+        // If the sizes are supported, the flash was refused for its content.
         layout.err().unwrap_or(Self::Erased)
     }
 }

@@ -10,12 +10,13 @@ use crate::mode::both;
 use crate::wear::BadPages;
 use crate::{Error, Misfit};
 
-/// What the probe writes to the first two fields of the middle page. No part of it is a number.
+/// The pattern that the probe writes to the first two fields of the middle page. Even if it is
+/// torn, it does not decode as a number.
 pub(crate) const PROBE: Field = [0x55; 8];
 
 impl Layout {
-    /// The probe starts here, where an erase that is too large is furthest from other data. It also
-    /// erases the two pages next to it.
+    /// The page where the probe starts, because an erase that is too large is furthest from other
+    /// data there. The probe also erases the two pages next to it.
     pub(crate) fn middle_page(&self) -> u32 {
         self.pages / 2
     }
@@ -25,8 +26,11 @@ both!(
     impl<F> Device<F, Mode> {
         /// Finds out whether a write or an erase changes its neighbour. The range must be unused.
         pub(crate) async fn probe_geometry(&mut self) -> Result<Option<Misfit>, Error<F::Error>> {
-            let (layout, middle) = (self.layout, self.layout.middle_page());
+            let layout = self.layout;
+            let middle = self.layout.middle_page();
             let address = layout.page_address(middle);
+
+            // If the chip's words are longer than a field, the second write can damage the first.
             wait!(self.erase(middle, UNLABELLED))?;
             wait!(self.write_field(address, PROBE))?;
             wait!(self.write_field(address + layout.field_bytes, PROBE))?;
@@ -34,6 +38,8 @@ both!(
                 wait!(self.erase(middle, UNLABELLED))?;
                 return Ok(Some(Misfit::WriteSize));
             }
+
+            // If the chip's sectors are larger than a page, erasing a neighbour erases the pattern.
             // A sector can end on one side of the middle page, but not on both.
             for page in [middle - 1, middle + 1] {
                 if page < layout.pages {
@@ -49,17 +55,20 @@ both!(
         /// Checks that every good page still has its own label, just after all were labelled. That
         /// finds a large sector away from the middle, and addresses that wrap around the chip.
         ///
-        /// The journal must have no records. A misfit erases it, so that a corrected driver finds
-        /// an unused range.
+        /// The journal must have no records. If the check fails, the journal is erased, so that a
+        /// corrected driver finds an unused range.
         pub(crate) async fn check_labels(
             &mut self,
             bad: &BadPages,
         ) -> Result<Option<Misfit>, Error<F::Error>> {
-            let (mut misfit, mut page) = (None, 0);
+            let mut misfit = None;
+            let mut page = 0;
             while page < self.layout.pages && misfit.is_none() {
                 if !bad.contains(page) {
                     let label = wait!(self.read_label(page)).map_err(Error::Flash)?;
                     let first = wait!(self.probe_field(self.layout.page_address(page)));
+                    // Another page's label shows that two addresses reach the same page. A blank
+                    // label shows that erasing another page has erased this one too.
                     if label.is_some_and(|label| label.index != page) {
                         misfit = Some(Misfit::Range);
                     } else if first.map_err(Error::Flash)? == Some(BLANK) {
@@ -68,6 +77,7 @@ both!(
                 }
                 page += 1;
             }
+
             page = 0;
             while page < self.layout.pages && misfit.is_some() {
                 let _ = wait!(self.erase(page, UNLABELLED));

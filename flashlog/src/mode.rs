@@ -1,4 +1,4 @@
-//! One source for blocking and async drivers.
+//! Generates the code for blocking and for async drivers from one source.
 //!
 //! [`both`] compiles an `impl` block twice: as it is written, and without `async`. Polling the
 //! async code would serve blocking drivers too, but would cost them its state machines and the
@@ -12,12 +12,14 @@ pub(crate) struct Blocking;
 #[derive(Debug)]
 pub(crate) struct Async;
 
+/// The blocking form of `wait!`.
 macro_rules! call {
     ($call:expr) => {
         $call
     };
 }
 
+/// The async form of `wait!`.
 macro_rules! call_and_await {
     ($call:expr) => {
         $call.await

@@ -1,4 +1,8 @@
-//! The records of one segment: writing them, and telling a torn one from a corrupt one.
+//! Writes and verifies the records of one segment.
+//!
+//! A record's marker is written last, so it tells a torn record from a corrupt one. A record
+//! without a marker was never acknowledged, and ends the segment if only blank flash follows. Any
+//! other invalid record is damage.
 
 use crate::Error;
 use crate::device::Device;
@@ -7,7 +11,7 @@ use crate::format::{
 };
 use crate::mode::both;
 
-/// What a segment has at an offset.
+/// The content of a segment at some offset.
 pub(crate) enum Item {
     /// A record with a payload of this length.
     Record(u32),
@@ -33,6 +37,7 @@ both!(
             Ok(())
         }
 
+        /// Appends one field, for which pages are reserved.
         pub(crate) async fn push_field(
             &mut self,
             segment: &mut Segment,
@@ -43,15 +48,18 @@ both!(
             wait!(self.write_field(address, field))
         }
 
-        /// Adds a record, for which pages are reserved. The marker follows only what has read back.
+        /// Appends a record, for which pages are reserved. The marker is written only after the
+        /// rest has read back.
         pub(crate) async fn push_record(
             &mut self,
             segment: &mut Segment,
             parts: &[&[u8]],
         ) -> Result<(), Error<F::Error>> {
-            let (len, mut digest) = (payload_bytes(parts), CRC.digest());
+            let len = payload_bytes(parts);
+            let mut digest = CRC.digest();
             parts.iter().for_each(|part| digest.update(part));
             let checksum = digest.finalize();
+
             wait!(self.push_field(segment, encode(len)))?;
             wait!(self.write(segment, parts, self.layout.pad(len)))?;
             wait!(self.push_field(segment, encode(checksum)))?;
@@ -59,14 +67,20 @@ both!(
         }
 
         /// Verifies a segment from `segment.start` on, and sets the offsets of its live records.
-        /// Returns the length of the longest. Without a `known_end`, the rest must be blank.
+        /// Returns the length of the longest live record. Without a `known_end`, the rest must be
+        /// blank.
         pub(crate) async fn scan(
             &mut self,
             segment: &mut Segment,
             known_end: Option<u32>,
         ) -> Result<u32, Error<F::Error>> {
-            let (mut start, mut offset) = (segment.start, segment.start);
-            let (mut rewrite_end, mut longest, mut longest_live) = (0, 0, 0);
+            // `start`, `rewrite_end` and `longest` describe the latest rewrite, which may turn out
+            // to be incomplete. `segment` and `longest_live` describe the latest complete one.
+            let mut start = segment.start;
+            let mut offset = segment.start;
+            let mut rewrite_end = 0;
+            let mut longest = 0;
+            let mut longest_live = 0;
             loop {
                 match wait!(self.item(segment, offset, &mut []))? {
                     Item::Record(len) => {
@@ -75,14 +89,20 @@ both!(
                     }
                     Item::Rewrite(bytes) => {
                         offset += self.layout.field_bytes;
-                        (start, rewrite_end, longest) = (offset, offset.saturating_add(bytes), 0);
+                        start = offset;
+                        rewrite_end = offset.saturating_add(bytes);
+                        longest = 0;
                     }
                     // A segment starts with a rewrite, which was complete before it was sealed.
                     Item::End if segment.start == 0 => return Err(Error::Damaged),
                     Item::End => return Ok(longest_live),
                 }
+
+                // A rewrite takes effect only when all of its records are there.
                 if offset >= rewrite_end {
-                    (segment.start, segment.end, longest_live) = (start, offset, longest);
+                    segment.start = start;
+                    segment.end = offset;
+                    longest_live = longest;
                     if known_end == Some(offset) {
                         return Ok(longest_live);
                     }
@@ -97,29 +117,35 @@ both!(
             offset: u32,
             buffer: &mut [u8],
         ) -> Result<Item, Error<F::Error>> {
-            let (field, limit) = (self.layout.field_bytes, self.layout.erased_bytes(segment));
+            let field = self.layout.field_bytes;
+            let limit = self.layout.erased_bytes(segment);
             if offset >= limit {
                 // Only a full segment ends without a blank field. Any other has lost a page.
                 let is_full =
                     segment.version == Version::One || limit == self.layout.segment_bytes_max();
                 return is_full.then_some(Item::End).ok_or(Error::Damaged);
             }
+
             let head = wait!(self.probe_field(self.layout.locate(segment, offset).start));
             let Some(len) = head.map_err(Error::Flash)?.and_then(decode) else {
+                // The length is blank, torn or unreadable.
                 return wait!(self.end(segment, offset + field));
             };
             if len & REWRITE != 0 && segment.version == Version::Two {
                 return Ok(Item::Rewrite(len & !REWRITE));
             }
+
             let end = offset.saturating_add(self.layout.record_bytes(len));
             if end > limit {
                 return Err(Error::Damaged);
             }
-            // Any trace of the marker, even an unreadable one, proves that all before it is stable.
+            // Any trace of the marker, even an unreadable one, proves that the rest of the record
+            // was completely written. From then on, a wrong checksum is corruption.
             let marker = self.layout.locate(segment, end - field).start;
             if wait!(self.probe_field(marker)).map_err(Error::Flash)? == Some(BLANK) {
                 return wait!(self.end(segment, end));
             }
+
             let read = wait!(self.read_payload(segment, offset + field, len, buffer));
             let checksum = read.map_err(Error::Flash)?;
             let stored = self.layout.locate(segment, end - 2 * field).start;
@@ -129,7 +155,8 @@ both!(
             Ok(Item::Record(len))
         }
 
-        /// An incomplete item is a torn write only if nothing follows it.
+        /// Classifies an incomplete item that ends at the offset `behind`. It is a torn write, and
+        /// the end of the segment, only if nothing follows it.
         async fn end(&mut self, segment: &Segment, behind: u32) -> Result<Item, Error<F::Error>> {
             let is_last = wait!(self.is_filled(segment, behind, 0xff)).map_err(Error::Flash)?;
             is_last.then_some(Item::End).ok_or(Error::Damaged)
@@ -143,9 +170,11 @@ both!(
             len: u32,
             buffer: &mut [u8],
         ) -> Result<u32, F::Error> {
-            let (mut digest, mut done) = (CRC.digest(), 0);
+            let mut digest = CRC.digest();
+            let mut done = 0;
             while done < len {
                 let room = self.layout.locate(segment, offset + done);
+                // The driver reads whole words, so read the padding too, and then cut it off.
                 let words = wait!(self.read(room, self.layout.pad(len - done)))?;
                 let bytes = words.get(..(len - done) as usize).unwrap_or(words);
                 digest.update(bytes);

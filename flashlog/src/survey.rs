@@ -1,4 +1,8 @@
-//! Finding the active segment, or proving that the range is unused. Nothing here writes.
+//! Finds the active segment, or proves that the range is unused. Nothing here writes.
+//!
+//! The survey reads the label and the seals of every page, and ignores segments that are known to
+//! be replaced. The active segment is the latest committed one, unless an area of version 1 is at
+//! least as recent. If there is neither, it is the latest prepared one.
 
 use crate::device::Device;
 use crate::format::{
@@ -20,12 +24,13 @@ pub(crate) struct Active {
     pub(crate) segment: Segment,
     /// The number for its successor.
     pub(crate) next: u32,
-    /// An area of version 1 is left. It hides the seals of some pages, so none may be skipped.
+    /// An area of version 1 is left. While it is, the seals on the inner pages of areas are
+    /// ignored, so a new segment must not skip any page.
     pub(crate) has_area: bool,
 }
 
 impl Active {
-    /// A segment with no abandoned successor.
+    /// For a segment that is known to have no abandoned successor.
     pub(crate) fn latest(segment: Segment) -> Self {
         Self {
             segment,
@@ -35,16 +40,18 @@ impl Active {
     }
 }
 
-/// A segment with a seal. It is smaller than a [`Segment`], which counts in an async caller's RAM.
+/// The number and the first page of a segment with a seal. It is smaller than a [`Segment`], which
+/// saves RAM in an async caller's future.
 #[derive(Clone, Copy)]
 struct Sealed {
     number: u32,
     page: u32,
 }
 
-/// What the page headers say.
+/// A summary of all page headers.
 #[derive(Default)]
 struct Headers {
+    /// Some page has a label that matches this range.
     has_labels: bool,
     /// The highest number in use, by abandoned segments too.
     highest: u32,
@@ -58,12 +65,16 @@ struct Headers {
 }
 
 impl Headers {
+    /// Records a valid seal that was found on `page`.
     fn note(&mut self, seal: Seal, number: u32, page: u32) {
         self.highest = self.highest.max(number);
         let latest = match seal {
             Seal::Prepared => &mut self.prepared,
             Seal::Committed => &mut self.committed,
-            Seal::Retired => return self.floor = self.floor.max(number),
+            Seal::Retired => {
+                self.floor = self.floor.max(number);
+                return;
+            }
         };
         if latest.is_none_or(|latest| latest.number < number) {
             *latest = Some(Sealed { number, page });
@@ -75,6 +86,8 @@ impl Headers {
 fn is_part_of_first_open(layout: &Layout, offset: u32, stored: Field) -> bool {
     let label = layout.label(0, FIRST_NUMBER);
     let seals = layout.label_bytes();
+
+    // That `open` writes the label, two seals and an empty rewrite, and nothing after them.
     let expected = match label.get(offset as usize / size_of::<Field>()) {
         // Version 1 starts with the number of its first area.
         _ if offset == 0 && stray_zeros(encode(FIRST_NUMBER), stored) == 0 => return true,
@@ -91,19 +104,21 @@ fn is_part_of_first_open(layout: &Layout, offset: u32, stored: Field) -> bool {
 
 both!(
     impl<F> Device<F, Mode> {
-        /// Returns `None` if the range is unused.
+        /// Finds the active segment. Returns `None` if the range is unused.
         pub(crate) async fn survey(&mut self) -> Result<Option<Active>, OpenError<F::Error>> {
             let mut headers = Headers::default();
             wait!(self.read_headers(&mut headers))?;
-            let is_current = |it: &Sealed| it.number >= headers.floor;
+
+            let is_current = |sealed: &Sealed| sealed.number >= headers.floor;
             let committed = headers.committed.filter(is_current);
             let prepared = headers.prepared.filter(is_current);
             if committed.is_none() && wait!(self.is_unused()).map_err(Error::Flash)? {
                 return Ok(None);
             }
+
             // The area wins a tie: firmware that was rolled back during a migration has used it.
-            if let Some(area) = headers.area.filter(|it| it.number >= headers.floor)
-                && committed.is_none_or(|it| it.number <= area.number)
+            if let Some(area) = headers.area.filter(|area| area.number >= headers.floor)
+                && committed.is_none_or(|sealed| sealed.number <= area.number)
             {
                 // A label proves that an earlier attempt has checked the range.
                 if !headers.has_labels && !wait!(self.fits_range(&area)).map_err(Error::Flash)? {
@@ -111,19 +126,25 @@ both!(
                 }
                 return Ok(Some(Active::latest(area)));
             }
+
             let Some(Sealed { number, page }) = committed.or(prepared) else {
                 if !headers.has_labels {
                     return Err(OpenError::Foreign);
                 }
+                // The range is this journal's, but has no current segment. That is damage, unless a
+                // migration was interrupted and its source can be found.
                 let area = wait!(self.faded_area(headers.highest)).map_err(Error::Flash)?;
                 return Ok(Some(Active::latest(area.ok_or(Error::Damaged)?)));
             };
+
             let mut segment = Segment::new(number, page);
-            // Even a torn seal here proves that there was a later segment.
+            // Even a torn `Retired` seal proves that there was a later segment, which is lost.
             let retired = self.layout.seal_address(segment.first, Seal::Retired);
             if wait!(self.read_field(retired)).map_err(Error::Flash)? != BLANK {
                 return Err(Error::Damaged.into());
             }
+
+            // Read the list of bad pages at the start of the segment.
             loop {
                 let room = self
                     .layout
@@ -134,10 +155,13 @@ both!(
                     break;
                 }
             }
+
+            // The segment extends as far as the labels have its number.
             segment.pages = 1;
             while wait!(self.continues(&segment)).map_err(Error::Flash)? {
                 segment.pages += 1;
             }
+
             let next = headers.highest.saturating_add(1);
             Ok(Some(Active {
                 segment,
@@ -146,13 +170,14 @@ both!(
             }))
         }
 
-        /// Whether the page behind those of `segment` counts as part of it.
+        /// Whether the next good page after those of `segment` is labelled as a part of it.
         pub(crate) async fn continues(&mut self, segment: &Segment) -> Result<bool, F::Error> {
             Ok(segment.pages < self.layout.pages / 2
                 && wait!(self.read_label(self.layout.page(segment, segment.pages)))?
                     .is_some_and(|label| label.number == segment.number))
         }
 
+        /// Summarises the headers of all pages. Fails if a label belongs to another range.
         async fn read_headers(&mut self, headers: &mut Headers) -> Result<(), OpenError<F::Error>> {
             let layout = self.layout;
             headers.area = wait!(self.latest_area()).map_err(Error::Flash)?;
@@ -164,17 +189,21 @@ both!(
                 let is_ours = (label.index, label.pages) == (page, layout.pages);
                 headers.has_labels |= is_ours;
                 headers.highest = headers.highest.max(label.number);
-                // Here even the label can be one, and no migration starts on such a page.
+
+                // Inside an area of version 1, even a valid label can be a record's payload. No
+                // migration starts on such a page, so it has no seals.
                 if headers.area.is_some() && layout.is_inside_area(page) {
                     continue;
                 }
                 if !is_ours {
+                    // The label's index tells where the other journal starts.
                     let before = i64::from(label.index) * i64::from(layout.page_bytes);
                     return Err(OpenError::Geometry {
                         start: i64::from(layout.page_address(page)) - before,
                         pages: label.pages,
                     });
                 }
+
                 for seal in [Seal::Prepared, Seal::Committed, Seal::Retired] {
                     let field = wait!(self.probe_field(layout.seal_address(page, seal)));
                     if let Some(number) = field.map_err(Error::Flash)?.and_then(decode_seal) {
@@ -185,12 +214,13 @@ both!(
             Ok(())
         }
 
-        /// Whether the range is blank, but for what a power cut in the very first `open` leaves on
-        /// the first page and on those that it probes.
+        /// Whether the range is blank, except for the traces that a power cut in the very first
+        /// `open` can leave on the first page and on the pages of the geometry probe.
         async fn is_unused(&mut self) -> Result<bool, F::Error> {
             let layout = self.layout;
             let middle = layout.middle_page();
-            let (mut fill, mut page) = (None, 0);
+            let mut fill = None;
+            let mut page = 0;
             while page < layout.pages {
                 let is_expected = |offset: u32, stored| {
                     // This covers the padding of the probe's fields too.
@@ -201,6 +231,8 @@ both!(
                 let is_blank = if page == 0 || page.abs_diff(middle) <= 1 {
                     wait!(self.is_blank_but_for(page, is_expected))?
                 } else {
+                    // The first `open` has not touched the other pages, so they must all be filled
+                    // with the same byte.
                     let own = wait!(self.fill_of(page))?;
                     let fill = *fill.get_or_insert(own);
                     wait!(self.is_filled(&Segment::raw(page, 1), 0, fill))?
@@ -213,14 +245,15 @@ both!(
             Ok(true)
         }
 
-        /// Whether a page holds nothing but the expected fields and what a torn erase leaves. Data
-        /// that reads the same every time is not taken for the latter.
+        /// Whether a page holds nothing but the expected fields and the unstable bits that a torn
+        /// erase leaves. `is_expected` gets the offset and the content of a field.
         pub(crate) async fn is_blank_but_for(
             &mut self,
             page: u32,
             is_expected: impl Fn(u32, Field) -> bool,
         ) -> Result<bool, F::Error> {
-            let (fill, mut offset) = (wait!(self.fill_of(page))?, 0);
+            let fill = wait!(self.fill_of(page))?;
+            let mut offset = 0;
             while offset < self.layout.page_bytes {
                 let address = self.layout.page_address(page) + offset;
                 if let Some(field) = wait!(self.probe_field(address))?
@@ -228,6 +261,7 @@ both!(
                     && field != [fill; 8]
                     && !is_expected(offset, field)
                 {
+                    // A field that reads the same every time is taken for real data.
                     let mut reads = 1;
                     while wait!(self.probe_field(address))? == Some(field) {
                         reads += 1;
@@ -241,7 +275,8 @@ both!(
             Ok(true)
         }
 
-        /// The byte that this page has if it is unused. An emulator's flash starts as zeros.
+        /// The byte that fills this page if it is unused: `0xff`, or zero, because an emulator's
+        /// flash starts as zeros.
         async fn fill_of(&mut self, page: u32) -> Result<u8, F::Error> {
             let last = self.layout.page_address(page) + self.layout.page_bytes - 8;
             let is_zero = wait!(self.probe_field(last))? == Some([0; 8]);

@@ -7,9 +7,11 @@ use crate::format::{Layout, Segment};
 
 /// The most pages that a journal skips.
 const BAD_PAGES_MAX: usize = 4;
-/// After this many failures in a row in one place, a call skips the page or gives up.
+/// A strike is a failure in a series of equal ones. After this many, a call skips the page or gives
+/// up.
 const STRIKES_MAX: u8 = 3;
-/// Enough for two rounds of strikes on each page that can be skipped.
+/// The most attempts of one call: enough for two rounds of strikes on each page that can be
+/// skipped.
 const ATTEMPTS_MAX: u8 = 32;
 
 /// How far the flash of a journal is worn.
@@ -34,7 +36,8 @@ impl Wear {
     }
 }
 
-/// The index of a page and its defect, as they are stored.
+/// A bad page as it is stored: the kind of defect in the upper 16 bits, and the page's index in the
+/// lower 16.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct BadPage(pub(crate) u32);
 
@@ -42,16 +45,17 @@ impl BadPage {
     const REFUSING: u32 = 0xfffe_0000;
     const FAULTY: u32 = 0xffff_0000;
 
-    /// The driver has failed, or the operation had no effect.
+    /// A page on which the driver has failed, or an operation had no effect.
     pub(crate) fn refusing(page: u32) -> Self {
         Self(Self::REFUSING | page)
     }
 
-    /// The page holds other bits than it should.
+    /// A page that holds other bits than it should.
     pub(crate) fn faulty(page: u32) -> Self {
         Self(Self::FAULTY | page)
     }
 
+    /// Returns `None` if the number in a field does not describe a bad page.
     pub(crate) fn decode(number: u32) -> Option<Self> {
         (number >= Self::REFUSING).then_some(Self(number))
     }
@@ -95,6 +99,7 @@ impl BadPages {
         is_added
     }
 
+    /// The list without the pages that have only refused.
     pub(crate) fn only_faulty(&self) -> Self {
         let mut faulty = Self::NONE;
         for bad in self.as_slice().iter().filter(|bad| bad.is_faulty()) {
@@ -107,7 +112,7 @@ impl BadPages {
 /// Why an attempt has failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Failure {
-    /// A write or an erase of this page.
+    /// A write or an erase of this page has failed.
     Page(BadPage),
     /// Stored data did not verify. An unstable bit may read correctly the next time.
     Damaged,
@@ -121,8 +126,11 @@ pub(crate) struct Attempts {
     pub(crate) bad: BadPages,
     /// The pages that have refused in earlier calls are due for another test.
     pub(crate) is_retest_due: bool,
+    /// The call has used its one retry after `Failure::Full`.
     has_been_full: bool,
+    /// The number of failures in this call.
     failures: u8,
+    /// The number of consecutive failures that were equal to `latest`.
     strikes: u8,
     latest: Option<Failure>,
 }
@@ -146,21 +154,26 @@ impl Attempts {
         }
         self.strikes += 1;
         self.failures += 1;
+
         match failure {
             Failure::Page(bad) if bad.is_faulty() || self.strikes == STRIKES_MAX => {
-                // The very first segment has a fixed place, and none is live before it.
+                // Skip the page from now on, if enough pages remain. The very first segment, which
+                // is written while none is live, has a fixed position and cannot skip any.
                 let mut more = self.bad;
                 if live.pages != 0 && more.add(bad) && layout.can_skip(&more, live) {
-                    (self.bad, self.strikes) = (more, 0);
+                    self.bad = more;
+                    self.strikes = 0;
                 } else if bad.is_faulty() {
                     // A busy driver may have filled the list with healthy pages.
                     self.bad = self.bad.only_faulty();
                 }
             }
             Failure::Page(_) | Failure::Damaged => {}
-            // The driver works now, so a page that refuses once more is to blame itself.
+            // The pages that earlier attempts have skipped may be the reason. The driver works now,
+            // so test them once more: a page that still refuses is really bad.
             Failure::Full if self.failures > 1 && !self.has_been_full => {
-                (self.has_been_full, self.is_retest_due) = (true, true);
+                self.has_been_full = true;
+                self.is_retest_due = true;
             }
             Failure::Full => return false,
         }
