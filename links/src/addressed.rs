@@ -10,7 +10,7 @@ use crate::{Error, Link};
 
 /// The bytes that addresses take of each frame.
 pub const ADDRESS_BYTES: usize = 2;
-/// 255 is reserved for broadcasts.
+/// The highest node id. 255 is reserved for broadcasts.
 const ID_MAX: u8 = 254;
 
 /// Hardware that carries frames of a limited size to all nodes in reach, such as a packet radio.
@@ -53,11 +53,12 @@ pub struct Addressed<T, const FRAME: usize> {
 opaque!([T, const FRAME: usize] Addressed<T, FRAME>, "Addressed");
 
 impl<T: Transceiver, const FRAME: usize> Addressed<T, FRAME> {
-    /// The link of `node`.
+    /// Creates the link of `node`.
     ///
     /// # Errors
     ///
-    /// [`Error::IdOutOfRange`], or [`Error::TooLong`] if the transceiver cannot carry `FRAME` bytes.
+    /// [`Error::IdOutOfRange`], or [`Error::TooLong`] if the transceiver cannot carry `FRAME`
+    /// bytes.
     pub fn new(transceiver: T, node: NodeId) -> Result<Self, Error<T::DriverError>> {
         const { assert!(FRAME > ADDRESS_BYTES, "FRAME has no room for a message") };
         let bytes_max = transceiver.frame_bytes_max();
@@ -103,9 +104,9 @@ impl<T: Transceiver, const FRAME: usize> Link for Addressed<T, FRAME> {
     }
 }
 
-/// The byte that stands for a node.
+/// The one-byte address of a node, which is its id.
 pub(crate) fn address<E>(node: NodeId) -> Result<u8, Error<E>> {
-    let address = u8::try_from(node.value()).ok().filter(|it| *it <= ID_MAX);
+    let address = u8::try_from(node.value()).ok().filter(|id| *id <= ID_MAX);
     let id_max = ID_MAX.into();
     address.ok_or(Error::IdOutOfRange { id_max })
 }

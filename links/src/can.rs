@@ -4,7 +4,7 @@
 //! the receiver and the sender, so no two nodes send the same identifier, and arbitration always
 //! has a winner. Other traffic can share the bus.
 //!
-//! A controller's receive queue holds only a few frames, and a node that loses arbitration hears
+//! A controller's receive queue holds only a few frames, and a node that loses arbitration receives
 //! many while it waits. So the link goes on reassembling while it sends.
 
 use core::future::poll_fn;
@@ -19,10 +19,11 @@ use crate::fragments::{self, Counters, Reassembler};
 use crate::timer::{until, yield_now};
 use crate::{Error, Link, Timer};
 
+/// The two addresses leave 13 bits of an identifier for the prefix.
 const PREFIX_MAX: u16 = (1 << 13) - 1;
 /// The lengths above 8 that a CAN FD frame can have.
 const FD_LENGTHS: [usize; 7] = [12, 16, 20, 24, 32, 48, 64];
-/// After this many frames in one poll, it yields to other tasks.
+/// After this many frames in one poll, the link yields to other tasks.
 const BURST_FRAMES_MAX: usize = 64;
 
 /// A CAN controller that wakes a task. `embedded-can` has no async trait.
@@ -31,13 +32,13 @@ const BURST_FRAMES_MAX: usize = 64;
 /// `examples/templates/stm32g474` implements it for embassy-stm32.
 ///
 /// **Put the controller in FIFO mode** if it has one. With embassy-stm32 that is
-/// `set_tx_buffer_mode(TxBufferMode::Fifo)` for FDCAN, and `set_tx_fifo_scheduling(true)` for bxCAN.
-/// In their default modes, FDCAN drops the CAN FD frames that it displaces, and bxCAN displaces
-/// frames of any priority, which keeps the CPU awake while the bus is blocked.
+/// `set_tx_buffer_mode(TxBufferMode::Fifo)` for FDCAN, and `set_tx_fifo_scheduling(true)` for
+/// bxCAN. In their default modes, FDCAN drops the CAN FD frames that it displaces, and bxCAN
+/// displaces frames of any priority, which keeps the CPU awake while the bus is blocked.
 pub trait Controller {
-    /// Its frames. For CAN FD, [`Frame::new`] must take up to 64 bytes.
+    /// The controller's frame type. For CAN FD, [`Frame::new`] must take up to 64 bytes.
     type Frame: Frame;
-    /// Its errors.
+    /// The controller's error type.
     type Error: core::fmt::Debug;
 
     /// Queues a frame, or wakes the task when there may be room. Returns the queued frame that it
@@ -62,8 +63,9 @@ pub struct Nb<C, R> {
 opaque!([C, R] Nb<C, R>, "Nb");
 
 impl<C: embedded_can::nb::Can, R: FnMut(&Waker)> Nb<C, R> {
-    /// `register` is called before each attempt, and stores the waker for the controller's receive
-    /// and transmit interrupts. `Waker::wake_by_ref` polls instead, and keeps the CPU awake.
+    /// Wraps `can`. `register` is called before each attempt to send or receive, and stores the
+    /// waker for the controller's receive and transmit interrupts. `Waker::wake_by_ref` polls
+    /// instead, and keeps the CPU awake.
     pub fn new(can: C, register: R) -> Self {
         Self { can, register }
     }
@@ -102,7 +104,7 @@ fn to_poll<T, E>(result: nb::Result<T, E>) -> Poll<Result<T, E>> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct Settings {
-    /// This node, up to 254.
+    /// This node's id, up to 254.
     pub node: NodeId,
     /// The upper 13 bits of every identifier, the same for the whole group. A lower prefix has a
     /// higher priority.
@@ -113,7 +115,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// With the prefix `0x1f00`, which yields to nearly all other traffic, and a timeout of 100 ms.
+    /// The default settings: the prefix `0x1f00`, which yields to nearly all other traffic, and a
+    /// timeout of 100 ms.
     #[must_use]
     pub const fn new(node: NodeId) -> Self {
         Self {
@@ -133,6 +136,7 @@ pub struct Can<C: Controller, T, const FRAME: usize, const BYTES: usize, const S
     port: Port<C, FRAME, BYTES, SLOTS>,
     timer: T,
     frame_timeout: Duration,
+    /// The number of the latest message that was sent.
     number: u8,
 }
 
@@ -146,8 +150,8 @@ struct Port<C: Controller, const FRAME: usize, const BYTES: usize, const SLOTS: 
     controller: C,
     prefix: u16,
     address: u8,
-    /// The next frame for the controller. It may be one that the controller has handed back, of an
-    /// earlier message or another protocol, so it has to outlive a cancelled `send`.
+    /// The next frame for the controller. It may be a displaced frame, of an earlier message or of
+    /// another protocol, so it has to outlive a cancelled `send`.
     pending: Option<C::Frame>,
     reassembler: Reassembler<FRAME, BYTES, SLOTS>,
     errors: u32,
@@ -156,13 +160,13 @@ struct Port<C: Controller, const FRAME: usize, const BYTES: usize, const SLOTS: 
 impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
     Can<C, T, FRAME, BYTES, SLOTS>
 {
-    /// The link of one node. The controller's filters must pass the identifiers whose upper 21 bits
-    /// are the prefix and this node's id.
+    /// Creates the link of one node. The controller's filters must pass the identifiers whose upper
+    /// 21 bits are the prefix and this node's id.
     ///
     /// # Errors
     ///
-    /// [`Error::IdOutOfRange`], or [`Error::TooLong`] if the controller's frames cannot have `FRAME`
-    /// bytes.
+    /// [`Error::IdOutOfRange`], or [`Error::TooLong`] if the controller's frames cannot have
+    /// `FRAME` bytes.
     pub fn new(controller: C, timer: T, settings: Settings) -> Result<Self, Error<C::Error>> {
         const {
             let is_frame_length = matches!(FRAME, 8 | 12 | 16 | 20 | 24 | 32 | 48 | 64);
@@ -172,7 +176,9 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
             let id_max = PREFIX_MAX.into();
             return Err(Error::IdOutOfRange { id_max });
         }
+        // A controller for classic CAN cannot build a frame of more than 8 bytes.
         C::Frame::new(ExtendedId::ZERO, &[0; FRAME]).ok_or(Error::TooLong { bytes_max: 8 })?;
+
         Ok(Self {
             port: Port {
                 controller,
@@ -188,7 +194,7 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
         })
     }
 
-    /// The counters of what reassembly has dropped.
+    /// The counts of the fragments and messages that reassembly has dropped.
     pub fn counters(&self) -> Counters {
         self.port.reassembler.counters()
     }
@@ -207,6 +213,7 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
     async fn flush(&mut self) -> Result<(), Error<C::Error>> {
         let deadline = self.timer.now().saturating_add(self.frame_timeout);
         let flushed = poll_fn(|context| {
+            // Keep receiving, or the controller's queue would overflow during the wait.
             self.port.drain(context);
             self.port.poll_flush(context)
         });
@@ -218,15 +225,19 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
 impl<C: Controller, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
     Port<C, FRAME, BYTES, SLOTS>
 {
+    /// Passes the pending frame to the controller, and then each frame that the controller
+    /// displaces in turn.
     fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<Result<(), C::Error>> {
         for _ in 0..BURST_FRAMES_MAX {
             let Some(frame) = &self.pending else {
                 return Poll::Ready(Ok(()));
             };
             let result = core::task::ready!(self.controller.poll_transmit(context, frame));
+            // After an error the frame is dropped. Otherwise a displaced frame takes its place.
             self.pending = None;
             self.pending = self.counted(result)?;
         }
+
         // Some controllers displace a frame of any priority, and so never refuse one.
         context.waker().wake_by_ref();
         Poll::Pending
@@ -236,7 +247,11 @@ impl<C: Controller, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
     fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Result<(), C::Error>> {
         let result = core::task::ready!(self.controller.poll_receive(context));
         let frame = self.counted(result)?;
-        if let (Id::Extended(id), true) = (frame.id(), frame.is_data_frame()) {
+
+        // Ignore other traffic on the bus, and frames for other nodes.
+        if let Id::Extended(id) = frame.id()
+            && frame.is_data_frame()
+        {
             let [high, low, to, from] = id.as_raw().to_be_bytes();
             if u16::from_be_bytes([high, low]) == self.prefix && to == self.address {
                 let from = NodeId::new(from.into());
@@ -248,11 +263,13 @@ impl<C: Controller, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
 
     /// Empties the controller's receive queue. Errors are only counted.
     fn drain(&mut self, context: &mut Context<'_>) {
+        // If the burst limit ends the loop, more frames may be waiting, so ask for another poll.
         if (0..BURST_FRAMES_MAX).all(|_| self.poll_frame(context).is_ready()) {
             context.waker().wake_by_ref();
         }
     }
 
+    /// Counts the result if it is an error, and passes it on.
     fn counted<V>(&mut self, result: Result<V, C::Error>) -> Result<V, C::Error> {
         self.errors = self.errors.saturating_add(result.is_err().into());
         result
@@ -273,12 +290,16 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
         let id = u32::from_be_bytes([high, low, address(to)?, self.port.address]);
         let splitter = fragments::split::<FRAME, BYTES>(&mut self.number, message);
         let mut splitter = splitter.map_err(Error::widen)?;
+
         let mut bytes = [0; FRAME];
         loop {
+            // The first pass sends any frame that an earlier call left behind, and the last pass
+            // sends the last fragment.
             self.flush().await?;
             let Some(fragment) = splitter.next_fragment(&mut bytes) else {
                 return Ok(());
             };
+            // The splitter has filled the rest of `bytes` with zeros, which serve as padding.
             let len = padded(fragment.len());
             let parts = ExtendedId::new(id).zip(bytes.get(..len));
             let frame = parts.and_then(|(id, data)| C::Frame::new(id, data));
@@ -293,12 +314,13 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
                     return message.map_err(Error::widen);
                 }
                 let received = poll_fn(|context| {
-                    // A frame that an earlier `send` left behind. Its error is counted.
+                    // Send any frame that an earlier `send` left behind. An error is only counted.
                     let _ = self.port.poll_flush(context);
                     self.port.poll_frame(context)
                 });
                 if let Err(error) = received.await {
-                    // A controller that is off the bus may fail at once, again and again.
+                    // A controller that is off the bus may fail at once, again and again. Yield, so
+                    // that a caller that retries does not starve other tasks.
                     yield_now().await;
                     return Err(Error::Driver(error));
                 }
@@ -310,6 +332,6 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
 
 /// The length of the shortest frame that holds `len` bytes.
 fn padded(len: usize) -> usize {
-    let longer = FD_LENGTHS.into_iter().find(|it| *it >= len);
+    let longer = FD_LENGTHS.into_iter().find(|length| *length >= len);
     longer.filter(|_| len > 8).unwrap_or(len)
 }

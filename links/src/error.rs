@@ -7,7 +7,7 @@ use core::num::NonZeroU32;
 use clocks::Instant;
 use quorum::NodeId;
 
-/// Why a link could not be made, or a message was not sent or received.
+/// Why a link could not be created, or a message was not sent or received.
 ///
 /// `E` is the error of the driver at the bottom, however many links are stacked on it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -17,7 +17,7 @@ use quorum::NodeId;
 pub enum Error<E = Infallible> {
     /// The message or frame is too long for the link. Shorten it, or enlarge the link's buffers.
     TooLong {
-        /// The longest that fits.
+        /// The greatest length that fits.
         bytes_max: usize,
     },
     /// A message did not fit the caller's buffer, and is lost. Enlarge the buffer.
@@ -27,12 +27,12 @@ pub enum Error<E = Infallible> {
     },
     /// A node id or a CAN prefix is too large for this link. Choose a smaller one.
     IdOutOfRange {
-        /// The largest that the link takes.
+        /// The largest value that the link accepts.
         id_max: u32,
     },
     /// The receiver is not among the link's peers. Add it.
     UnknownPeer,
-    /// A sealed link has sessions with `PEERS` nodes and meets another. Raise `PEERS`, or restart.
+    /// A sealed link has sessions with `PEERS` nodes and needs one more. Raise `PEERS`, or restart.
     TooManyPeers,
     /// A sealed link has not completed its handshake with the receiver. It has begun one, so send
     /// again later.
@@ -40,20 +40,20 @@ pub enum Error<E = Infallible> {
     /// The bus, the channel or the queue to this peer did not take the message in time. Send again
     /// later.
     Busy,
-    /// The radio has used its share of the hour. Send again later.
+    /// The radio has used up the airtime that it is allowed in an hour. Send again later.
     DutyCycle {
-        /// From when on the frame may be sent.
+        /// The earliest time at which the frame may be sent.
         until: Instant,
     },
     /// A peer proves that this node has used its start number before: its counter was erased or
     /// restored, or two nodes have one id. The sealed link has stopped. Pass `start_min` to
-    /// `Start::next`, store that number, and make a new link with it.
+    /// `Start::next`, store that number, and create a new link with it.
     StartReused {
         /// The lowest start number that this peer has not seen.
         start_min: NonZeroU32,
     },
-    /// A sealed link has sent 2³⁹ messages or more to one peer. Make a new link with the next start
-    /// number.
+    /// A sealed link has sent 2³⁹ messages or more to one peer. Create a new link with the next
+    /// start number.
     StartExhausted,
     /// The serial port has reached its end. Open it again.
     Closed,

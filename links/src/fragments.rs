@@ -4,8 +4,8 @@
 //! order. Both are sans-IO, and [`Fragmented`] runs them over a [`Link`].
 //!
 //! Message numbers wrap, and begin again when a node restarts, so fragments of two messages can
-//! meet. A CRC-32 over the message keeps such a mixture from being delivered. Nothing is
-//! retransmitted: a message is lost with any of its fragments.
+//! have the same number. A CRC-32 over the message keeps such a mixture from being delivered.
+//! Nothing is retransmitted: a message is lost with any of its fragments.
 //!
 //! A message has at most 256 fragments, and all nodes must use the same frame length.
 
@@ -25,10 +25,11 @@ pub const CHECKSUM_BYTES: usize = 4;
 const FRAGMENTS_MAX: usize = 256;
 /// Marks the last fragment in the first byte, beside the message number.
 const LAST: u8 = 0x80;
-/// Ends the last fragment, so that zeros may follow. CAN FD pads its frames.
+/// The byte that follows the checksum. CAN FD pads its frames with zeros, and this byte tells the
+/// receiver where the padding begins.
 const END: u8 = 0x80;
 
-/// Without a table, which would take a kilobyte of flash.
+/// The CRC-32 of a message. It uses no table, which would take a kilobyte of flash.
 fn checksum(message: &[u8]) -> [u8; CHECKSUM_BYTES] {
     const CRC: Crc<u32, NoTable> = Crc::<u32, NoTable>::new(&CRC_32_ISO_HDLC);
     CRC.checksum(message).to_le_bytes()
@@ -39,6 +40,7 @@ fn checksum(message: &[u8]) -> [u8; CHECKSUM_BYTES] {
 #[must_use]
 pub const fn message_bytes_max(frame_bytes: usize, slot_bytes: usize) -> usize {
     let chunk = frame_bytes.saturating_sub(HEADER_BYTES);
+    // The most that all fragments carry, less one byte for `END`.
     let carried = chunk.saturating_mul(FRAGMENTS_MAX).saturating_sub(1);
     let bytes = if carried < slot_bytes {
         carried
@@ -55,12 +57,13 @@ pub struct Splitter<'m, const FRAME: usize> {
     message: &'m [u8],
     checksum: [u8; CHECKSUM_BYTES],
     number: u8,
-    /// The index of the next fragment, until the last one is out.
+    /// The index of the next fragment, or `None` after the last one.
     index: Option<u8>,
 }
 
 impl<'m, const FRAME: usize> Splitter<'m, FRAME> {
-    /// A sender counts `number` up for each message. Only its lower seven bits are sent.
+    /// Prepares to split `message`. A sender increments `number` for each message. Only its lower
+    /// seven bits are sent.
     ///
     /// # Errors
     ///
@@ -86,8 +89,11 @@ impl<'m, const FRAME: usize> Splitter<'m, FRAME> {
         let (header, body) = frame.split_first_chunk_mut()?;
         let offset = usize::from(index) * body.len();
         let left = (self.message.len() + CHECKSUM_BYTES).saturating_sub(offset);
+        // The last fragment needs room for `END` too.
         let is_last = left < body.len();
         *header = [self.number | if is_last { LAST } else { 0 }, index];
+
+        // The fragments carry the message, its checksum, `END`, and then zeros.
         for (at, byte) in (offset..).zip(body) {
             *byte = match at.checked_sub(self.message.len()) {
                 None => self.message.get(at).copied(),
@@ -96,6 +102,7 @@ impl<'m, const FRAME: usize> Splitter<'m, FRAME> {
             }
             .unwrap_or(0);
         }
+
         self.index = index.checked_add(1).filter(|_| !is_last);
         frame.get(..FRAME.min(HEADER_BYTES + left + 1))
     }
@@ -108,6 +115,7 @@ impl<'m, const FRAME: usize> Splitter<'m, FRAME> {
 pub struct Fragmented<L, const FRAME: usize, const BYTES: usize, const SLOTS: usize> {
     link: L,
     reassembler: Reassembler<FRAME, BYTES, SLOTS>,
+    /// The number of the latest message that was sent.
     number: u8,
     frame: [u8; FRAME],
 }
@@ -120,7 +128,7 @@ opaque!(
 impl<L: Link, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
     Fragmented<L, FRAME, BYTES, SLOTS>
 {
-    /// Stacks it on `link`.
+    /// Creates a fragmenting link on top of `link`.
     ///
     /// # Errors
     ///
@@ -138,7 +146,7 @@ impl<L: Link, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
         })
     }
 
-    /// The counters of what reassembly has dropped.
+    /// The counts of the fragments and messages that reassembly has dropped.
     pub fn counters(&self) -> Counters {
         self.reassembler.counters()
     }
@@ -182,7 +190,8 @@ impl<L: Link, const FRAME: usize, const BYTES: usize, const SLOTS: usize> Link
     }
 }
 
-/// Gives a message the next number, if it fits the peer's slots of `BYTES`.
+/// Gives a message the next number and returns its splitter, if it fits the peer's slots of
+/// `BYTES`.
 pub(crate) fn split<'m, const FRAME: usize, const BYTES: usize>(
     number: &mut u8,
     message: &'m [u8],

@@ -48,8 +48,8 @@
 //! | `fragments::Fragmented` | `fragments` | longer messages over any link |
 //! | `sealed::Sealed` | `sealed` | authenticated encryption and replay protection over any link |
 //!
-//! `embassy-time` and `tokio` each add a [`Timer`], and `std` a start counter in a data directory. `defmt` and
-//! `serde` implement those crates' traits.
+//! `embassy-time` and `tokio` each add a [`Timer`], and `std` adds a sealed link's start counter in
+//! a data directory. `defmt` and `serde` implement those crates' traits.
 //!
 //! # Limits
 //!

@@ -74,7 +74,7 @@ pub(crate) fn deliver<E>(message: &[u8], buffer: &mut [u8]) -> Result<usize, Err
     Ok(needed)
 }
 
-/// Copies as many bytes as both have. Unlike `copy_from_slice`, it links no panic.
+/// Copies as many bytes as both slices have. Unlike `copy_from_slice`, it links no panic code.
 pub(crate) fn copy(from: &[u8], to: &mut [u8]) {
     for (to, from) in to.iter_mut().zip(from) {
         *to = *from;

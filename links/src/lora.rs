@@ -2,7 +2,7 @@
 //!
 //! It uses the radio driver, the airtime formula and the duty cycle account of [`transports`]. That
 //! crate's `Station` schedules the answers of a Raft group, which a link knows nothing of. So this
-//! one waits a random time before each frame and then listens before it talks (CSMA).
+//! transceiver waits a random time before each frame and then listens before it talks (CSMA).
 
 use core::convert::Infallible;
 
@@ -20,9 +20,11 @@ use crate::link::deliver;
 use crate::timer::{until, yield_now};
 use crate::{Error, Timer, Transceiver};
 
-/// Carrier sensing takes up to four symbols, and a preamble is detected after two.
+/// The length of a backoff slot, in symbols. Carrier sensing takes up to four symbols, and a
+/// preamble is detected after two.
 const SLOT_SYMBOLS: u64 = 6;
-/// Between two attempts, the sender waits for a quarter of the longest frame.
+/// How often the sender senses the channel before it gives up. Between two attempts, it waits for a
+/// quarter of the longest frame.
 const ATTEMPTS_MAX: usize = 16;
 /// Frames that arrive while the sender waits for the channel are kept, up to this many.
 const INBOX_FRAMES: usize = 3;
@@ -33,10 +35,11 @@ const RESUME_FRAMES: u64 = 8;
 ///
 /// `transmit` never waits for the duty cycle: it returns [`Error::DutyCycle`], and goes on doing so
 /// until there is airtime for eight full frames, or for as many as an hour allows. The account is
-/// in RAM, so a restart forgets it. The look at the channel blocks the CPU for up to four symbols,
+/// in RAM, so a restart forgets it. Sensing the channel blocks the CPU for up to four symbols,
 /// which is 4 ms at SF7 and 131 ms at SF12 with 125 kHz.
 pub struct Lora<Spi, Pin, Time> {
     radio: Radio<Spi>,
+    /// The chip's interrupt pin.
     dio0: Pin,
     timer: Time,
     modulation: Modulation,
@@ -46,6 +49,7 @@ pub struct Lora<Spi, Pin, Time> {
     /// While a frame is on the air, the time by which the chip must report its end.
     sending_until: Option<Instant>,
     inbox: Deque<Vec<u8, FRAME_BYTES_MAX>, INBOX_FRAMES>,
+    /// The state of the generator for backoffs.
     random: u64,
     dropped: u32,
 }
@@ -93,7 +97,7 @@ where
         self.dropped
     }
 
-    /// Reads the chip's pending events.
+    /// Handles the chip's pending event, if any: the end of a transmission, or a received frame.
     fn service(&mut self) -> Result<(), Failure<Spi>> {
         let mut frame = Vec::from_array([0; FRAME_BYTES_MAX]);
         let is_dropped = match self.radio.poll(&mut frame) {
@@ -132,15 +136,18 @@ where
         Ok(())
     }
 
-    /// When there is airtime for several frames in a row. Airtime comes back minute by minute, and
-    /// the first fragments of messages would use up each portion, so that none arrives whole.
+    /// The earliest time at which there is airtime for several frames in a row.
+    ///
+    /// Airtime comes back minute by minute. If the sender resumed at once, the first fragments of
+    /// messages would use up each portion, and no message would arrive whole.
     fn next_burst(&self, now: Instant) -> Option<Instant> {
         let frame = self.modulation.airtime(self.frame_bytes_max());
         let mut counts = (1..=RESUME_FRAMES).rev();
         counts.find_map(|count| self.duty_cycle.next(now, frame.saturating_mul(count)))
     }
 
-    /// Zero to 15 slots, from a linear congruential generator with Knuth's constants.
+    /// A random wait of zero to 15 slots, from a linear congruential generator with Knuth's
+    /// constants.
     fn backoff(&mut self) -> Duration {
         let product = self.random.wrapping_mul(6_364_136_223_846_793_005);
         self.random = product.wrapping_add(1_442_695_040_888_963_407);
@@ -148,7 +155,7 @@ where
         self.modulation.symbol_time().saturating_mul(symbols)
     }
 
-    /// Listens until the channel is free.
+    /// Waits until the channel is free, and keeps receiving meanwhile.
     async fn acquire_channel(&mut self) -> Result<(), Failure<Spi>> {
         let mut pause = Duration::ZERO;
         for _ in 0..ATTEMPTS_MAX {
@@ -157,7 +164,8 @@ where
             while self.timer.now() < deadline {
                 self.wait(deadline).await?;
             }
-            // Sending overwrites a frame that was not fetched.
+
+            // Fetch any frame that has just arrived, because sending overwrites it in the chip.
             self.service()?;
             let is_busy = self.radio.is_channel_busy(&mut self.timer);
             if !is_busy.map_err(Error::Driver)? {
@@ -187,12 +195,15 @@ where
     }
 
     async fn transmit(&mut self, frame: &[u8]) -> Result<(), Failure<Spi>> {
-        let (now, airtime) = (self.timer.now(), self.modulation.airtime(frame.len()));
+        let now = self.timer.now();
+        let airtime = self.modulation.airtime(frame.len());
         let allowed = self.duty_cycle.next(now, airtime);
         let Some(until) = allowed.filter(|_| frame.len() <= FRAME_BYTES_MAX) else {
             let bytes_max = self.frame_bytes_max();
             return Err(Error::TooLong { bytes_max });
         };
+
+        // The duty cycle has just run out. Stay silent until a whole burst is allowed.
         if until > now && self.silent_until <= now {
             self.silent_until = self.next_burst(now).unwrap_or(until);
         }
@@ -200,12 +211,16 @@ where
         if until > now {
             return Err(Error::DutyCycle { until });
         }
+
         self.finish_sending().await?;
         self.acquire_channel().await?;
+
         let now = self.timer.now();
-        // First, because the chip may be sending even if the bus reports an error.
+        // Record the airtime first, because the chip may be sending even if the bus reports an
+        // error.
         self.duty_cycle.record(now, airtime);
         self.radio.transmit(frame).map_err(Error::Driver)?;
+        // A chip that has not finished after twice the airtime counts as unresponsive.
         self.sending_until = Some(now.saturating_add(airtime.saturating_mul(2)));
         self.finish_sending().await
     }
@@ -217,6 +232,7 @@ where
                 return deliver(&frame, buffer);
             }
             let Ok(()) = self.dio0.wait_for_high().await;
+            // A pin that is stuck high must not starve other tasks.
             yield_now().await;
             self.service()?;
         }

@@ -9,17 +9,18 @@
 //!
 //! Each node stores one number, its *start number*, and increments it once for each start. The
 //! nonce of a message has the ids and start numbers of both ends, and a message number. So the
-//! sender's restart changes the nonce, and the receiver's restart invalidates all that was sealed
-//! before. Within one start, a sliding window in RAM refuses replays, as in IPsec.
+//! sender's restart changes the nonce, and the receiver's restart invalidates all frames that were
+//! sealed for it before. Within one start, a sliding window in RAM refuses replays, as in IPsec.
 //!
 //! A handshake of three frames tells two nodes each other's start numbers. It also tells a node
 //! what its peer remembers of it, so a node whose counter was erased stops with
 //! [`Error::StartReused`] before it encrypts anything for that peer. If no peer can tell it, the
 //! random parts of its [`Start`] keep the nonces apart.
 //!
-//! A replaced board leaves numbers behind that say nothing about its successor. A node that
-//! [names its incarnation](Sessions::set_incarnation) therefore challenges a peer that names a much
-//! higher number, and believes only the answer, which says whose number the peer remembers.
+//! When a board is replaced, its peers still remember its start number, which says nothing about
+//! the new board with the same id. A node that [names its incarnation](Sessions::set_incarnation)
+//! therefore challenges a peer that names a much higher number, and believes only the answer, which
+//! says whose number the peer remembers.
 //!
 //! [`Sessions`] is the sans-IO core, and [`Sealed`] runs it over a [`Link`]. The cipher is
 //! XChaCha20-Poly1305. `WIRE.md` has the format and the rules.
@@ -56,7 +57,8 @@ pub struct Sealed<L, const PEERS: usize, const BYTES: usize> {
 opaque!([L, const PEERS: usize, const BYTES: usize] Sealed<L, PEERS, BYTES>, "Sealed");
 
 impl<L: Link, const PEERS: usize, const BYTES: usize> Sealed<L, PEERS, BYTES> {
-    /// Stacks it on `link`. [`Sessions::new`] says what the key and the start must be.
+    /// Creates a sealed link on top of `link`. [`Sessions::new`] says what the key and the start
+    /// must be.
     ///
     /// # Errors
     ///
@@ -120,9 +122,12 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Sealed<L, PEERS, BYTES> {
 
     /// Sends the handshake frames that are due. One stays due if this future is dropped.
     ///
-    /// Returns a fatal error, or that of the frame for `watched`. The others are only counted,
-    /// because they say nothing about the caller's message.
-    async fn shake_hands(&mut self, watched: Option<NodeId>) -> Result<(), Error<L::DriverError>> {
+    /// Returns an error if it is fatal, or if the frame was for `watched`. Other errors are only
+    /// counted, because they say nothing about the caller's message.
+    async fn send_handshakes(
+        &mut self,
+        watched: Option<NodeId>,
+    ) -> Result<(), Error<L::DriverError>> {
         while let Some((to, frame)) = self.sessions.poll_handshake() {
             match self.link.send(to, &frame).await {
                 Ok(()) => self.sessions.handle_handshake_sent(to),
@@ -146,8 +151,10 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Link for Sealed<L, PEERS, 
     }
 
     async fn send(&mut self, to: NodeId, message: &[u8]) -> Result<(), Error<L::DriverError>> {
+        // If the peer is not connected, `seal` fails and makes a handshake frame due. So its error
+        // is returned only after the handshakes are sent.
         let sealed = self.sessions.seal(to, message, &mut self.frame);
-        self.shake_hands(Some(to)).await?;
+        self.send_handshakes(Some(to)).await?;
         let frame = self.frame.get(..sealed.map_err(Error::widen)?);
         self.link.send(to, frame.unwrap_or_default()).await
     }
@@ -158,7 +165,7 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Link for Sealed<L, PEERS, 
     ) -> Result<(NodeId, usize), Error<L::DriverError>> {
         self.sessions.check_running().map_err(Error::widen)?;
         loop {
-            self.shake_hands(None).await?;
+            self.send_handshakes(None).await?;
             let (from, len) = self.link.receive(&mut self.frame).await?;
             // There is no `await` from here to the return, so cancellation loses no message.
             let frame = self.frame.get_mut(..len).unwrap_or_default();
@@ -167,6 +174,9 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Link for Sealed<L, PEERS, 
             if let Some(message) = self.sessions.open(from, frame).map_err(Error::widen)? {
                 return Ok((from, deliver(message, buffer)?));
             }
+
+            // The frame had no message to deliver. Report its side effects, if the caller needs to
+            // know of them.
             if self.reports_unauthentic && self.sessions.counters().unauthentic != unauthentic {
                 return Err(Error::Unauthentic { from });
             }

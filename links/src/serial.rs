@@ -1,7 +1,7 @@
 //! Frames on a serial line, in the format of [`transports::serial`]: COBS with a CRC-32.
 //!
-//! A zero precedes each frame too. It ends whatever a cancelled write, a reset or noise has left on
-//! the line, so that the next frame is not lost with it.
+//! A zero precedes each frame too. It terminates any partial frame that a cancelled write, a reset
+//! or noise has left on the line, so that the next frame is not lost with it.
 
 use core::ops::Range;
 
@@ -13,6 +13,7 @@ use crate::{Error, Transceiver};
 
 pub use transports::serial::line_bytes_max;
 
+/// The most bytes that one read takes from the port.
 const CHUNK_BYTES: usize = 32;
 
 /// A [`Transceiver`] over a full-duplex serial port. `LINE` is [`line_bytes_max`] of the longest
@@ -32,6 +33,7 @@ pub struct Serial<P, const LINE: usize> {
 opaque!([P, const LINE: usize] Serial<P, LINE>, "Serial");
 
 impl<P: Read + Write, const LINE: usize> Serial<P, LINE> {
+    /// The length of the longest frame whose encoding fits in `LINE` bytes.
     const FRAME_BYTES_MAX: usize = {
         let mut bytes = LINE;
         while bytes > 0 && line_bytes_max(bytes) > LINE {
@@ -40,7 +42,7 @@ impl<P: Read + Write, const LINE: usize> Serial<P, LINE> {
         bytes
     };
 
-    /// The transceiver on this port.
+    /// Creates a transceiver on `port`.
     pub const fn new(port: P) -> Self {
         Self {
             port,
@@ -55,7 +57,7 @@ impl<P: Read + Write, const LINE: usize> Serial<P, LINE> {
         self.receiver.damaged()
     }
 
-    /// Unlike `write_all`, it does not panic if the port takes nothing.
+    /// Writes all of `bytes`. Unlike `write_all`, it does not panic if the port takes nothing.
     async fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error<P::Error>> {
         while !bytes.is_empty() {
             match self.port.write(bytes).await.map_err(Error::Driver)? {
@@ -84,11 +86,13 @@ impl<P: Read + Write, const LINE: usize> Transceiver for Serial<P, LINE> {
 
     async fn receive(&mut self, buffer: &mut [u8]) -> Result<usize, Error<P::Error>> {
         loop {
+            // A read can return more than one frame, so first decode the rest of the last one.
             while let Some(&byte) = self.unread.next().and_then(|at| self.chunk.get(at)) {
                 if let Some(frame) = self.receiver.accept(byte) {
                     return deliver(frame, buffer);
                 }
             }
+
             match self
                 .port
                 .read(&mut self.chunk)

@@ -89,7 +89,8 @@ mod waiting {
         deadline: Instant,
         work: impl Future<Output = T>,
     ) -> Option<T> {
-        let (mut work, mut sleep) = (pin!(work), pin!(timer.sleep_until(deadline)));
+        let mut work = pin!(work);
+        let mut sleep = pin!(timer.sleep_until(deadline));
         poll_fn(|context| match work.as_mut().poll(context) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
             Poll::Pending => sleep.as_mut().poll(context).map(|()| None),

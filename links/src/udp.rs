@@ -1,4 +1,4 @@
-//! Links over UDP, for boards and for nodes with an operating system.
+//! Links over UDP, for microcontrollers and for nodes with an operating system.
 //!
 //! Both send one message in each datagram, after the ids of its sender and receiver. The source
 //! address is ignored, so only a sealed link on top can authenticate the sender.

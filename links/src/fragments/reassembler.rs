@@ -1,4 +1,8 @@
 //! Joins fragments into messages.
+//!
+//! Each message in progress has a slot, which is identified by the sender and the message number. A
+//! fragment is copied straight to its position in the slot, so the order of arrival does not
+//! matter.
 
 use quorum::NodeId;
 
@@ -6,7 +10,7 @@ use super::{CHECKSUM_BYTES, END, FRAGMENTS_MAX, HEADER_BYTES, LAST, checksum};
 use crate::Error;
 use crate::link::{copy, deliver};
 
-/// What a [`Reassembler`] has dropped. The counts saturate.
+/// Counts the fragments and messages that a [`Reassembler`] has dropped. The counts saturate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -15,20 +19,22 @@ pub struct Counters {
     /// Fragments of the wrong length or beyond the slot. Check that all nodes have the same `FRAME`
     /// and `BYTES`.
     pub malformed: u32,
-    /// Times that all fragments were there and the checksum was wrong.
+    /// How often a message had all of its fragments, but a wrong checksum.
     pub damaged: u32,
     /// Incomplete messages that gave up their slot. Each lost fragment leaves one behind.
     pub evicted: u32,
-    /// Fragments that found every slot holding a complete message. Receive sooner, or raise `SLOTS`.
+    /// Fragments that found every slot holding a complete message. Receive sooner, or raise
+    /// `SLOTS`.
     pub overflowed: u32,
 }
 
 /// Joins fragments of at most `FRAME` bytes, in `SLOTS` slots of `BYTES` each.
 ///
 /// A slot holds one message with its [checksum](CHECKSUM_BYTES), from its first fragment until it
-/// is polled. There is no timeout: when slots run out, an incomplete message is evicted, first one
-/// whose sender has gone on to another. So one slot for each peer is enough if fragments come in
-/// order and messages are polled at once. Add one for each message that may overtake or wait.
+/// is polled. There is no timeout: when slots run out, an incomplete message is evicted, preferably
+/// one whose sender has gone on to another message. So one slot for each peer is enough if
+/// fragments come in order and messages are polled at once. Add one for each message that may
+/// overtake or wait.
 pub struct Reassembler<const FRAME: usize, const BYTES: usize, const SLOTS: usize> {
     slots: [Slot<BYTES>; SLOTS],
     /// Counts fragments, to tell the age of slots.
@@ -41,10 +47,12 @@ opaque!(
     Reassembler<FRAME, BYTES, SLOTS>, "Reassembler"
 );
 
-/// In the order in which slots are given to a new message, the last first.
+/// The state of a slot. The order matters: a new message takes a slot with the greatest state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
+    /// The message waits to be polled. Such a slot is never given to another message.
     Complete,
+    /// Incomplete, and the sender's latest fragment was of this message.
     Filling,
     /// Incomplete, and the sender's latest fragment was of another message.
     Overtaken,
@@ -55,9 +63,11 @@ struct Slot<const BYTES: usize> {
     state: State,
     from: NodeId,
     number: u8,
+    /// The reassembler's `clock` when the latest fragment arrived.
     touched: u32,
     /// The index of the last fragment and the length with the checksum, once they are known.
     end: Option<(u8, usize)>,
+    /// One bit for each fragment that has arrived.
     present: [u8; FRAGMENTS_MAX / 8],
     bytes: [u8; BYTES],
 }
@@ -66,6 +76,7 @@ struct Fragment<'f> {
     number: u8,
     index: u8,
     is_last: bool,
+    /// The position of `bytes` in the message.
     offset: usize,
     bytes: &'f [u8],
 }
@@ -93,13 +104,16 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
         }
     }
 
-    /// Takes a fragment. Call [`poll_message`](Self::poll_message) afterwards.
+    /// Handles a received fragment. Call [`poll_message`](Self::poll_message) afterwards.
     pub fn handle_fragment(&mut self, from: NodeId, frame: &[u8]) {
         let Some(fragment) = Self::parse(frame) else {
             return count(&mut self.counters.malformed);
         };
         self.clock = self.clock.wrapping_add(1);
         let now = self.clock;
+
+        // The sender's other incomplete messages have probably lost a fragment, so they become the
+        // first to be evicted.
         for slot in &mut self.slots {
             if slot.from == from && slot.is_incomplete() {
                 let is_same = slot.number == fragment.number;
@@ -110,7 +124,9 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
                 };
             }
         }
-        // After that loop, the sender's only filling slot is that of this message.
+
+        // After that loop, the sender's only filling slot is that of this message. If there is
+        // none, take a free slot, else an overtaken one, else any incomplete one, the oldest first.
         let is_own = |slot: &Slot<BYTES>| slot.from == from && slot.state == State::Filling;
         let slots = self.slots.iter_mut();
         let slots = slots.filter(|slot| slot.state != State::Complete);
@@ -124,6 +140,7 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
             }
             slot.begin(from, fragment.number);
         }
+
         slot.touched = now;
         slot.store(&fragment);
         match slot.whole().map(|(message, sum)| checksum(message) == *sum) {
@@ -145,17 +162,21 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
         Some(deliver(message, buffer).map(|len| (slot.from, len)))
     }
 
-    /// The counters of what it has dropped.
+    /// The counts of dropped fragments and messages.
     pub fn counters(&self) -> Counters {
         self.counters
     }
 
+    /// Returns `None` if the fragment is malformed, or does not fit in a slot.
     fn parse(frame: &[u8]) -> Option<Fragment<'_>> {
         let (&[first, index], mut bytes) = frame.split_first_chunk()?;
         let is_last = first & LAST != 0;
+        // Offsets are computed from the index, so only the last fragment may be short.
         if frame.len() > FRAME || (!is_last && frame.len() < FRAME) {
             return None;
         }
+
+        // Remove the padding and the `END` byte.
         if is_last {
             while let [rest @ .., 0] = bytes {
                 bytes = rest;
@@ -165,6 +186,7 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
             };
             bytes = rest;
         }
+
         let offset = usize::from(index) * (FRAME - HEADER_BYTES);
         (offset + bytes.len() <= BYTES).then_some(Fragment {
             number: first & !LAST,
@@ -205,11 +227,14 @@ impl<const BYTES: usize> Slot<BYTES> {
 
     fn begin(&mut self, from: NodeId, number: u8) {
         self.state = State::Filling;
-        (self.from, self.number, self.end) = (from, number, None);
+        self.from = from;
+        self.number = number;
+        self.end = None;
         self.present = [0; FRAGMENTS_MAX / 8];
     }
 
-    /// A fragment replaces what an older message of this number may have left in its place.
+    /// Copies a fragment into the slot. It overwrites any fragment with the same index, which an
+    /// older message with this number may have left.
     fn store(&mut self, fragment: &Fragment<'_>) {
         let place = self.bytes.get_mut(fragment.offset..).unwrap_or_default();
         copy(fragment.bytes, place);

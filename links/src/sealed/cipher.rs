@@ -1,7 +1,8 @@
 //! The format of a sealed frame, and its encryption.
 //!
-//! Every field of the trailer is part of the nonce. A handshake frame has nothing else, so two of
-//! them with the same nonce are the same frame, and they need no counter of their own.
+//! A frame is the encrypted message, a trailer in plain text, and the tag. Every field of the
+//! trailer is part of the nonce, which also authenticates it. A handshake frame has no message, so
+//! two of them with the same nonce are the same frame, and they need no counter of their own.
 
 use chacha20::XChaCha20;
 use chacha20::cipher::consts::{U24, U32};
@@ -20,7 +21,7 @@ pub const OVERHEAD_BYTES: usize = TRAILER_BYTES + TAG_BYTES;
 /// The largest number that a trailer can hold.
 pub(super) const NUMBER_MAX: u64 = (1 << 40) - 1;
 
-/// The upper half of each value is the version of the format.
+/// The kind of a frame. The upper four bits of each value are the version of the format.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Data = 0x10,
@@ -40,13 +41,15 @@ pub(super) struct Route {
     pub(super) to: u32,
 }
 
+/// The unencrypted fields between a frame's message and its tag.
 #[derive(Clone, Copy)]
 pub(super) struct Trailer {
+    /// The sender's start number.
     pub(super) from_start: u32,
-    /// Zero while the sender has not heard from the receiver.
+    /// The receiver's start number, or zero while the sender has not heard from the receiver.
     pub(super) to_start: u32,
-    /// Of data, its number. Of a handshake, one more than the highest number that was accepted, or
-    /// a challenge or an incarnation if `to_start` is zero.
+    /// In a data frame, the message number. In a handshake frame, one more than the highest number
+    /// that the sender has accepted, or, if `to_start` is zero, a challenge or an incarnation.
     pub(super) number: u64,
     pub(super) kind: Kind,
 }
@@ -66,11 +69,12 @@ impl Trailer {
             from_start: u32::from_le_bytes([a, b, c, d]),
             to_start: u32::from_le_bytes([e, f, g, h]),
             number: u64::from_le_bytes([i, j, k, l, m, 0, 0, 0]),
-            kind: kinds.find(|it| *it as u8 == kind)?,
+            kind: kinds.find(|known| *known as u8 == kind)?,
         })
     }
 }
 
+/// XChaCha20-Poly1305 with the group's key.
 pub(super) struct Cipher(ChaChaPoly1305<Keystream, U24>);
 
 impl Cipher {
@@ -89,7 +93,7 @@ impl Cipher {
         Some(())
     }
 
-    /// Decrypts an authentic frame in place.
+    /// Decrypts a frame in place. Returns `None` if it is not authentic.
     pub(super) fn open<'f>(
         &self,
         route: Route,
@@ -98,7 +102,8 @@ impl Cipher {
         let (rest, tag) = frame.split_last_chunk_mut::<TAG_BYTES>()?;
         let (message, encoded) = rest.split_last_chunk_mut()?;
         let trailer = Trailer::decode(encoded)?;
-        let (nonce, tag) = (nonce(route, encoded), (*tag).into());
+        let nonce = nonce(route, encoded);
+        let tag = (*tag).into();
         let opened = self
             .0
             .decrypt_inout_detached(&nonce, &[], message.into(), &tag);
@@ -106,6 +111,8 @@ impl Cipher {
     }
 }
 
+/// The two ids, the trailer, and two zeros. The ids are not in the frame, so a frame that is
+/// delivered with another sender or receiver fails authentication.
 fn nonce(route: Route, trailer: &[u8; TRAILER_BYTES]) -> XNonce {
     let mut nonce = [0; 24];
     let (ids, rest) = nonce.split_at_mut(8);

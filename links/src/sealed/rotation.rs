@@ -1,9 +1,9 @@
 //! Changes the key of a running group, without sending the new key.
 //!
-//! Each node gets the new key out of band, and keeps using the old one, so it works with nodes that
-//! have no other. Once one node *retires* the old key and sends under the new one, each node that
-//! hears it does the same. Only a holder of the new key can cause that, and it is never undone, so
-//! a replay does no harm.
+//! Each node gets the new key out of band, and keeps using the old one, so it can still talk to
+//! nodes that have only the old key. Once one node *retires* the old key and sends under the new
+//! one, each node that receives such a frame does the same. Only a holder of the new key can cause
+//! that, and it is never undone, so a replay does no harm.
 //!
 //! The sessions above know only the new key, and a [`Rotation`] seals their frames again with the
 //! same nonce. Start numbers, message numbers and replay windows therefore continue across the
@@ -14,8 +14,9 @@ use quorum::NodeId;
 
 use super::cipher::{Cipher, Kind, OVERHEAD_BYTES, Route, Trailer};
 
-/// Translates the frames below a [`Sealed`](super::Sealed) link with the new key, while the group
-/// may still use the old one. It is sans-IO: the caller knows and stores whether that is retired.
+/// Translates frames between the two keys. It sits below a [`Sealed`](super::Sealed) link that has
+/// the new key, while the group may still use the old one. It is sans-IO: the caller knows and
+/// stores whether the old key is retired.
 pub struct Rotation {
     node: NodeId,
     new: Cipher,
@@ -27,18 +28,19 @@ opaque!([] Rotation, "Rotation");
 impl Rotation {
     /// The rotation of `node` between two different keys.
     pub fn new(node: NodeId, new_key: &[u8; 32], old_key: &[u8; 32]) -> Self {
-        let (new, old) = (Cipher::new(new_key), Cipher::new(old_key));
+        let new = Cipher::new(new_key);
+        let old = Cipher::new(old_key);
         Self { node, new, old }
     }
 
     /// Seals an outgoing frame with the old key in place of the new one. Returns `false`, and
-    /// leaves the frame, if it is not authentic.
+    /// leaves the frame unchanged, if it is not authentic.
     pub fn translate_outgoing(&self, to: NodeId, frame: &mut [u8]) -> bool {
         reseal([self.node, to], [&self.new, &self.old], frame).is_some()
     }
 
-    /// Seals an incoming frame with the new key, and returns `true`, if it has the old one. Never
-    /// send the result, and drop it if the old key is retired.
+    /// If an incoming frame is sealed with the old key, seals it with the new one and returns
+    /// `true`. Never send the result, and drop it if the old key is retired.
     pub fn translate_incoming(&self, from: NodeId, frame: &mut [u8]) -> bool {
         reseal([from, self.node], [&self.old, &self.new], frame).is_some()
     }
@@ -58,7 +60,8 @@ impl Rotation {
             number: 0,
             kind: Kind::Welcome,
         };
-        let (route, mut frame) = (route([self.node, to])?, [0; OVERHEAD_BYTES]);
+        let route = route([self.node, to])?;
+        let mut frame = [0; OVERHEAD_BYTES];
         self.new.seal(route, &trailer, &mut frame).map(|()| frame)
     }
 }
@@ -71,9 +74,10 @@ fn route(ends: [NodeId; 2]) -> Option<Route> {
     })
 }
 
-/// The cipher checks the tag before it decrypts, so a frame with another key stays unchanged.
-fn reseal(ends: [NodeId; 2], [from, to]: [&Cipher; 2], frame: &mut [u8]) -> Option<()> {
+/// Opens a frame with one cipher, and seals it with the other. The tag is checked before anything
+/// is decrypted, so a frame with another key stays unchanged.
+fn reseal(ends: [NodeId; 2], [opener, sealer]: [&Cipher; 2], frame: &mut [u8]) -> Option<()> {
     let route = route(ends)?;
-    let (trailer, _) = from.open(route, frame)?;
-    to.seal(route, &trailer, frame)
+    let (trailer, _) = opener.open(route, frame)?;
+    sealer.seal(route, &trailer, frame)
 }

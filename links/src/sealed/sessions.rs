@@ -1,4 +1,8 @@
-//! The state machine of a sealed link.
+//! The state machine of a sealed link: handshakes, replay protection, and the detection of a reused
+//! start number. `WIRE.md` has the rules.
+//!
+//! A frame is *current* if it has the latest start numbers of both ends. Only current data is
+//! delivered, and only a current handshake frame connects a peer.
 
 use core::num::{NonZeroU32, NonZeroU64};
 
@@ -13,10 +17,11 @@ use crate::start::Start;
 /// A start number at most this far above a node's own is taken for one of its own later starts,
 /// whichever frame names it. The random number of another board is that near once in 2²⁰.
 const NEAR: u32 = 1 << 10;
-/// Added to an incarnation in the `number` of a handshake frame. It is above every challenge.
+/// Marks the `number` of a handshake frame as an incarnation, which is in the low 32 bits. It is
+/// above every challenge.
 const NAMED: u64 = 0xff << 32;
 
-/// What [`Sessions`] has refused. The counts saturate.
+/// Counts the frames that [`Sessions`] has refused or could not send. The counts saturate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -49,9 +54,10 @@ pub struct Sessions<const PEERS: usize> {
     /// Set once a peer has proved that `start` was used before.
     start_min: Option<NonZeroU32>,
     incarnation: Option<u32>,
-    /// The storage cannot be an older copy.
+    /// The storage was blank when this node began to run, so it cannot be an older copy.
     is_new: bool,
-    /// The highest start number of this id that a frame has named, which may be a recorded one.
+    /// The highest start number that a frame has attributed to this node's id. That frame may be a
+    /// replay.
     start_named: u32,
     /// A peer remembers a higher start number, which is not one of `incarnation`.
     pub(super) is_outnumbered: bool,
@@ -60,32 +66,33 @@ pub struct Sessions<const PEERS: usize> {
 
 opaque!([const PEERS: usize] Sessions<PEERS>, "Sessions");
 
+/// The session with one peer.
 #[derive(Clone, Copy)]
 struct Peer {
     id: u32,
-    /// Its highest start number that was seen, or zero.
+    /// The peer's highest start number seen so far, or zero.
     start: u32,
     /// How many messages were sealed for it.
     sent: u64,
-    /// The messages from its current start.
+    /// The replay window for the messages of that start.
     window: Window,
-    /// The peer has reported what it remembers of our current start, and that was no more than we
-    /// sent.
+    /// The peer has reported which messages it remembers of this node's current start, and this
+    /// node has really sent them.
     is_connected: bool,
-    /// It is never forgotten, because then `sent` could repeat or `window` accept a replay.
+    /// The entry is never evicted, because then `sent` could repeat or `window` accept a replay.
     is_pinned: bool,
     is_handshake_due: bool,
-    /// Its incarnation, or zero if unknown, in its latest start that has named one or has sent a
-    /// current frame; and that start.
+    /// An incarnation of the peer (zero if unknown), and its start number: the latest start that
+    /// has named an incarnation or has sent a current frame. An objection reports both.
     noted: (u32, u32),
-    /// This node has not named its incarnation since it learned of `start`.
+    /// This node has not sent its incarnation to the peer since it learned of `start`.
     is_name_due: bool,
-    /// Its challenge, which the next handshake frame answers with an objection.
+    /// The peer's challenge, which the next handshake frame answers with an objection.
     challenge: Option<NonZeroU64>,
     /// The next handshake frame is this node's challenge.
     is_challenge_due: bool,
-    /// It was challenged since the last message for it. A peer of 14c6d6c0 answers a challenge with
-    /// a handshake frame, which must not cause the next challenge.
+    /// The peer was challenged since the last message for it. A peer of release 14c6d6c0 answers a
+    /// challenge with a handshake frame, which must not cause the next challenge.
     was_challenged: bool,
 }
 
@@ -125,21 +132,22 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// `is_new` says that the caller has found the storage blank and has run ever since. It cannot
     /// be an older copy then, so the node is outnumbered even if no peer answers its challenge.
     pub fn set_incarnation(&mut self, incarnation: u32, is_new: bool) {
-        (self.incarnation, self.is_new) = (Some(incarnation), is_new);
+        self.incarnation = Some(incarnation);
+        self.is_new = is_new;
     }
 
-    /// Notes that the message which was just opened came from this incarnation of `peer`. A peer
-    /// of 14c6d6c0 does not name it in its handshake.
+    /// Notes that the message which was just opened came from this incarnation of `peer`. A peer of
+    /// release 14c6d6c0 does not name it in its handshake.
     pub fn note_incarnation(&mut self, peer: NodeId, incarnation: u32) {
         let mut peers = self.peers.iter_mut().flatten();
-        if let Some(peer) = peers.find(|it| u64::from(it.id) == peer.value()) {
+        if let Some(peer) = peers.find(|entry| u64::from(entry.id) == peer.value()) {
             peer.noted = (incarnation, peer.start);
         }
     }
 
-    /// The `start_min` for [`Start::next`], if a peer does not hear this node because it remembers
-    /// another board's higher start number. Keep sending for a few round trips before you make the
-    /// new link, because another peer may yet prove an older copy.
+    /// The `start_min` for [`Start::next`], if a peer ignores this node because it remembers
+    /// another board's higher start number. Keep sending for a few round trips before you create
+    /// the new link, because another peer may yet prove an older copy.
     pub fn outnumbered(&self) -> Option<NonZeroU32> {
         let is_outnumbered = self.is_outnumbered && self.start_min.is_none();
         is_outnumbered.then_some(NonZeroU32::MIN.saturating_add(self.start_named))
@@ -160,14 +168,14 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// Whether a handshake with `peer` is complete. It may have stopped or restarted since.
     pub fn is_connected(&self, peer: NodeId) -> bool {
         let mut peers = self.peers.iter().flatten();
-        peers.any(|it| u64::from(it.id) == peer.value() && it.is_connected)
+        peers.any(|entry| u64::from(entry.id) == peer.value() && entry.is_connected)
     }
 
     /// The latest start number of `peer`, or 0 if it was not heard. A restart changes it.
     pub fn peer_start(&self, peer: NodeId) -> u32 {
         let mut peers = self.peers.iter().flatten();
-        let found = peers.find(|it| u64::from(it.id) == peer.value());
-        found.map_or(0, |it| it.start)
+        let found = peers.find(|entry| u64::from(entry.id) == peer.value());
+        found.map_or(0, |entry| entry.start)
     }
 
     /// Seals a message into the front of `frame`, and returns the length.
@@ -182,12 +190,15 @@ impl<const PEERS: usize> Sessions<PEERS> {
         let too_long = Error::TooLong { bytes_max };
         let frame = frame.get_mut(..message.len().saturating_add(OVERHEAD_BYTES));
         let frame = frame.ok_or(too_long)?;
+
         let peer = entry(&mut self.peers, short_id(to)?)?;
         peer.was_challenged = false;
         if !peer.is_connected {
             peer.is_handshake_due = true;
             return Err(Error::NotConnected);
         }
+
+        // The number is part of the nonce, so it must never wrap.
         let number = self.first + peer.sent;
         if number >= NUMBER_MAX {
             return Err(Error::StartExhausted);
@@ -200,8 +211,11 @@ impl<const PEERS: usize> Sessions<PEERS> {
         };
         peer.sent += 1;
         copy(message, frame);
-        let (from, to) = (self.id, peer.id);
-        let sealed = self.cipher.seal(Route { from, to }, &trailer, frame);
+        let route = Route {
+            from: self.id,
+            to: peer.id,
+        };
+        let sealed = self.cipher.seal(route, &trailer, frame);
         sealed.map(|()| frame.len()).ok_or(too_long)
     }
 
@@ -232,8 +246,10 @@ impl<const PEERS: usize> Sessions<PEERS> {
         if trailer.kind == Kind::Objection || trailer.to_start > self.start.get() {
             return self.dispute(from, trailer).map(|()| false);
         }
+
         let is_for_this_start = trailer.to_start == self.start.get();
         let peer = entry(&mut self.peers, from)?;
+        // The peer is new or has restarted, so its message numbers begin again.
         if trailer.from_start > peer.start {
             peer.start = trailer.from_start;
             peer.window = Window::EMPTY;
@@ -241,6 +257,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
         }
         let is_from_latest_start = trailer.from_start == peer.start;
         let is_current = is_for_this_start && is_from_latest_start;
+
+        // Remember which incarnation has this start number, for the answer to a later challenge.
         let is_named = trailer.to_start == 0 && trailer.number >= NAMED;
         if is_named && is_from_latest_start {
             let [a, b, c, d, ..] = trailer.number.to_le_bytes();
@@ -248,8 +266,9 @@ impl<const PEERS: usize> Sessions<PEERS> {
         } else if is_current && peer.noted.1 != peer.start {
             peer.noted = (0, peer.start);
         }
+
         if trailer.kind == Kind::Data {
-            // The answer tells the peer both start numbers, whichever it has wrong.
+            // A handshake frame tells the peer both start numbers, whichever of them it has wrong.
             peer.is_handshake_due |= !is_current || !peer.is_connected;
             if !is_current {
                 count(&mut self.counters.stale);
@@ -262,6 +281,9 @@ impl<const PEERS: usize> Sessions<PEERS> {
             }
             return Ok(is_new);
         }
+
+        // A handshake frame reports the highest message that the peer has accepted from this start.
+        // If this node has not sent that message, its start number was used before.
         let was_sent = trailer.number > self.first && trailer.number - self.first <= peer.sent;
         if is_for_this_start && trailer.number != 0 && !was_sent {
             return Err(self.stop(trailer.to_start));
@@ -270,6 +292,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
         peer.is_connected |= is_current;
         peer.is_pinned |= is_current;
         if !is_from_latest_start {
+            // The sender has a lower start number than this node remembers for its id. If the frame
+            // is a challenge, an objection tells it so.
             count(&mut self.counters.stale);
             let is_challenge = trailer.to_start == 0 && !is_named;
             peer.challenge = NonZeroU64::new(trailer.number).filter(|_| is_challenge);
@@ -282,9 +306,12 @@ impl<const PEERS: usize> Sessions<PEERS> {
     fn dispute(&mut self, from: u32, trailer: &Trailer) -> Result<(), Error> {
         let ahead = trailer.to_start.saturating_sub(self.start.get());
         if trailer.kind != Kind::Objection {
+            // A node without an incarnation cannot ask whose number it is, and a near number is
+            // almost certainly its own.
             if self.incarnation.is_none() || ahead <= NEAR {
                 return Err(self.stop(trailer.to_start));
             }
+
             self.start_named = self.start_named.max(trailer.to_start);
             self.is_outnumbered |= self.is_new;
             let peer = entry(&mut self.peers, from)?;
@@ -292,6 +319,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
             peer.is_handshake_due |= peer.is_challenge_due;
             peer.was_challenged = true;
         } else if trailer.number == self.challenge() && self.start_named > 0 {
+            // This answers the node's own challenge, so it is no replay. A later start of the same
+            // incarnation proves that the storage is an older copy.
             if ahead > 0 && self.incarnation == Some(trailer.from_start) {
                 return Err(self.stop(trailer.to_start));
             }
@@ -303,7 +332,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
         Ok(())
     }
 
-    /// It is random for each start and not zero, so only a fresh objection can repeat it.
+    /// This node's challenge. It is random for each start and not zero, so only a fresh objection
+    /// can repeat it.
     fn challenge(&self) -> u64 {
         self.first + 1
     }
@@ -312,11 +342,16 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// [sent](Self::handle_handshake_sent) or [failed](Self::handle_handshake_failed).
     pub fn poll_handshake(&self) -> Option<(NodeId, [u8; OVERHEAD_BYTES])> {
         self.check_running().ok()?;
-        let name = self.incarnation.map_or(0, |it| NAMED | u64::from(it));
+        let name = self
+            .incarnation
+            .map_or(0, |incarnation| NAMED | u64::from(incarnation));
         let mut peers = self.peers.iter().flatten();
-        let peer = peers.find(|it| it.is_handshake_due || it.is_name_due && name != 0)?;
-        let (starts, next) = ((self.start.get(), peer.start), peer.window.next());
+        let peer = peers.find(|peer| peer.is_handshake_due || peer.is_name_due && name != 0)?;
+
+        let starts = (self.start.get(), peer.start);
+        let next = peer.window.next();
         let (kind, (from_start, to_start), number) = match peer.challenge {
+            // Only the incarnation is due. It goes in an extra welcome, which needs no answer.
             _ if !peer.is_handshake_due => (Kind::Welcome, (starts.0, 0), name),
             Some(challenge) => (Kind::Objection, peer.noted, challenge.get()),
             None if peer.is_challenge_due => (Kind::Hello, (starts.0, 0), self.challenge()),
@@ -324,13 +359,15 @@ impl<const PEERS: usize> Sessions<PEERS> {
             None if peer.start == 0 => (Kind::Hello, starts, name),
             None => (Kind::Hello, starts, next),
         };
+
         let trailer = Trailer {
             from_start,
             to_start,
             number,
             kind,
         };
-        let (from, to) = (self.id, peer.id);
+        let from = self.id;
+        let to = peer.id;
         let mut frame = [0; OVERHEAD_BYTES];
         self.cipher.seal(Route { from, to }, &trailer, &mut frame)?;
         Some((NodeId::new(to.into()), frame))
@@ -339,9 +376,11 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// The handshake frame for `to` was sent.
     pub fn handle_handshake_sent(&mut self, to: NodeId) {
         let mut peers = self.peers.iter_mut().flatten();
-        if let Some(peer) = peers.find(|it| u64::from(it.id) == to.value()) {
+        if let Some(peer) = peers.find(|peer| u64::from(peer.id) == to.value()) {
+            // The extra welcome with the incarnation is sent only when no other frame is due.
             peer.is_name_due &= peer.is_handshake_due;
-            (peer.is_handshake_due, peer.is_challenge_due) = (false, false);
+            peer.is_handshake_due = false;
+            peer.is_challenge_due = false;
             peer.challenge = None;
         }
     }
@@ -357,6 +396,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         self.counters
     }
 
+    /// Fails if the link has stopped because its start number was used before.
     pub(super) fn check_running(&self) -> Result<(), Error> {
         match self.start_min {
             Some(start_min) => Err(Error::StartReused { start_min }),
@@ -364,6 +404,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         }
     }
 
+    /// Stops the link for good, because a peer has seen `start_seen` from this node's id.
     fn stop(&mut self, start_seen: u32) -> Error {
         let start_min = NonZeroU32::MIN.saturating_add(start_seen);
         self.start_min = Some(start_min);
@@ -376,8 +417,10 @@ impl<const PEERS: usize> Sessions<PEERS> {
 fn entry(peers: &mut [Option<Peer>], id: u32) -> Result<&mut Peer, Error> {
     let is_own = |entry: &Option<Peer>| entry.is_some_and(|peer| peer.id == id);
     let is_pinned = |entry: &Option<Peer>| entry.is_some_and(|peer| peer.is_pinned);
-    let usable = peers.iter_mut().filter(|it| is_own(it) || !is_pinned(it));
-    let entry = usable.max_by_key(|it| 2 * u8::from(is_own(it)) + u8::from(it.is_none()));
+    let usable = peers
+        .iter_mut()
+        .filter(|entry| is_own(entry) || !is_pinned(entry));
+    let entry = usable.max_by_key(|entry| 2 * u8::from(is_own(entry)) + u8::from(entry.is_none()));
     let entry = entry.ok_or(Error::TooManyPeers)?;
     if !is_own(entry) {
         *entry = None;
@@ -412,11 +455,13 @@ mod tests {
 
     #[test]
     fn message_numbers_end_before_they_wrap() {
-        let (peer, mut frame) = (NodeId::new(2), [0; OVERHEAD_BYTES]);
+        let peer = NodeId::new(2);
+        let mut frame = [0; OVERHEAD_BYTES];
         let start = Start::new(NonZeroU32::MIN, 5);
         let mut sessions = Sessions::<1>::new(NodeId::new(1), &[7; 32], start).unwrap();
         let entry = entry(&mut sessions.peers, 2).unwrap();
-        (entry.is_connected, entry.sent) = (true, NUMBER_MAX - 6);
+        entry.is_connected = true;
+        entry.sent = NUMBER_MAX - 6;
         assert_eq!(sessions.seal(peer, &[], &mut frame), Ok(OVERHEAD_BYTES));
         assert_eq!(frame[8..13], [0xfe, 0xff, 0xff, 0xff, 0xff]);
         let exhausted = Err(Error::StartExhausted);

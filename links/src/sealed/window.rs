@@ -22,10 +22,13 @@ impl Window {
     /// Records a number. Returns false if it was accepted before, or is too old to tell.
     pub(super) fn accept(&mut self, number: u64) -> bool {
         let next = number.saturating_add(1);
+        // A new highest number slides the window forward.
         if next > self.next {
             self.accepted = shifted(self.accepted, next - self.next);
             self.next = next;
         }
+
+        // A number that is older than the window gets no bit, and so is not new.
         let bit = shifted(1, self.next - next);
         let is_new = bit & !self.accepted != 0;
         self.accepted |= bit;
@@ -33,6 +36,7 @@ impl Window {
     }
 }
 
+/// `bits << by`, or zero if all bits are shifted out.
 fn shifted(bits: u64, by: u64) -> u64 {
     if by < 64 { bits << by } else { 0 }
 }

@@ -24,6 +24,8 @@ pub fn next(directory: &mut dyn Directory, start_min: NonZeroU32) -> Result<Star
         Some(bytes) => parse(&bytes).ok_or(Error::damaged(FILE, 0, "it holds no number"))?,
         None => 0,
     };
+
+    // `RandomState` is seeded by the operating system, so its hash serves as entropy.
     let start = Start::next(previous, start_min, RandomState::new().hash_one(()));
     let used_up = Error::Misuse("the start numbers are used up; change the key and the node id");
     let start = start.ok_or(used_up)?;

@@ -1,4 +1,4 @@
-//! The UDP link of a board, over embassy-net.
+//! The UDP link of a microcontroller, over embassy-net.
 //!
 //! # The problem
 //!
@@ -9,8 +9,9 @@
 //!
 //! # The idea
 //!
-//! Each peer has a socket of its own for sending. Peers whose queues do not move take turns: one
-//! may use ARP, and the queues of the others are emptied. A peer that is heard is tried at once.
+//! Each peer has a socket of its own for sending. A peer whose queue does not drain is *stalled*.
+//! Stalled peers take turns: one may use ARP, and the others are *suspended*, with their queues
+//! emptied. A datagram from a peer ends its suspension at once.
 
 use core::future::poll_fn;
 use core::net::SocketAddrV4;
@@ -103,18 +104,20 @@ struct Peer<'a> {
     node: NodeId,
     endpoint: IpEndpoint,
     socket: UdpSocket<'a>,
-    /// Since when its queue has not been seen to move.
+    /// Since when datagrams have waited in its queue without visible progress.
     waiting_since: Option<Instant>,
-    /// It is stalled, and its queue was emptied at the end of its turn.
+    /// It is stalled, and its queue was emptied at the end of its turn. Until its next turn, `send`
+    /// returns [`Error::Busy`].
     is_suspended: bool,
+    /// It may keep its queue, and so use ARP, even if it is stalled.
     has_turn: bool,
 }
 
 impl<'a, const PEERS: usize, const BYTES: usize> Udp<'a, PEERS, BYTES> {
-    /// The link of `node`, which receives on `port`.
+    /// Creates the link of `node`, which receives on `port`.
     ///
-    /// It takes `PEERS + 1` sockets of the stack's `StackResources`. embassy-net panics if there are
-    /// not enough.
+    /// It takes `PEERS + 1` sockets of the stack's `StackResources`. embassy-net panics if there
+    /// are not enough.
     ///
     /// # Errors
     ///
@@ -126,6 +129,8 @@ impl<'a, const PEERS: usize, const BYTES: usize> Udp<'a, PEERS, BYTES> {
         port: u16,
         peers: [(NodeId, SocketAddrV4); PEERS],
     ) -> Result<Self, Error<SendError>> {
+        // The main socket only receives, and each peer's socket only sends. So each gets buffers
+        // for one direction.
         let Queue { metadata, bytes } = &mut buffers.incoming;
         let mut link = Self {
             socket: UdpSocket::new(stack, metadata, bytes.as_flattened_mut(), &mut [], &mut []),
@@ -134,10 +139,13 @@ impl<'a, const PEERS: usize, const BYTES: usize> Udp<'a, PEERS, BYTES> {
             datagram: [0; BYTES],
         };
         bind(&mut link.socket, port)?;
+
         let entries = link.peers.iter_mut().zip(&mut buffers.outgoing);
         for ((entry, queue), (node, endpoint)) in entries.zip(peers) {
+            // Refuse a peer whose id does not fit in an address.
             address(node)?;
-            let (metadata, bytes) = (&mut queue.metadata, queue.bytes.as_flattened_mut());
+            let metadata = &mut queue.metadata;
+            let bytes = queue.bytes.as_flattened_mut();
             let mut socket = UdpSocket::new(stack, &mut [], &mut [], metadata, bytes);
             bind(&mut socket, 0)?;
             *entry = Some(Peer {
@@ -152,7 +160,7 @@ impl<'a, const PEERS: usize, const BYTES: usize> Udp<'a, PEERS, BYTES> {
         Ok(link)
     }
 
-    /// Notes which queues have moved, and suspends the stalled peers but one.
+    /// Notes which queues have drained, and suspends each stalled peer unless it has the turn.
     fn sweep(&mut self, now: Instant) -> Result<(), Error<SendError>> {
         let turn = turn(now, PEERS as u64);
         for (index, peer) in (0..).zip(self.peers.iter_mut().flatten()) {
@@ -174,6 +182,7 @@ impl<'a, const PEERS: usize, const BYTES: usize> Udp<'a, PEERS, BYTES> {
 }
 
 impl Peer<'_> {
+    /// Whether the socket's send queue is empty. It does not wait.
     fn is_flushed(&mut self) -> bool {
         let mut context = Context::from_waker(Waker::noop());
         pin!(self.socket.flush()).poll(&mut context).is_ready()
@@ -185,11 +194,12 @@ impl Peer<'_> {
 fn turn(now: Instant, peers: u64) -> Option<u64> {
     let slot = now.as_micros() / TURN.as_micros();
     let round = slot.checked_div(peers)?;
+    // A multiplicative hash of the round picks its first peer.
     let first = round.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     slot.wrapping_add(first).checked_rem(peers)
 }
 
-/// Port 0 stands for any free port.
+/// Binds a socket. Port 0 stands for any free port.
 fn bind(socket: &mut UdpSocket<'_>, port: u16) -> Result<(), Error<SendError>> {
     let bound = socket.bind(port);
     bound.map_err(|_| Error::Driver(SendError::SocketNotBound))
@@ -205,13 +215,18 @@ impl<const PEERS: usize, const BYTES: usize> Link for Udp<'_, PEERS, BYTES> {
     async fn send(&mut self, to: NodeId, message: &[u8]) -> Result<(), Error<SendError>> {
         let now = EmbassyTimer.now();
         self.sweep(now)?;
-        let peer = self.peers.iter_mut().flatten().find(|it| it.node == to);
+
+        let peer = self.peers.iter_mut().flatten().find(|peer| peer.node == to);
         let peer = peer.ok_or(Error::UnknownPeer)?;
         let datagram = encode(self.address, to, message, &mut self.datagram)?;
+
         if peer.is_suspended && !peer.has_turn {
             return Err(Error::Busy);
         }
         peer.is_suspended = false;
+
+        // The timeout counts from the queue's last progress, not from this call. So a dead peer
+        // delays its sender once, and not for every message.
         let since = *peer.waiting_since.get_or_insert(now);
         let mut was_full = false;
         let queued = poll_fn(|context| {
@@ -226,6 +241,8 @@ impl<const PEERS: usize, const BYTES: usize> Link for Udp<'_, PEERS, BYTES> {
         )
         .await;
         queued.ok_or(Error::Busy)?.map_err(Error::Driver)?;
+
+        // A full queue that has accepted the datagram has made progress.
         if was_full {
             peer.waiting_since = Some(EmbassyTimer.now());
         }
@@ -241,8 +258,16 @@ impl<const PEERS: usize, const BYTES: usize> Link for Udp<'_, PEERS, BYTES> {
             let Some((from, message)) = decode(self.address, datagram) else {
                 continue;
             };
-            if let Some(peer) = self.peers.iter_mut().flatten().find(|it| it.node == from) {
-                (peer.waiting_since, peer.is_suspended) = (None, false);
+
+            // The peer is alive, so sending to it need not wait for its turn.
+            if let Some(peer) = self
+                .peers
+                .iter_mut()
+                .flatten()
+                .find(|peer| peer.node == from)
+            {
+                peer.waiting_since = None;
+                peer.is_suspended = false;
             }
             return Ok((from, deliver(message, buffer)?));
         }

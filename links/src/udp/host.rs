@@ -13,7 +13,7 @@ use crate::addressed::{address, decode, encode};
 use crate::link::deliver;
 use crate::{ADDRESS_BYTES, Error, Link};
 
-/// Holds any datagram, so that none is cut short unnoticed.
+/// The receive buffer holds any UDP datagram, so that none is truncated unnoticed.
 const RECEIVE_BYTES: usize = 1 << 16;
 
 /// A [`Link`] over a tokio socket, for node ids up to 254.
@@ -27,7 +27,7 @@ pub struct Udp {
 opaque!([] Udp, "Udp");
 
 impl Udp {
-    /// The link of `node`, on a socket that is bound to the address which its peers know.
+    /// Creates the link of `node`, on a socket that is bound to the address which its peers know.
     ///
     /// # Errors
     ///
@@ -37,7 +37,7 @@ impl Udp {
         node: NodeId,
         peers: impl IntoIterator<Item = (NodeId, SocketAddr)>,
     ) -> Result<Self, Error<io::Error>> {
-        let checked = |(peer, at)| address(peer).map(|_| (peer, at));
+        let checked = |(peer, endpoint)| address(peer).map(|_| (peer, endpoint));
         Ok(Self {
             socket,
             address: address(node)?,
