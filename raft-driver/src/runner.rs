@@ -1,9 +1,9 @@
 //! An async Raft node for firmware: a [`Runner`] in one task, and a [`Handle`] in any others.
 //!
 //! Implement [`StateMachine`], and give [`new`] a [`Storage`], a [`Link`], a [`Timer`] and static
-//! [`Resources`]. The runner bootstraps or joins the group, encrypts its messages, stores the log and
-//! snapshots, and sleeps until a message, a call or a timeout arrives. It needs no allocator, and
-//! works with any executor.
+//! [`Resources`]. The runner bootstraps or joins the group, encrypts its messages, stores the log
+//! and snapshots, and sleeps until a message, a call or a timeout arrives. It needs no allocator,
+//! and works with any executor.
 //!
 //! ```
 //! use raft_driver::links::{Link, Timer};
@@ -35,8 +35,9 @@
 //! }
 //! ```
 //!
-//! The runner and its handles share their state through `Cell` and `RefCell`, and are neither `Send`
-//! nor `Sync`. So they stay on one executor, and share nothing with an interrupt or another thread.
+//! The runner and its handles share their state through `Cell` and `RefCell`, and are neither
+//! `Send` nor `Sync`. So they stay on one executor, and share nothing with an interrupt or another
+//! thread.
 //!
 //! The README has a whole program, the sizes, and the limits.
 
@@ -101,29 +102,32 @@ macro_rules! opaque {
 }
 use opaque;
 
-/// Who a node is, and which group it belongs to. It is not `Clone`, because its entropy is for one
-/// runner.
+/// A node's id, its group's seeds and key, and its timers. The type is not `Clone`, because two
+/// runners must not use the same entropy.
 #[must_use]
 pub struct Settings<'a> {
     node: NodeId,
     seeds: &'a [NodeId],
     key: &'a [u8; 32],
     entropy: u64,
+    /// The version to which the bootloader can still revert.
     trial: Maybe<u8>,
     raft: ConfigBuilder,
-    /// Without a preset, it follows from the election timeout.
+    /// How far the pauses between requests for admission grow. Without a preset, that follows from
+    /// the election timeout.
     backoff: Option<Backoff>,
 }
 
 opaque!([] Settings<'_>, "Settings");
 
 impl<'a> Settings<'a> {
-    /// The settings of `node`, with timers for Ethernet. Other links need a [`preset`](Self::preset).
+    /// The settings of `node`, with timers for Ethernet. Other links need a
+    /// [`preset`](Self::preset).
     ///
     /// `seeds` are the initial members, the same on all nodes, as in
     /// [`Origin::Seeds`](crate::Origin::Seeds). A node that is not among them joins their group.
-    /// List all first boards: a sole seed with erased storage starts a second group. Once the group
-    /// exists, an update may replace them with its current members.
+    /// List all initial boards: a sole seed with erased storage starts a second group. Once the
+    /// group exists, an update may replace the seeds with its current members.
     ///
     /// `key` is random, secret, and used only by this group. `entropy` is new at each call, from
     /// the chip's random number generator: after the flash was erased or restored, it is what keeps
@@ -148,16 +152,17 @@ impl<'a> Settings<'a> {
         self
     }
 
-    /// Changes Raft's settings. The runner's own timers derive from the election timeout. It sets
-    /// `frame_bytes_max` and `hold_compaction` itself.
+    /// Changes Raft's settings. The runner derives its own timers from the election timeout, and
+    /// overrides `frame_bytes_max` and `hold_compaction`.
     pub fn raft(mut self, change: impl FnOnce(ConfigBuilder) -> ConfigBuilder) -> Self {
         self.raft = change(self.raft);
         self
     }
 
-    /// Says that the bootloader can still revert to firmware of this [`StateMachine::VERSION`]. The
-    /// group counts this node as of that version until [`Handle::confirm_update`]. Meanwhile it
-    /// stops with [`Error::NoDowngrade`] if it cannot convert its state to that version.
+    /// Declares that the bootloader can still revert to firmware whose [`StateMachine::VERSION`] is
+    /// `previous_version`. Until [`Handle::confirm_update`], the group treats this node as running
+    /// that version, and the node stops with [`Error::NoDowngrade`] if it cannot convert its state
+    /// to that version.
     pub const fn on_trial(mut self, previous_version: u8) -> Self {
         self.trial = Maybe::Some(previous_version);
         self
@@ -166,16 +171,16 @@ impl<'a> Settings<'a> {
 
 /// The state and the buffers of a node, for a `static`. They start as zeros, so they take no flash.
 ///
-/// - `WINDOW` is the length of the log in RAM, at least 1,024 bytes. A snapshot is taken when half of
-///   it is used, so a larger one wears the flash less.
+/// - `WINDOW` is the length of the log in RAM, at least 1,024 bytes. A snapshot is taken when half
+///   of it is used, so a larger one wears the flash less.
 /// - `SNAPSHOT` is the length of the longest state in postcard's format, plus one byte. It is less
 ///   than `WINDOW`. A longer state ends in [`CallError::StateTooLarge`].
 /// - `FRAME` is the length of the longest message on the link, the same on all nodes. A command
 ///   can have 78 bytes less, if `WINDOW` is several times as long.
 /// - `MEMBERS` is the largest number of members.
 ///
-/// They take the state, `2 * (WINDOW + SNAPSHOT) + 5 * FRAME` bytes, and about 400 more. The Raft
-/// node itself is in the future of [`Runner::run`].
+/// In RAM, the resources take the size of the state, `2 * (WINDOW + SNAPSHOT) + 5 * FRAME` bytes,
+/// and about 400 more. The Raft node itself is in the future of [`Runner::run`].
 pub struct Resources<
     S: StateMachine,
     const WINDOW: usize = 2048,
@@ -193,13 +198,15 @@ opaque!(
     Resources<S, WINDOW, SNAPSHOT, FRAME, MEMBERS>, "Resources"
 );
 
-/// What only the runner touches.
+/// The part of the resources that the runner does not share with its handles.
 struct Buffers<const WINDOW: usize, const SNAPSHOT: usize, const FRAME: usize> {
+    /// The part of the log that is in RAM.
     window: [u8; WINDOW],
     /// The record that is being written or replayed.
     record: RefCell<Bytes<[u8; WINDOW]>>,
-    /// The snapshot that the log starts with, and a newer one that no record names yet.
-    named: RefCell<Bytes<[u8; SNAPSHOT]>>,
+    /// The snapshot that the log starts with.
+    base_snapshot: RefCell<Bytes<[u8; SNAPSHOT]>>,
+    /// A newer snapshot, taken or received, to which no record refers yet.
     fresh: Bytes<[u8; SNAPSHOT]>,
     inbox: [u8; FRAME],
     outbox: [[u8; FRAME]; 2],
@@ -210,7 +217,7 @@ impl<S, const WINDOW: usize, const SNAPSHOT: usize, const FRAME: usize, const ME
 where
     S: StateMachine,
 {
-    /// Sizes that cannot work together do not compile.
+    /// Creates unused resources. Sizes that cannot work together do not compile.
     #[must_use]
     pub const fn new() -> Self {
         const {
@@ -225,7 +232,7 @@ where
             buffers: Buffers {
                 window: [0; WINDOW],
                 record: RefCell::new(Bytes::new()),
-                named: RefCell::new(Bytes::new()),
+                base_snapshot: RefCell::new(Bytes::new()),
                 fresh: Bytes::new(),
                 inbox: [0; FRAME],
                 outbox: [[0; FRAME]; 2],
@@ -244,10 +251,12 @@ where
     }
 }
 
-/// Makes a node. Nothing happens until [`Runner::run`] is awaited.
+/// Creates a node, and returns its handle and its runner. Nothing happens until [`Runner::run`] is
+/// awaited.
 ///
-/// `link` carries at least `FRAME` bytes and is not sealed: the runner seals it, and keeps its start
-/// number in `storage`.
+/// `link` must carry at least `FRAME` bytes, and must not be sealed (encrypted and authenticated)
+/// already. The runner seals it, and keeps its start number, which prevents the reuse of nonces, in
+/// `storage`.
 pub fn new<
     'a,
     S: StateMachine,
@@ -268,9 +277,11 @@ pub fn new<
     Handle<'a, S>,
     Runner<'a, S, D, L, T, WINDOW, SNAPSHOT, FRAME, MEMBERS>,
 ) {
+    // These are set here, because `Resources::new` has to leave everything zero.
     resources.shared.snapshot_bytes_max.set(SNAPSHOT);
     resources.shared.old_key.set(keys::OldKey::Retired);
     resources.shared.trial.set(settings.trial);
+
     let [first, second] = &resources.calls;
     let handle = Handle {
         shared: &resources.shared,

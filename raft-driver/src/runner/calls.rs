@@ -1,7 +1,11 @@
-//! What the runner and its handles share: the state, the calls in flight, events and wakers.
+//! The data that the runner and its handles share: the state, the calls in flight, events and
+//! wakers.
 //!
-//! It is zero-initialised, so a `static` that holds it takes no flash. Nothing is borrowed across
-//! an `await`, except the bytes of a command while the node holds it.
+//! A caller claims one of the [`Call`] slots, fills it in, and wakes the runner. The runner submits
+//! the call to the node, writes the outcome to the slot, and wakes the callers.
+//!
+//! All of this data is zero-initialised, so a `static` that holds it takes no flash. Nothing is
+//! borrowed across an `await`, except the bytes of a command while the node holds it.
 
 use core::cell::{Cell, Ref, RefCell};
 use core::task::Waker;
@@ -18,6 +22,7 @@ use super::{CallError, Event, StateMachine};
 pub(super) const CALLS: usize = 2;
 /// The number of waker slots. If more tasks wait, they keep waking each other.
 const WAITING_TASKS: usize = 8;
+/// The capacity of the event queue.
 const EVENTS: usize = 4;
 
 /// An `Option` whose `None` is represented by zero for every `T`.
@@ -37,7 +42,9 @@ impl<T> Maybe<T> {
     }
 }
 
+/// Everything that the runner shares with its handles, except the call slots.
 pub(super) struct Shared<S> {
+    /// The replicated state, while the node runs.
     pub(super) state: RefCell<Maybe<S>>,
     pub(super) status: Cell<Maybe<Status>>,
     pub(super) is_voter: Cell<bool>,
@@ -45,7 +52,8 @@ pub(super) struct Shared<S> {
     pub(super) is_majority_lost: Cell<bool>,
     /// Whether a read or a command has succeeded since the start, and since the last expiry.
     pub(super) is_current: Cell<bool>,
-    /// Whether [`Event::NotCurrent`] is due. It stays out of `events`, which `next_event` drains.
+    /// Whether [`Event::NotCurrent`] is due. That event is not queued in `events`, because
+    /// `next_event` must not return it.
     pub(super) has_expired: Cell<bool>,
     pub(super) is_group_updated: Cell<bool>,
     /// The version to which the bootloader can revert.
@@ -54,19 +62,20 @@ pub(super) struct Shared<S> {
     pub(super) wear: Cell<Maybe<Wear>>,
     /// `SNAPSHOT`, once there is a runner.
     pub(super) snapshot_bytes_max: Cell<usize>,
-    /// The first command that could not be applied, or zero.
+    /// The index of the first command that could not be applied, or zero.
     pub(super) skipped: Cell<LogIndex>,
     /// Whether the last `run` has returned an error.
     pub(super) has_failed: Cell<bool>,
     /// Whether a handle has asked `run` to return.
     pub(super) must_stop: Cell<bool>,
-    /// The ticket of the latest call, and that of the oldest call waiting for a slot (zero if
-    /// none).
+    /// The ticket number of the latest call.
     pub(super) latest_ticket: Cell<u64>,
+    /// The ticket number of the oldest call that waits for a slot, or zero.
     pub(super) first_ticket: Cell<u64>,
     /// Whether a call or the storage has work for the node.
     has_work: Cell<bool>,
     events: RefCell<Deque<Event, EVENTS>>,
+    /// The wakers of the runner's task, and of the tasks that wait on a handle.
     runner: Cell<Option<Waker>>,
     callers: [Cell<Option<Waker>>; WAITING_TASKS],
 }
@@ -102,7 +111,7 @@ impl<S: StateMachine> Shared<S> {
         Some(self.skipped.get()).filter(|index| *index != LogIndex::ZERO)
     }
 
-    /// Sets a flag that callers may wait for.
+    /// Sets a flag that callers may wait for, and wakes them if it has changed.
     #[inline(never)]
     pub(super) fn publish(&self, flag: &Cell<bool>, value: bool) {
         if flag.replace(value) != value {
@@ -110,7 +119,7 @@ impl<S: StateMachine> Shared<S> {
         }
     }
 
-    /// Ends `is_current`. The runner's next turn issues a read.
+    /// Clears `is_current`. The runner's next turn issues a read, whose success sets it again.
     #[inline(never)]
     pub(super) fn expire(&self) {
         if self.is_current.replace(false) {
@@ -124,15 +133,15 @@ impl<S: StateMachine> Shared<S> {
     /// Publishes the wear of the flash, and reports an event if the number of bad pages has grown.
     pub(super) fn note_wear(&self, wear: Option<Wear>) {
         let Some(wear) = wear else { return };
-        let known = self.wear.replace(Maybe::Some(wear)).into_option();
-        if wear.bad_pages > known.map_or(0, |known| known.bad_pages) {
+        let previous = self.wear.replace(Maybe::Some(wear)).into_option();
+        if wear.bad_pages > previous.map_or(0, |previous| previous.bad_pages) {
             self.report(Event::FlashWorn(wear));
         }
     }
 
     pub(super) fn register_runner(&self, waker: &Waker) {
-        let known = self.runner.take().filter(|known| known.will_wake(waker));
-        self.runner.set(known.or_else(|| Some(waker.clone())));
+        let registered = self.runner.take().filter(|old| old.will_wake(waker));
+        self.runner.set(registered.or_else(|| Some(waker.clone())));
     }
 
     #[inline(never)]
@@ -145,20 +154,23 @@ impl<S: StateMachine> Shared<S> {
         self.has_work.replace(false)
     }
 
-    /// The slots fill from the front, and are emptied together.
+    /// Registers a task for the next `wake_callers`. The waker slots fill from the front, and are
+    /// emptied together.
     #[inline(never)]
     pub(super) fn register_caller(&self, waker: &Waker) {
         for slot in &self.callers {
             // A cloned waker may fail `will_wake`, so the search must stop at the first empty slot.
-            let Some(known) = slot.take() else {
+            let Some(registered) = slot.take() else {
                 return slot.set(Some(waker.clone()));
             };
-            let is_registered = known.will_wake(waker);
-            slot.set(Some(known));
+            let is_registered = registered.will_wake(waker);
+            slot.set(Some(registered));
             if is_registered {
                 return;
             }
         }
+
+        // All slots are taken. Waking their tasks frees them, and loses no wake-up.
         self.wake_callers();
         self.callers[0].set(Some(waker.clone()));
     }
@@ -175,6 +187,8 @@ impl<S: StateMachine> Shared<S> {
     pub(super) fn report(&self, event: Event) {
         log(event);
         if let Ok(mut events) = self.events.try_borrow_mut() {
+            // A full queue loses its oldest event. If that is the removal, it overwrites the second
+            // oldest.
             if events.is_full()
                 && let Some(Event::Raft(raft_core::Event::Removed)) = events.pop_front()
                 && let Some(next) = events.front_mut()
@@ -200,19 +214,21 @@ fn log(event: Event) {
     tracing::info!(?event);
 }
 
+/// The progress of the call in a slot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Stage {
     Free,
-    /// It waits for the runner's next turn.
+    /// The call waits for the runner's next turn.
     Queued,
-    /// It had no effect, and is submitted again after a pause.
+    /// The call had no effect, and is submitted again after a pause.
     Refused,
-    /// The node is processing it.
+    /// The node is processing the call.
     Submitted,
-    /// The node is processing it, but the caller has dropped its future.
+    /// The node is processing the call, but no caller waits for it, as after a dropped future. The
+    /// slot is freed when the outcome arrives.
     Abandoned,
-    /// It has its result, or a read may look at the state.
+    /// The call has its result. For a read, the caller may now look at the state.
     Done,
 }
 
@@ -222,7 +238,8 @@ pub(super) enum Kind {
     Command,
     #[cfg(feature = "reads")]
     Read,
-    /// The runner handles it instead of the node, so it is never [`Stage::Submitted`].
+    /// A removal or a leadership transfer. The runner handles it instead of the node, so it is
+    /// never [`Stage::Submitted`].
     Membership(Request),
 }
 
@@ -237,6 +254,7 @@ pub(super) struct Call<A, B: ?Sized = [u8]> {
     pub(super) stage: Cell<Stage>,
     pub(super) kind: Cell<Kind>,
     pub(super) result: Cell<Maybe<Result<A, CallError>>>,
+    /// The length of the encoded command at the front of `command`.
     pub(super) command_bytes: Cell<usize>,
     pub(super) command: RefCell<B>,
 }
@@ -263,8 +281,8 @@ impl<A> Call<A> {
         self.result.set(result);
     }
 
-    /// Handles a stop of the node. It restarts from an older state, so a read must be submitted
-    /// again.
+    /// Handles a stop of the node. A submitted command gets an unknown outcome. The node restarts
+    /// from an older state, so even a finished read must be submitted again.
     pub(super) fn interrupt(&self) {
         match (self.stage.get(), self.kind.get().is_read()) {
             (Stage::Free | Stage::Queued, _) | (Stage::Done, false) => {}
@@ -277,7 +295,8 @@ impl<A> Call<A> {
         }
     }
 
-    /// Makes the client that the node holds while the call is in flight.
+    /// Marks the call as submitted, and returns the client that the node holds while the call is in
+    /// flight.
     pub(super) fn submit(&self) -> Option<Client<'_, A>> {
         let command = self.command.try_borrow().ok()?;
         self.stage.set(Stage::Submitted);
@@ -288,6 +307,7 @@ impl<A> Call<A> {
     }
 }
 
+/// A submitted call, as the node sees it: the encoded command, and the slot for its outcome.
 pub(super) struct Client<'a, A> {
     pub(super) call: &'a Call<A>,
     command: Ref<'a, [u8]>,

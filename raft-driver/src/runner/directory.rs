@@ -13,8 +13,8 @@ use crate::Stored;
 
 const FILE: &str = "runner-journal";
 
-/// Storage in a data directory such as [`node_io::Folder`], for a host that joins a group of boards.
-/// Each write blocks the runner's thread until it is synced.
+/// Storage in a data directory such as [`node_io::Folder`], for a host that joins a group of
+/// boards. Each write blocks the runner's thread until it is synced.
 pub struct InDirectory<D>(pub D);
 
 opaque!([D] InDirectory<D>, "InDirectory");
@@ -44,14 +44,17 @@ impl<D: Directory> Open<Error> for InDirectory<D> {
             each(record);
             rest = later;
         }
+
         let directory = &mut self.0;
-        // After a crash, the last replacement may be visible without being durable.
+        // After a crash, the last replacement may be visible without being durable, so store the
+        // file again.
         file::store(directory, FILE, &bytes)?;
         Ok(sealed::File { directory, bytes })
     }
 }
 
 mod sealed {
+    /// An open journal, with a copy of the file's content.
     pub struct File<'a> {
         pub(super) directory: &'a mut dyn super::Directory,
         pub(super) bytes: super::Vec<u8>,
@@ -73,6 +76,7 @@ impl Records<Error> for sealed::File<'_> {
     }
 }
 
+/// Appends one record, made of these parts, with its length prefix.
 fn push(bytes: &mut Vec<u8>, parts: &[&[u8]]) -> Result<(), Error> {
     let record = parts.concat();
     let len = u32::try_from(record.len()).map_err(|_| Error::Misuse("WINDOW exceeds 4 GiB"))?;

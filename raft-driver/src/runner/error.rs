@@ -56,7 +56,7 @@ impl fmt::Display for CallError {
 impl core::error::Error for CallError {}
 
 /// Why a runner has stopped. `D` is the error of its storage, and `L` that of its link's driver.
-/// Nothing that it has acknowledged is lost.
+/// No acknowledged data is lost.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -73,25 +73,25 @@ pub enum Error<D, L> {
     /// copy, or two nodes have this id. The storage is marked, so every start returns this error
     /// until [`forget`](super::Runner::forget) is called.
     ///
-    /// A sole seed also gets it if it was erased, has started a second group, and hears the leader
-    /// of the first. Add the other members to its seeds before you call `forget`.
+    /// A sole seed also gets this error if it was erased, has started a second group, and hears the
+    /// leader of the first. Add the other members to its seeds before you call `forget`.
     RolledBack,
     /// The link has failed permanently, or does not fit the settings. [`links::Error::StartReused`]
-    /// that two running nodes have this id. Either of them may be the one that stops.
+    /// means that two running nodes have this id. Either of them may be the one that stops.
     Link(links::Error<L>),
     /// The node has stopped or did not start.
     Node(Failure<()>),
-    /// The stored snapshot is longer than `SNAPSHOT`. Raise that.
+    /// The stored snapshot is longer than `SNAPSHOT`. Raise `SNAPSHOT`.
     SnapshotTooLarge {
-        /// Its length.
+        /// The snapshot's length.
         bytes: usize,
     },
-    /// The state cannot be read from its snapshot. Install firmware of the version that wrote it or a
-    /// later one, implement `upgrade`, or simplify the state's type.
+    /// The state cannot be read from its snapshot. Install firmware of the version that wrote it or
+    /// a later one, implement `upgrade`, or simplify the state's type.
     UnreadableState,
     /// A committed command cannot be read. Update this node's firmware.
     UnreadableCommand {
-        /// Its position in the log.
+        /// The command's index in the log.
         index: LogIndex,
     },
     /// Another board has joined under this id since this one was last a member. If that board is
@@ -100,18 +100,18 @@ pub enum Error<D, L> {
     Superseded,
     /// The range of the flash is too small for `WINDOW` and `SNAPSHOT`. Nothing was written.
     RangeTooSmall {
-        /// The length that it needs.
+        /// The length that the range needs.
         bytes_min: usize,
     },
-    /// The link carries less than `FRAME` bytes. Lower `FRAME` on all nodes, or put the `Fragmented`
-    /// of [`links`] on top of the link.
+    /// The link carries less than `FRAME` bytes. Lower `FRAME` on all nodes, or put the
+    /// `Fragmented` of [`links`] on top of the link.
     LinkTooShort {
-        /// The longest message that it carries.
+        /// The longest message that the link carries.
         bytes_max: usize,
     },
     /// The firmware [is on trial](super::Settings::on_trial), and `downgrade` gives no state of the
     /// previous version that fits `SNAPSHOT` and that `upgrade` reads. The journal keeps the old
-    /// format, so revert, and correct the two.
+    /// format, so revert, and correct `downgrade` and `upgrade`.
     NoDowngrade,
     /// [`Handle::stop`](super::Handle::stop) was called.
     Stopped,
@@ -121,6 +121,7 @@ impl<D, L> From<Failure<()>> for Error<D, L> {
     fn from(failure: Failure<()>) -> Self {
         match failure {
             Failure::Snapshot => Self::UnreadableState,
+            // The runner's disk adapter has no other error than a failed downgrade.
             Failure::Disk(()) => Self::NoDowngrade,
             failure => Self::Node(failure),
         }
@@ -192,7 +193,8 @@ impl<D: fmt::Display, L: fmt::Debug> fmt::Display for Error<D, L> {
 // Drivers' errors need only `Debug`, so they cannot be a `source`.
 impl<D: fmt::Debug + fmt::Display, L: fmt::Debug> core::error::Error for Error<D, L> {}
 
-/// Something that does not stop the node, from [`next_any_event`](super::Handle::next_any_event).
+/// A change or a problem that does not stop the node, from
+/// [`next_any_event`](super::Handle::next_any_event).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -216,15 +218,16 @@ pub enum Event {
     /// This node knows no group yet, and has not heard from this seed. Bootstrapping a group needs
     /// every seed. It is reported at most once in 20 election timeouts for each seed.
     WaitingForSeed {
-        /// The seed.
+        /// The seed that has not been heard.
         seed: NodeId,
     },
-    /// This node leads, and cannot add a newcomer or give it a vote. It is reported after 4 election
-    /// timeouts, and then at most once in 20. The newcomer keeps asking.
+    /// This node leads, and cannot add a newcomer or give it a vote. It is reported after 4
+    /// election timeouts, and then at most once in 20. The newcomer keeps asking.
     AdmissionRefused {
-        /// The newcomer.
+        /// The node that asks to join.
         node: NodeId,
-        /// If there are too many members, remove a dead one or raise `MEMBERS` on all nodes.
+        /// Why the leader refuses. If there are too many members, remove a dead one or raise
+        /// `MEMBERS` on all nodes.
         reason: ChangeError,
     },
     /// The flash has a bad page, which the journal now skips. Nothing is lost, but plan to replace
@@ -234,8 +237,8 @@ pub enum Event {
     /// in [`CallError::Unknown`].
     FlashFailed,
     /// The firmware [is on trial](super::Settings::on_trial), but stores a snapshot that the
-    /// previous one cannot read: its leader sent it, or `downgrade` would lose a field. Confirm the
-    /// update, or erase the journal after a revert.
+    /// previous firmware cannot read: the leader sent that snapshot, or `downgrade` would lose a
+    /// field. Confirm the update, or erase the journal after a revert.
     CannotRevert,
     /// `is_current` has become false, though it may be true again by now. Only
     /// [`next_any_event`](super::Handle::next_any_event) returns this event.

@@ -1,4 +1,4 @@
-//! Ends [`is_current`](super::Handle::is_current) when this node may be falling behind.
+//! Clears [`is_current`](super::Handle::is_current) when this node may be falling behind.
 //!
 //! A follower notices by itself that its leader has changed or fallen silent. It cannot notice that
 //! the leader does not hear it, because it then gets only empty appends, as in an idle group. So
@@ -10,7 +10,7 @@
 //! ```
 //!
 //! A late or needless notice costs one read, after which the member is current again. Commit
-//! 639d299d neither sends nor reads it. A quiescent node makes no checks.
+//! 639d299d neither sends nor reads the notice. A quiescent node makes no checks.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -21,12 +21,15 @@ use super::calls::Shared;
 use super::membership::Raft;
 use super::outbox::Outbox;
 
+/// The notice to a member that is behind.
 const BEHIND: u8 = 14;
 /// The interval between two checks, in election timeouts.
 const CHECK_INTERVAL: u64 = 2;
 
+/// The state of the periodic check, on a leader or a follower.
 pub(super) struct Freshness {
     election_timeout: Duration,
+    /// The leader in the previous turn.
     leader: Option<NodeId>,
     /// The time of the previous check, and the commit index then.
     checked: Option<(Instant, LogIndex)>,
@@ -47,7 +50,8 @@ impl Freshness {
         }
     }
 
-    /// Call it after the node has handled this turn's message.
+    /// Handles a notice or a change of leader, and makes the periodic check if it is due. Call it
+    /// after the node has handled this turn's message.
     #[inline(never)]
     pub(super) fn turn<S: StateMachine, const MEMBERS: usize>(
         &mut self,
@@ -63,10 +67,12 @@ impl Freshness {
         self.wake_at = None;
 
         let previous = core::mem::replace(&mut self.leader, leader);
-        let has_lost_leader = leader.is_none() || previous.is_some_and(|it| Some(it) != leader);
+        let has_lost_leader = leader.is_none() || previous.is_some_and(|old| Some(old) != leader);
         if has_lost_leader || matches!(from_leader, Some((_, [BEHIND, ..]))) {
             shared.expire();
         }
+        // Silence means nothing during an election or quiescence, so the interval starts again
+        // afterwards.
         if has_lost_leader || raft.is_quiet() {
             self.checked = None;
             return;
@@ -91,12 +97,17 @@ impl Freshness {
             self.is_leader_heard = false;
             due = now.saturating_add(interval);
         }
+
+        // A follower that is not current has nothing to clear, and a leader wakes up for its
+        // heartbeats.
         if !raft.is_leader() && shared.is_current.get() {
             self.wake_at = Some(due);
         }
     }
 }
 
+/// Sends the notice to each member that has not answered since `since`, or lacks an entry up to
+/// `commit`.
 fn notify_lagging<const MEMBERS: usize>(
     raft: &Raft<'_, MEMBERS>,
     since: Instant,

@@ -15,9 +15,9 @@ use super::{CallError, Event, StateMachine, opaque};
 /// Executes commands and reads the state, at any member. It is `Copy`, and stays on the runner's
 /// executor.
 ///
-/// Two calls are in flight at a time, and others wait in turn. Calls also wait while the runner has not
-/// started or no leader is known, so add a timeout where that matters. Every future can be dropped at
-/// any point. Up to eight tasks can wait on a node; more keep the CPU awake.
+/// Two calls are in flight at a time, and others wait in turn. Calls also wait while the runner has
+/// not started or no leader is known, so add a timeout where that matters. Every future can be
+/// dropped at any point. Up to eight tasks can wait on a node; more keep the CPU awake.
 pub struct Handle<'a, S: StateMachine> {
     pub(super) shared: &'a Shared<S>,
     pub(super) calls: [&'a Call<S::Answer>; CALLS],
@@ -41,6 +41,8 @@ struct Claim<'a, S: StateMachine> {
 
 impl<S: StateMachine> Drop for Claim<'_, S> {
     fn drop(&mut self) {
+        // The node still holds a submitted call, so its slot cannot be reused until the outcome
+        // arrives.
         self.call.stage.set(match self.call.stage.get() {
             Stage::Submitted | Stage::Abandoned => Stage::Abandoned,
             Stage::Free | Stage::Queued | Stage::Refused | Stage::Done => Stage::Free,
@@ -49,14 +51,18 @@ impl<S: StateMachine> Drop for Claim<'_, S> {
     }
 }
 
-/// A position in the queue for a slot.
-struct Ticket<'a, S: StateMachine>(&'a Shared<S>, u64);
+/// A caller's position in the queue for a slot. Lower numbers go first.
+struct Ticket<'a, S: StateMachine> {
+    shared: &'a Shared<S>,
+    number: u64,
+}
 
 impl<S: StateMachine> Drop for Ticket<'_, S> {
     fn drop(&mut self) {
-        if self.0.first_ticket.get() == self.1 {
-            self.0.first_ticket.set(0);
-            self.0.wake_callers();
+        // The queue is not stored. The other callers wake up, and the oldest becomes the first.
+        if self.shared.first_ticket.get() == self.number {
+            self.shared.first_ticket.set(0);
+            self.shared.wake_callers();
         }
     }
 }
@@ -64,8 +70,8 @@ impl<S: StateMachine> Drop for Ticket<'_, S> {
 impl<'a, S: StateMachine> Handle<'a, S> {
     /// Replicates a command, and returns the answer once this node has applied it.
     ///
-    /// It tries again only after attempts that certainly had no effect, so the command takes effect
-    /// at most once. If the future is dropped, the command may take effect or not.
+    /// The runner retries only after attempts that certainly had no effect, so the command takes
+    /// effect at most once. If the future is dropped, the command may take effect or not.
     ///
     /// # Errors
     ///
@@ -100,15 +106,15 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     /// # Errors
     ///
     /// [`CallError::NotAMember`], [`CallError::NoOtherVoter`], [`CallError::Stopped`].
-    /// [`CallError::Unknown`] after 16 election timeouts: there is no leader, or it refuses because
-    /// no majority of the remaining voters answers. It is safe to call again.
+    /// [`CallError::Unknown`] after 16 election timeouts: there is no leader, or the leader refuses
+    /// because no majority of the remaining voters answers. It is safe to call again.
     pub async fn remove_member(&self, node: NodeId) -> Result<(), CallError> {
         self.request(Goal::Remove(node, None)).await
     }
 
-    /// If this node leads, transfers leadership to the voter that has answered last, and returns
-    /// once another node leads. Call it before an update or a shutdown, to spare the group an
-    /// election timeout. At a follower it returns at once.
+    /// If this node leads, transfers leadership to the voter that has answered most recently, and
+    /// returns once another node leads. Call it before an update or a shutdown, to spare the group
+    /// an election timeout. At a follower it returns at once.
     ///
     /// # Errors
     ///
@@ -118,22 +124,27 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.request(Goal::Transfer).await
     }
 
+    /// Has the runner pursue a removal or a transfer, and waits for the result.
     async fn request(&self, goal: Goal) -> Result<(), CallError> {
         let claim = self.claim_in_turn().await;
-        let (call, untried) = (claim.call, Kind::Membership(Request::new(goal)));
+        let call = claim.call;
+        let untried = Kind::Membership(Request::new(goal));
         call.kind.set(untried);
+
         match self.outcome(call).await {
             Ok(()) => match call.result.replace(Maybe::None) {
                 Maybe::Some(Err(error)) => Err(error),
                 Maybe::Some(Ok(_)) | Maybe::None => Ok(()),
             },
+            // The node has stopped. Only a request that the runner has not touched is known to have
+            // had no effect.
             Err(error) if call.kind.get() == untried => Err(error),
             Err(_) => Err(CallError::Unknown),
         }
     }
 
-    /// Looks at this node's copy of the state, which may be stale. After a restart it is that of the
-    /// last snapshot for a moment. Returns `None` while the node is not running.
+    /// Looks at this node's copy of the state, which may be stale. For a moment after a restart, it
+    /// is the state of the last snapshot. Returns `None` while the node is not running.
     pub fn peek<R>(&self, look: impl FnOnce(&S) -> R) -> Option<R> {
         match &*self.shared.state.try_borrow().ok()? {
             Maybe::Some(state) => Some(look(state)),
@@ -156,14 +167,15 @@ impl<'a, S: StateMachine> Handle<'a, S> {
             .await
     }
 
-    /// Whether this node has caught up with a leader, and keeps up with it. It is false after a start
-    /// and during an election. It ends within four election timeouts once the node does not hear its
-    /// leader, is not heard, or falls behind; the leader repeats a lost notice after two more. On a
-    /// leader that is cut off, it ends when that leader steps down.
+    /// Whether this node has caught up with a leader, and keeps up with it. It is false after a
+    /// start and during an election. It becomes false within four election timeouts once the node
+    /// does not hear its leader, is not heard, or falls behind; the leader repeats a lost notice
+    /// after two more. On a leader that is cut off, it becomes false when that leader steps down.
     /// [`wait_for`](Self::wait_for) looks again when it changes.
     ///
-    /// A quiescent node sends and expects nothing, so there it means that the node was current when
-    /// it fell asleep. [`read`](Self::read) finds out whether it still is. Feature `reads`.
+    /// A quiescent node sends and expects nothing, so for such a node `true` means that it was
+    /// current when it became quiescent. [`read`](Self::read) finds out whether it still is.
+    /// Feature `reads`.
     #[cfg(feature = "reads")]
     #[must_use]
     pub fn is_current(&self) -> bool {
@@ -182,8 +194,8 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     }
 
     /// Whether this node votes, and knows that the latest change of members is committed. A new or
-    /// erased board shows the state earlier, so wait for this before you take another board out.
-    /// [`wait_for`](Self::wait_for) looks again when it changes.
+    /// erased board has the state before it can vote, so wait for this before you take another
+    /// board out. [`wait_for`](Self::wait_for) looks again when it changes.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.shared.is_voter.get()
@@ -218,9 +230,9 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.shared.wear.get().into_option()
     }
 
-    /// Waits for the next event. Four are kept: the latest, and this node's removal until it is
-    /// taken. [`Event::NotCurrent`] is kept beside them. Each goes to one caller. They are also
-    /// logged: through `defmt` on a board, and through `tracing` with `std`.
+    /// Waits for the next event. The latest four are kept, but this node's removal stays among them
+    /// until it is taken. [`Event::NotCurrent`] is kept separately. Each event goes to one caller.
+    /// Events are also logged: through `defmt` on a board, and through `tracing` with `std`.
     pub async fn next_any_event(&self) -> Event {
         let expiry = || self.shared.has_expired.take().then_some(Event::NotCurrent);
         self.until(|| self.shared.take_event().or_else(expiry))
@@ -232,6 +244,7 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.until(|| self.shared.take_event()).await
     }
 
+    /// Calls `check` now and whenever the callers are woken, until it returns a value.
     fn until<R>(&self, mut check: impl FnMut() -> Option<R>) -> impl Future<Output = R> {
         poll_fn(move |context| match check() {
             Some(value) => Poll::Ready(value),
@@ -242,22 +255,25 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         })
     }
 
-    /// The oldest caller goes first. Otherwise a task that calls in a loop would keep its slot.
+    /// Waits for a free call slot. The oldest caller goes first. Otherwise a task that calls in a
+    /// loop would keep its slot.
     fn claim_in_turn(&self) -> impl Future<Output = Claim<'a, S>> {
         let shared = self.shared;
         let number = shared.latest_ticket.get().wrapping_add(1);
         shared.latest_ticket.set(number);
-        let ticket = Ticket(shared, number);
+        let ticket = Ticket { shared, number };
         self.until(move || self.claim(&ticket))
     }
 
-    /// The runner sees the slot only at the caller's next `await`, by which time it is filled in.
+    /// Takes a free slot, unless an older caller waits. The slot is queued before it is filled in,
+    /// which is safe because the runner sees it only at the caller's next `await`.
     #[inline(never)]
     fn claim(&self, ticket: &Ticket<'a, S>) -> Option<Claim<'a, S>> {
-        if (1..ticket.1).contains(&self.shared.first_ticket.get()) {
+        if (1..ticket.number).contains(&self.shared.first_ticket.get()) {
             return None;
         }
-        self.shared.first_ticket.set(ticket.1);
+        self.shared.first_ticket.set(ticket.number);
+
         let mut calls = self.calls.into_iter();
         let call = calls.find(|call| call.stage.get() == Stage::Free)?;
         call.stage.set(Stage::Queued);
@@ -266,9 +282,11 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         Some(Claim { shared, call })
     }
 
-    /// It yields at least once, so that a loop of calls to a stopped node starves no other task.
+    /// Waits until the call is done, or the runner has failed. Before it fails, the future yields
+    /// at least once, so that a loop of calls to a stopped node starves no other task.
     fn outcome(&self, call: &Call<S::Answer>) -> impl Future<Output = Result<(), CallError>> {
-        let (shared, mut has_yielded) = (self.shared, false);
+        let shared = self.shared;
+        let mut has_yielded = false;
         poll_fn(move |context| {
             if call.stage.get() == Stage::Done {
                 return Poll::Ready(Ok(()));

@@ -20,14 +20,17 @@ use super::storage::{Open, Records};
 use super::{CallError, Handle, Runner, StateMachine, Storage};
 use crate::Stored;
 
+/// How far the retirement of the old key has come on this node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum OldKey {
     /// The mark is stored, or there is no old key.
     Retired,
+    /// Frames are sent with the old key, and accepted with either key.
     InUse,
     /// The old key is already refused, but the rewrite that stores the mark is not requested yet.
     Refused,
+    /// The old key is refused, and the rewrite that stores the mark is requested.
     Storing,
 }
 
@@ -47,14 +50,16 @@ impl<S: StateMachine> Handle<'_, S> {
         Ok(())
     }
 
-    /// Whether this node refuses [the old key](Runner::with_old_key), and will after a reset. It is
-    /// true without an old key. [`wait_for`](Self::wait_for) looks again when it changes.
+    /// Whether this node refuses [the old key](Runner::with_old_key), and will still refuse it
+    /// after a reset. It is true without an old key. [`wait_for`](Self::wait_for) looks again when
+    /// it changes.
     #[must_use]
     pub fn is_old_key_retired(&self) -> bool {
         self.shared.old_key.get() == OldKey::Retired
     }
 }
 
+/// Starts refusing the old key, and wakes the runner to store the mark.
 fn retire<S: StateMachine>(shared: &Shared<S>) {
     if shared.old_key.get() == OldKey::InUse {
         shared.old_key.set(OldKey::Refused);
@@ -112,19 +117,25 @@ impl<
         FRAME,
         MEMBERS,
     > {
-        let (shared, node, key) = (self.handle.shared, self.settings.node, self.settings.key);
+        let shared = self.handle.shared;
+        let node = self.settings.node;
+        let key = self.settings.key;
         let rotation = Rotation::new(node, key, old_key);
-        // The last bytes of an authentication tag reveal nothing about the key.
+
+        // The fingerprint of the new key is the end of an authentication tag, which reveals nothing
+        // about the key.
         let [.., a, b, c, d] = rotation.notice(node).unwrap_or_default();
         let mark = StartRecord {
             number: u32::from_le_bytes([a, b, c, d]),
             is_rolled_back: false,
         };
+
         let rotation = (key != old_key).then_some(rotation);
         shared.old_key.set(match rotation {
             Some(_) => OldKey::InUse,
             None => OldKey::Retired,
         });
+
         Runner {
             settings: self.settings,
             starts: self.starts,
@@ -146,10 +157,14 @@ impl<
     }
 }
 
+/// Wraps a link, and translates frames between the keys. The sealed link above it knows only the
+/// new key.
 struct Rotating<'a, L, S, const FRAME: usize> {
     inner: L,
     shared: &'a Shared<S>,
+    /// `None` if the two keys are equal.
     rotation: Option<Rotation>,
+    /// The copy of an outgoing frame that is sealed again with the old key.
     frame: [u8; FRAME],
 }
 
@@ -185,14 +200,18 @@ impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, F
         let (Some(rotation), Some(frame)) = (&self.rotation, buffer.get_mut(..len)) else {
             return Ok((from, len));
         };
+
         let is_in_use = self.shared.old_key.get() == OldKey::InUse;
         if !rotation.translate_incoming(from, frame) {
+            // The frame does not have the old key. If it has the new one, its sender has retired
+            // the old key, and this node follows.
             if is_in_use && rotation.has_new_key(from, frame) {
                 retire(self.shared);
             }
         } else if !is_in_use {
-            // The sender may be a member that was offline. An attacker with the old key can claim
-            // any id, so a failure to send is not reported.
+            // The frame has the retired key. Its sender may be a member that was offline, so tell
+            // it about the retirement. An attacker with the old key can claim any id, so a failure
+            // to send is not reported.
             if let Some(notice) = rotation.notice(from) {
                 let _ = self.inner.send(from, &notice).await;
             }
@@ -260,12 +279,15 @@ impl<E, J: Records<E>, S: StateMachine> Records<E> for Marked<'_, J, S> {
         let is_marked = self.shared.old_key.get() != OldKey::InUse;
         let mark = [self.mark.as_slice()];
         let mut all = heapless::Vec::<&[&[u8]], 4>::from_array([&mark]);
-        let stored = match is_marked {
-            false => records,
-            true if all.extend_from_slice(records).is_ok() => &all,
-            true => return Ok(Stored::Full),
+        let records = if !is_marked {
+            records
+        } else if all.extend_from_slice(records).is_ok() {
+            all.as_slice()
+        } else {
+            return Ok(Stored::Full);
         };
-        let stored = self.inner.rewrite(stored).await?;
+
+        let stored = self.inner.rewrite(records).await?;
         if is_marked && stored == Stored::Done(()) {
             self.shared.old_key.set(OldKey::Retired);
             self.shared.wake_callers();

@@ -7,7 +7,7 @@
 //! 9  group 8  node 8  incarnation 4      little endian
 //! ```
 //!
-//! It names the incarnation, so a late copy cannot remove a board that has joined again.
+//! The message names the incarnation, so a late copy cannot remove a board that has joined again.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -20,17 +20,22 @@ use crate::message::DriverMessage;
 
 pub(super) type Raft<'a, const MEMBERS: usize> = raft_core::Raft<&'a mut [u8], MEMBERS>;
 
+/// The first byte of a request for a removal.
 const REMOVE: u8 = 9;
-/// Four attempts take an election timeout.
+/// The attempts after which a request ends with an unknown outcome. Four attempts take an election
+/// timeout.
 const ATTEMPTS_MAX: u8 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Goal {
-    /// The incarnation is known once the node was found among the members.
+    /// Remove the member with this id. Its incarnation is filled in once the id is found in the
+    /// configuration.
     Remove(NodeId, Option<Incarnation>),
+    /// Transfer leadership away from this node.
     Transfer,
 }
 
+/// A goal, and the progress towards it. It is kept in the caller's slot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Request {
     goal: Goal,
@@ -49,19 +54,24 @@ impl Request {
         }
     }
 
-    /// The result, if there is one yet.
+    /// Checks whether the request has ended, and returns its result if so.
     pub(super) fn result<const MEMBERS: usize>(
         &mut self,
         raft: Option<&Raft<'_, MEMBERS>>,
     ) -> Option<Result<(), CallError>> {
         let expiry = (self.attempts >= ATTEMPTS_MAX).then_some(Err(CallError::Unknown));
         let Some(raft) = raft else {
+            // A node that knows no group does not lead, so it has nothing to transfer.
             return (self.goal == Goal::Transfer).then_some(Ok(())).or(expiry);
         };
+
         let own = raft.identity().node;
+        // The node that gives up its role, if any. Another voter must be there to take over.
         let needs_voter_besides = match &mut self.goal {
             Goal::Transfer if raft.is_leader() => Some(own),
+            // This node did not lead in the first place, or its successor is elected.
             Goal::Transfer if self.attempts == 0 || raft.leader().is_some() => return Some(Ok(())),
+            // This node has stepped down, and the election is still running.
             Goal::Transfer => None,
             Goal::Remove(node, known) => {
                 let found = incarnation(raft, *node);
@@ -72,11 +82,13 @@ impl Request {
                     raft.members().next().is_some() && raft.configuration_index() <= raft.commit();
                 match *known {
                     None if is_committed => return Some(Err(CallError::NotAMember)),
+                    // The incarnation is gone, even if a new one has taken its id.
                     Some(_) if is_committed && found != *known => return Some(Ok(())),
                     _ => found.map(|_| *node),
                 }
             }
         };
+
         if needs_voter_besides.is_some_and(|node| best_voter(raft, node).is_none()) {
             return Some(Err(CallError::NoOtherVoter));
         }
@@ -93,16 +105,19 @@ impl Request {
         self.attempts = self.attempts.saturating_add(1);
         let Some(raft) = raft else { return };
         if cfg!(feature = "quiet") && raft.is_quiet() {
-            // The dead board may have been the leader.
+            // The dead board may have been the leader, and a quiescent group would not elect
+            // another.
             let _ = raft.wake(now);
         }
+
         let own = raft.identity().node;
         match (self.goal, raft.leader()) {
             (Goal::Remove(node, Some(known)), Some(leader)) => {
                 let message = encode(raft.group(), Identity::new(node, known));
-                match leader == own {
-                    true => handle(raft, now, &message),
-                    false => outbox.push(leader, &message).unwrap_or(()),
+                if leader == own {
+                    handle(raft, now, &message);
+                } else {
+                    let _ = outbox.push(leader, &message);
                 }
             }
             (Goal::Transfer, _) if raft.transferring_to().is_none() => {
@@ -139,13 +154,16 @@ pub(super) fn check_growth<const MEMBERS: usize>(
     held: &mut usize,
 ) -> Result<(), ChangeError> {
     let members = raft.members().count();
-    let asks = matches!(
+    // A message with the stamp zero only wakes its receiver.
+    let is_admission_request = matches!(
         DriverMessage::read(message),
         Some(DriverMessage::Newcomer { stamp: 1.., .. })
     );
-    if !raft.is_leader() || asks && incarnation(raft, from).is_some() {
+
+    // A request from an id that the configuration already has does not grow the group.
+    if !raft.is_leader() || is_admission_request && incarnation(raft, from).is_some() {
         *held = members;
-    } else if asks && members >= assumed.max(*held) && members < MEMBERS {
+    } else if is_admission_request && members >= assumed.max(*held) && members < MEMBERS {
         for seat in raft.members() {
             if seat.standing != Standing::Learner && raft.capacity(seat.identity.node).is_none() {
                 return Err(ChangeError::Stranger(seat.identity.node));
@@ -155,6 +173,7 @@ pub(super) fn check_growth<const MEMBERS: usize>(
     Ok(())
 }
 
+/// The incarnation that the configuration has for this id, if the id is a member.
 #[inline(never)]
 pub(super) fn incarnation<const N: usize>(raft: &Raft<'_, N>, node: NodeId) -> Option<Incarnation> {
     let seat = raft.members().find(|seat| seat.identity.node == node)?;
@@ -171,9 +190,13 @@ pub(super) fn is_left_out<const N: usize>(raft: &Raft<'_, N>) -> bool {
 /// A voter other than `except`. The leader picks the one that responded most recently.
 #[inline(never)]
 fn best_voter<const N: usize>(raft: &Raft<'_, N>, except: NodeId) -> Option<NodeId> {
-    let voters = raft.members().filter(|it| it.standing != Standing::Learner);
-    let others = voters.map(|it| it.identity.node).filter(|it| *it != except);
-    others.max_by_key(|node| raft.progress(*node).map(|it| it.contact))
+    let voters = raft
+        .members()
+        .filter(|seat| seat.standing != Standing::Learner);
+    let others = voters
+        .map(|seat| seat.identity.node)
+        .filter(|node| *node != except);
+    others.max_by_key(|node| raft.progress(*node).map(|progress| progress.contact))
 }
 
 fn encode(group: GroupId, member: Identity) -> [u8; 21] {
@@ -209,7 +232,8 @@ mod tests {
 
     #[test]
     fn request_for_another_incarnation_or_group_removes_no_member() {
-        let (mut window, now) = ([0; 1024], Instant::from_micros(5_000_000));
+        let mut window = [0; 1024];
+        let now = Instant::from_micros(5_000_000);
         let config = raft_core::Config::builder(NodeId::new(1)).build().unwrap();
         let mut raft = Raft::<3>::found(config, &mut window, 7, Instant::ZERO).unwrap();
         let settle = |raft: &mut Raft<'_, 3>| {
@@ -222,7 +246,9 @@ mod tests {
         let member = |incarnation| Identity::new(NodeId::new(2), Incarnation::new(incarnation));
         raft.change(now, &[Change::AddLearner(member(5))]).unwrap();
         settle(&mut raft);
-        let (own, other) = (raft.group(), GroupId::new(!raft.group().value()));
+
+        let own = raft.group();
+        let other = GroupId::new(!raft.group().value());
         for (group, incarnation, members) in [(own, 4, 2), (other, 5, 2), (own, 5, 1)] {
             handle(&mut raft, now, &encode(group, member(incarnation)));
             assert_eq!(raft.members().count(), members);

@@ -63,9 +63,10 @@ impl<
     /// `device` crate, and returns whether there was one. Call it before every [`run`](Self::run).
     /// After a power cut the journal is either the old one or the new one.
     ///
-    /// `state` converts the bytes that the old `save` wrote, and `command` those of a command. Both
-    /// must be the same on all nodes, and each converted command must have its old effect. A node
-    /// without a snapshot starts from `S::default()`, which must equal the converted old default.
+    /// `state` converts the bytes that the old `save` wrote, and `command` converts the bytes of an
+    /// old command. Both functions must be the same on all nodes, and each converted command must
+    /// have its old effect. A node without a snapshot starts from `S::default()`, which must equal
+    /// the converted old default.
     ///
     /// # Errors
     ///
@@ -80,31 +81,38 @@ impl<
     ) -> Result<bool, Error<D::Error, L::DriverError>> {
         self.check_sizes()?;
         let buffers = &mut *self.buffers;
-        let (old, record) = (buffers.named.get_mut(), buffers.record.get_mut());
+        let old = buffers.base_snapshot.get_mut();
+        let record = buffers.record.get_mut();
         let mut replay = Replay::<MEMBERS>::new(&mut buffers.window, old)?;
         let each = &mut |record: &[u8]| replay.take(record);
-        let opened = self.storage.open(&mut record.room, each).await;
+        let opened = self.storage.open(&mut record.buffer, each).await;
         let mut journal = opened.map_err(Error::Storage)?;
+        // Only a runner's journal has a start number.
         if replay.is_blank || replay.start.number != 0 {
             return Ok(false);
         }
         if let Some(refusal) = replay.error {
             return Err(refusal.into());
         }
+
         let recovered = replay.recovered;
-        let (old, record, snapshot): (&Bytes, &mut Bytes, &mut Bytes) =
-            (old, record, &mut buffers.fresh);
+        let old: &Bytes = old;
+        let record: &mut Bytes = record;
+        let snapshot: &mut Bytes = &mut buffers.fresh;
         convert_state(recovered.snapshot().size, old.as_slice(), state, snapshot)
             .ok_or(Error::UnreadableState)?;
 
+        // Each converted command must fit one frame, or it could not be replicated.
         let bytes_max = FRAME - OVERHEAD_BYTES - APPEND_HEADER_BYTES - ENTRY_HEADER_BYTES;
-        let (room, snapshot) = (buffers.inbox.get_mut(..bytes_max), snapshot.as_slice());
+        let command_buffer = buffers.inbox.get_mut(..bytes_max);
+        let snapshot = snapshot.as_slice();
         let convert = &mut |old: &[u8], new: &mut [u8]| {
             let len = encode(&command(old)?, new).ok()?;
             S::decode::<S::Command>(new.get(..len)?).map(|_| len)
         };
-        let converter = (convert as _, room.unwrap_or_default());
+        let converter = (convert as _, command_buffer.unwrap_or_default());
         convert_log(self.settings.node, recovered, snapshot, converter, record)?;
+
         // Only a record that the next start can replay may replace the old ones.
         let replayed = Recovered::<_, MEMBERS>::new(buffers.window.as_mut_slice())
             .and_then(|mut recovered| recovered.replay(record.as_slice()));
@@ -112,7 +120,8 @@ impl<
 
         let start = self.starts.next(0, self.timer.now().as_micros());
         let (_, start) = start.ok_or(Error::Link(links::Error::StartExhausted))?;
-        let (start, record) = (start.encode(), [RECORD, record.as_slice()]);
+        let start = start.encode();
+        let record = [RECORD, record.as_slice()];
         let records: [&[&[u8]]; 3] = [&[&start], &[SNAPSHOT_TAG, snapshot], &record];
         match journal.rewrite(&records).await.map_err(Error::Storage)? {
             Stored::Done(()) => Ok(true),
@@ -132,6 +141,7 @@ fn convert_state<S: StateMachine>(
     if size == 0 {
         return new.put(0, &[]);
     }
+    // The stored snapshot must have the size that the log gives for it.
     (old.len() as u64 == size).then_some(())?;
     new.encode(&(S::VERSION, &convert(old)?)).ok()?;
     is_readable::<S>(new.as_slice()).then_some(())
@@ -140,18 +150,21 @@ fn convert_state<S: StateMachine>(
 /// Writes an old command's new bytes to the front of a buffer, and returns their length.
 type Convert<'c> = &'c mut dyn FnMut(&[u8], &mut [u8]) -> Option<usize>;
 
-/// Writes the full record of a replayed log. Not inlined, so that the Raft node takes stack only
-/// during this call.
+/// Writes the full record of a replayed log to `record`, with converted commands and the size and
+/// checksum of the new `snapshot`. Not inlined, so that the Raft node takes stack only during this
+/// call.
 #[inline(never)]
 fn convert_log<D, L, const MEMBERS: usize>(
     node: NodeId,
     recovered: Recovered<&mut [u8], MEMBERS>,
     snapshot: &[u8],
-    (convert, room): (Convert<'_>, &mut [u8]),
+    (convert, command_buffer): (Convert<'_>, &mut [u8]),
     record: &mut Bytes,
 ) -> Result<(), Error<D, L>> {
+    // Restore a Raft node only to have it encode its log as one full record.
     let config = Config::builder(node).build().map_err(Failure::Config)?;
-    let (mut raft, base) = (Raft::vacant(&mut []), recovered.snapshot().last.index);
+    let mut raft = Raft::vacant(&mut []);
+    let base = recovered.snapshot().last.index;
     let restored = raft.restore_in(config, recovered, base, 0, Instant::ZERO);
     restored.map_err(Failure::Restore)?;
     raft.rewrite();
@@ -160,9 +173,10 @@ fn convert_log<D, L, const MEMBERS: usize>(
     let write = raft.poll_persist().ok_or_else(damaged)?;
     let [header, configuration, head, tail] = write.record(&mut scratch);
     let header = postcard::from_bytes::<Header>(header).ok();
-    let mut header = header.filter(|it| it.is_full).ok_or_else(damaged)?;
+    let mut header = header.filter(|header| header.is_full).ok_or_else(damaged)?;
 
-    let needed = record.room.len().saturating_mul(2);
+    // Copy the configuration and the entries. Only the commands change.
+    let needed = record.buffer.len().saturating_mul(2);
     let too_long = || Failure::Restore(RestoreError::WindowTooSmall { needed });
     record.put(0, configuration).ok_or_else(too_long)?;
     let mut index = base.next();
@@ -171,18 +185,23 @@ fn convert_log<D, L, const MEMBERS: usize>(
             let split = rest.split_at_checked(ENTRY_HEADER_BYTES + entry.payload.len());
             let (bytes, later) = split.ok_or_else(damaged)?;
             let appended = if entry.kind == EntryKind::Command {
-                let payload = convert(entry.payload, room).and_then(|len| room.get(..len));
+                let payload = convert(entry.payload, command_buffer)
+                    .and_then(|len| command_buffer.get(..len));
                 let payload = payload.ok_or(Error::UnreadableCommand { index })?;
-                // The kind of a command is zero.
-                let both = u64::from(entry.id.term.value()) | (payload.len() as u64) << 32;
-                append(record, &both.to_le_bytes()).and_then(|()| append(record, payload))
+                // An entry's header packs its term, length and kind. The kind of a command is zero.
+                let entry_header = u64::from(entry.id.term.value()) | (payload.len() as u64) << 32;
+                append(record, &entry_header.to_le_bytes()).and_then(|()| append(record, payload))
             } else {
                 append(record, bytes)
             };
             appended.ok_or_else(too_long)?;
-            (rest, index) = (later, index.next());
+            rest = later;
+            index = index.next();
         }
     }
+
+    // The header's length depends on these fields, which are known only now. So the header is
+    // appended, and then rotated to the front.
     header.entries_bytes = record.as_slice().len().saturating_sub(configuration.len());
     header.snapshot_size = snapshot.len() as u64;
     if !snapshot.is_empty() {
@@ -192,8 +211,12 @@ fn convert_log<D, L, const MEMBERS: usize>(
     append(record, header).ok_or_else(too_long)?;
     let len = record.as_slice().len();
     // The record and its tag must fit the buffer at the next start.
-    let whole = record.room.get_mut(..=len).and_then(<[u8]>::split_last_mut);
-    whole.ok_or_else(too_long)?.1.rotate_right(header.len());
+    let whole = record
+        .buffer
+        .get_mut(..=len)
+        .and_then(<[u8]>::split_last_mut);
+    let (_, whole) = whole.ok_or_else(too_long)?;
+    whole.rotate_right(header.len());
     Ok(())
 }
 

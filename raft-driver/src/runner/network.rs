@@ -3,6 +3,8 @@
 //! Each turn receives at most one message and sends at most one Raft frame. So neither direction
 //! starves the other, and entries that wait for a slow link are batched into fuller frames.
 
+mod incarnations;
+
 use core::convert::Infallible;
 use core::future::poll_fn;
 use core::pin::pin;
@@ -23,7 +25,7 @@ use super::staging::Staging;
 use super::state::{Lent, is_too_large};
 use super::versions::Versions;
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, Storage};
-use super::{keys, membership, superseded};
+use super::{keys, membership};
 use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
 
@@ -34,8 +36,10 @@ const OUTNUMBERED_WAIT: u64 = 4;
 /// How many election timeouts a quiescent leader waits between retries to a lagging member.
 const REMINDER_PAUSE: u64 = 120;
 
+/// A submitted call of a handle.
 type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
 
+/// The sans-IO node, with the runner's state, disk and clients.
 pub(super) type Node<'n, 'a, S, const FRAME: usize, const MEMBERS: usize> = crate::Node<
     Lent<'a, S>,
     Staging<'a, S>,
@@ -65,6 +69,7 @@ impl<C, const MEMBERS: usize> AsMut<[Place<C>]> for Places<'_, C, MEMBERS> {
     }
 }
 
+/// The node of one start, and the state of its event loop.
 pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const MEMBERS: usize> {
     pub(super) node: &'n mut Node<'n, 'a, S, FRAME, MEMBERS>,
     pub(super) handle: Handle<'a, S>,
@@ -73,10 +78,12 @@ pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const 
     pub(super) election_timeout: Duration,
     /// The leader in the previous turn.
     pub(super) leader: Option<NodeId>,
-    /// The pause before a refused call is submitted again, and its end.
+    /// The pause before a refused call is submitted again.
     pub(super) retry_interval: Duration,
+    /// The end of the current pause.
     pub(super) retry_at: Option<Instant>,
-    /// One election timeout after this node first learned of a leader since its start.
+    /// Until when this node may be superseded without knowing it: one election timeout after it
+    /// first learned of a leader since its start.
     pub(super) doubt_until: Option<Instant>,
     /// When this quiescent leader next retries its lagging members.
     pub(super) remind_at: Option<Instant>,
@@ -88,17 +95,21 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
     /// Gives the node a message and the waiting calls, and fills the outbox.
     #[inline(never)]
     pub(super) fn turn(&mut self, message: Option<(NodeId, &[u8])>) -> Result<(), Failure<()>> {
-        let (node, handle, timer) = (&mut *self.node, self.handle, &*self.timer);
+        let node = &mut *self.node;
+        let handle = self.handle;
+        let timer = &*self.timer;
         let now = timer.now();
         let is_retry_due = self.retry_at.take_if(|at| *at <= now).is_some();
         let is_due = |stage| stage == Stage::Queued || stage == Stage::Refused && is_retry_due;
         let outbox = &mut self.outbox;
+
         if let Some((from, bytes)) = message {
             node.handle(now, from, bytes, &mut sink(handle, timer, outbox))?;
             if let Some(raft) = node.raft_mut() {
                 membership::handle(raft, now, bytes);
             }
         }
+
         // A superseded incarnation hears the leader but accepts none of its entries. It learns that
         // it is superseded within a round trip, and must not forward commands until then.
         let is_in_doubt = node.raft().is_some_and(|raft| {
@@ -108,17 +119,20 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 && raft.last().term != raft.term()
         });
         for call in handle.calls {
-            let (stage, kind) = (call.stage.get(), call.kind.get());
+            let stage = call.stage.get();
+            let kind = call.kind.get();
             if let Kind::Membership(mut request) = kind {
                 if !matches!(stage, Stage::Queued | Stage::Refused) {
                     continue;
                 }
                 if let Some(result) = request.result(node.raft()) {
-                    let error = result.map_or_else(|it| Maybe::Some(Err(it)), |()| Maybe::None);
+                    let error =
+                        result.map_or_else(|error| Maybe::Some(Err(error)), |()| Maybe::None);
                     call.settle(Stage::Done, error);
                     handle.shared.wake_callers();
                 } else if is_due(stage) {
                     request.attempt(node.raft_mut(), now, outbox);
+                    // No reply comes, so the attempt is repeated like a refused call.
                     call.stage.set(Stage::Refused);
                 }
                 call.kind.set(Kind::Membership(request));
@@ -127,12 +141,14 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             } else if is_due(stage)
                 && let Some(client) = call.submit()
             {
-                match kind.is_read() {
-                    true => node.read(now, client, &mut sink(handle, timer, outbox)),
-                    false => node.execute(now, client, &mut sink(handle, timer, outbox)),
+                if kind.is_read() {
+                    node.read(now, client, &mut sink(handle, timer, outbox));
+                } else {
+                    node.execute(now, client, &mut sink(handle, timer, outbox));
                 }
             }
         }
+
         // It takes a read to learn that the state is current, so the runner issues one itself.
         let needs_read = cfg!(feature = "reads")
             && !handle.shared.is_current.get()
@@ -144,9 +160,11 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             && call.stage.get() == Stage::Free
             && let Some(client) = call.submit()
         {
+            // No caller waits for this read, so its outcome frees the slot.
             call.stage.set(Stage::Abandoned);
             node.read(now, client, &mut sink(handle, timer, outbox));
         }
+
         // The group's stickiness period is a lower bound on every member's election timeout, so a
         // leader raises it only if it caps the leader's heartbeat interval. Asking for zero is a
         // probe that always fails: if the leader may make a change, the error gives the shortest
@@ -158,6 +176,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         {
             let _ = raft.change_stickiness(self.election_timeout);
         }
+
         node.serve_silently(now, Staging::load, &mut sink(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(
@@ -166,7 +185,13 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 &mut sink(handle, timer, outbox),
             )?;
         }
-        if needs_read || (handle.calls.iter()).any(|call| call.stage.get() == Stage::Refused) {
+
+        if needs_read
+            || handle
+                .calls
+                .iter()
+                .any(|call| call.stage.get() == Stage::Refused)
+        {
             let at = now.saturating_add(self.retry_interval);
             self.retry_at.get_or_insert(at);
         }
@@ -175,6 +200,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         if core::mem::replace(&mut self.leader, leader) != leader && leader.is_some() {
             self.retry_at = self.retry_at.and(Some(now));
         }
+
+        // Publish the node's status to the handles.
         if let Some(notice) = node.poll_notice() {
             handle.shared.report(Event::Notice(notice));
         }
@@ -186,19 +213,23 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let is_voter = node.raft().is_some_and(|raft| {
             raft.is_voter() && !raft.is_joint() && raft.configuration_index() <= raft.commit()
         });
-        (handle.shared).publish(&handle.shared.is_voter, is_voter && !is_removed);
+        handle
+            .shared
+            .publish(&handle.shared.is_voter, is_voter && !is_removed);
         let status = node.raft().map(|raft| raft.status());
         handle
             .shared
             .status
             .set(status.map_or(Maybe::None, Maybe::Some));
+
         if cfg!(feature = "quiet") {
             self.remind_lagging(now);
         }
         Ok(())
     }
 
-    /// Keeps the timer running only while a member lacks entries.
+    /// On a quiescent leader, periodically wakes each member that lacks entries. The timer runs
+    /// only while there is such a member.
     fn remind_lagging(&mut self, now: Instant) {
         let next = now.saturating_add(self.election_timeout.saturating_mul(REMINDER_PAUSE));
         let at = self.remind_at.take().unwrap_or(next);
@@ -211,45 +242,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         }
     }
 
-    /// Tells the link which incarnation has sent a message, and notifies the sender if it is
-    /// superseded. Returns whether this node is superseded.
-    #[inline(never)]
-    fn compare_incarnations<L: Link>(
-        &mut self,
-        link: &mut Sealed<L, MEMBERS, FRAME>,
-        message: (NodeId, &[u8]),
-    ) -> bool {
-        self.node.raft().is_some_and(|raft| {
-            if let Some(sender) = superseded::answer(raft, message, &mut self.outbox) {
-                link.note_incarnation(message.0, sender.value());
-            }
-            superseded::is_proved(raft, message.1) && !self.node.is_joining()
-        })
-    }
-
-    /// An erased board joins the leader that it hears. A sole seed has started a group by then.
-    #[inline(never)]
-    fn notice_old_group(
-        &mut self,
-        (from, message): (NodeId, &[u8]),
-        seeds: &[NodeId],
-    ) -> Result<(), Failure<()>> {
-        let group = || superseded::leaders_group(message);
-        match self.node.raft() {
-            None if group().is_some() => self.node.note_leader(from),
-            Some(raft)
-                if seeds == [raft.identity().node]
-                    && group().is_some_and(|it| it != raft.group())
-                    && raft.members().count() == 1 =>
-            {
-                return Err(Failure::Amnesia);
-            }
-            None | Some(_) => {}
-        }
-        Ok(())
-    }
-
-    /// Returns only when the node or the link has failed, or the link needs a higher start number.
+    /// Runs the event loop. Returns only when the node or the link has failed, or the link needs a
+    /// higher start number.
     pub(super) async fn run<D: Storage, L: Link>(
         &mut self,
         link: &mut Sealed<L, MEMBERS, FRAME>,
@@ -260,14 +254,19 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let shared = self.handle.shared;
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
-        let (mut has_receive_failed, mut restart_at, mut held) = (false, None, 0);
+        let mut has_receive_failed = false;
+        let mut restart_at = None;
+        let mut members_held = 0;
         let mut versions = None::<Versions<MEMBERS>>;
         let mut freshness = Freshness::new(timeout);
-        let (mut peers, mut short) = ([Peer::UNUSED; MEMBERS], repeats::Short::default());
-        let assumed = match settings.raft.are_members_alike() {
-            true => MEMBERS,
-            false => settings.seeds.len(),
+        let mut peers = [Peer::UNUSED; MEMBERS];
+        let mut short = repeats::Short::default();
+        let members_assumed = if settings.raft.are_members_alike() {
+            MEMBERS
+        } else {
+            settings.seeds.len()
         };
+
         loop {
             if let Some(index) = shared.skipped() {
                 return Err(Error::UnreadableCommand { index });
@@ -278,6 +277,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             if let Some(raft) = self.node.raft() {
                 link.set_incarnation(raft.identity().incarnation.value(), was_blank);
             }
+            // A peer ignores this node, because it remembers another board's higher start number.
             if let Some(start_min) = link.sessions().outnumbered() {
                 let now = self.timer.now();
                 let end = now.saturating_add(timeout.saturating_mul(OUTNUMBERED_WAIT));
@@ -285,24 +285,33 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     return Err(Error::Link(links::Error::StartReused { start_min }));
                 }
             }
+
             let is_busy = self.outbox.len > 0;
             for (to, message) in self.outbox.drain() {
                 let message = repeats::shorten(&mut peers, (to, message), &mut short);
                 if let Err(error) = link.send(to, message).await {
-                    (reports.tolerate(error, self.timer.now())).map_err(Error::Link)?;
+                    reports
+                        .tolerate(error, self.timer.now())
+                        .map_err(Error::Link)?;
                 }
             }
-            let deadline = match is_busy {
-                true => Some(Instant::ZERO),
-                false => earlier(
+
+            // A turn sends only one Raft frame. If the last turn sent anything, more may be due, so
+            // do not sleep.
+            let deadline = if is_busy {
+                Some(Instant::ZERO)
+            } else {
+                earlier(
                     earlier(self.node.poll_timeout(), self.remind_at),
                     earlier(self.retry_at, restart_at),
-                ),
+                )
             };
-            let tell_at = versions.as_ref().filter(|_| S::VERSION > 0);
-            let deadline = earlier(deadline, tell_at.and_then(|it| it.tell_at));
+            // The constant condition removes this code from firmware without versions.
+            let announcer = versions.as_ref().filter(|_| S::VERSION > 0);
+            let deadline = earlier(deadline, announcer.and_then(|state| state.announce_at));
             let deadline = earlier(deadline, freshness.wake_at);
             let received = self.wait(link.receive(inbox), deadline).await;
+
             let now = self.timer.now();
             let has_failed_before = has_receive_failed;
             has_receive_failed = match received {
@@ -318,22 +327,26 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
                 None => None,
             };
+
+            // The runner checks the message before the node sees it.
             if message.is_some_and(|message| self.compare_incarnations(link, message)) {
                 return Err(Error::Superseded);
             }
             if let Some(message) = message {
                 self.notice_old_group(message, settings.seeds)?;
             }
-            if let (Some(raft), Some(it)) = (self.node.raft(), message)
-                && let Err(reason) = membership::check_growth(raft, it, assumed, &mut held)
+            if let (Some(raft), Some(incoming)) = (self.node.raft(), message)
+                && let Err(reason) =
+                    membership::check_growth(raft, incoming, members_assumed, &mut members_held)
             {
-                reports.note_admission(it.0, Err(reason), now);
+                reports.note_admission(incoming.0, Err(reason), now);
                 message = None;
             }
             if S::VERSION > 0
                 && let Some(raft) = self.node.raft()
             {
-                let (group, versions) = ((raft, link.sessions()), versions.get_or_insert_default());
+                let group = (raft, link.sessions());
+                let versions = versions.get_or_insert_default();
                 versions.turn(shared, group, message, &mut self.outbox, (now, timeout));
             }
             if D::HAS_OLD_KEY
@@ -341,7 +354,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             {
                 keys::request_mark(shared, raft, now);
             }
+
             self.turn(message)?;
+
             if let Some(raft) = self.node.raft() {
                 freshness.turn(shared, raft, message, &mut self.outbox, now);
             }
@@ -352,7 +367,11 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             if self.node.raft().is_none() {
                 let is_heard = |seed| seed == settings.node || link.sessions().is_connected(seed);
                 reports.wait_for(
-                    settings.seeds.iter().copied().filter(|it| !is_heard(*it)),
+                    settings
+                        .seeds
+                        .iter()
+                        .copied()
+                        .filter(|seed| !is_heard(*seed)),
                     now,
                 );
             }
@@ -365,16 +384,18 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         }
     }
 
-    /// Waits for `work`, the deadline, a call or the storage. It yields first, so that a link that is
-    /// always ready starves neither the storage nor other tasks.
+    /// Waits for `work`, the deadline, a call or the storage. It yields first, so that a link that
+    /// is always ready starves neither the storage nor other tasks.
     async fn wait<R>(
         &mut self,
         work: impl Future<Output = R>,
         deadline: Option<Instant>,
     ) -> Option<R> {
-        let (shared, mut has_yielded) = (self.handle.shared, false);
+        let shared = self.handle.shared;
+        let mut has_yielded = false;
         let sleep = self.timer.sleep_until(deadline.unwrap_or(Instant::ZERO));
-        let (mut work, mut sleep) = (pin!(work), pin!(sleep));
+        let mut work = pin!(work);
+        let mut sleep = pin!(sleep);
         poll_fn(|context| {
             if !core::mem::replace(&mut has_yielded, true) {
                 context.waker().wake_by_ref();
@@ -394,7 +415,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
     }
 }
 
-/// Every call of the node gets this one closure, so that it is linked once.
+/// The callback for the node's outputs. Every call of the node gets this one closure, so that it is
+/// linked once.
 fn sink<'a, S: StateMachine>(
     handle: Handle<'a, S>,
     timer: &impl Timer,
@@ -411,7 +433,7 @@ fn take<'a, S: StateMachine>(
     timer: &impl Timer,
     outbox: &mut Outbox<'_>,
 ) {
-    let is_complete = shared.skipped().is_none();
+    let has_applied_all = shared.skipped().is_none();
     let done = |result| (Stage::Done, Maybe::Some(result));
     let (client, (stage, result)) = match output {
         Output::Send { to, bytes } => return outbox.push(to, bytes).unwrap_or(()),
@@ -436,7 +458,8 @@ fn take<'a, S: StateMachine>(
             }
             return shared.report(Event::Raft(event));
         }
-        Output::Overgrown if is_complete => return shared.report(Event::SnapshotTooLarge),
+        Output::Overgrown if has_applied_all => return shared.report(Event::SnapshotTooLarge),
+        // After a skipped command, snapshots are refused whatever their size.
         Output::Overgrown => return,
         Output::Answer { client, outcome } => match outcome {
             Outcome::Done(Some(answer)) => (client, done(Ok(answer))),
@@ -453,12 +476,15 @@ fn take<'a, S: StateMachine>(
             valid_until,
         } => {
             let is_valid = valid_until.is_none_or(|end| timer.now() < end);
-            match state.is_some() && is_valid && is_complete {
-                true => (client, (Stage::Done, Maybe::None)),
-                false => (client, (Stage::Refused, Maybe::None)),
+            if state.is_some() && is_valid && has_applied_all {
+                (client, (Stage::Done, Maybe::None))
+            } else {
+                (client, (Stage::Refused, Maybe::None))
             }
         }
     };
+
+    // A successful command or read shows that this node has caught up with a leader.
     if stage == Stage::Done && !matches!(result, Maybe::Some(Err(_))) {
         shared.is_current.set(true);
     }

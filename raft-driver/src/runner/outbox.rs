@@ -5,18 +5,20 @@ use quorum::NodeId;
 /// The outgoing messages of one turn, each prefixed with its receiver and length. A message that
 /// does not fit is dropped, and the node retransmits it.
 pub(super) struct Outbox<'a> {
-    room: &'a mut [u8],
+    buffer: &'a mut [u8],
+    /// The number of bytes in use.
     pub(super) len: usize,
 }
 
 impl<'a> Outbox<'a> {
-    pub(super) fn new(room: &'a mut [u8]) -> Self {
-        Self { room, len: 0 }
+    pub(super) fn new(buffer: &'a mut [u8]) -> Self {
+        Self { buffer, len: 0 }
     }
 
+    /// Queues a message. Returns `None` if it does not fit.
     #[inline(never)]
     pub(super) fn push(&mut self, to: NodeId, message: &[u8]) -> Option<()> {
-        let (receiver, rest) = self.room.get_mut(self.len..)?.split_first_chunk_mut()?;
+        let (receiver, rest) = self.buffer.get_mut(self.len..)?.split_first_chunk_mut()?;
         let (len, rest) = rest.split_first_chunk_mut()?;
         *receiver = to.value().to_le_bytes();
         *len = u16::try_from(message.len()).ok()?.to_le_bytes();
@@ -28,14 +30,16 @@ impl<'a> Outbox<'a> {
         Some(())
     }
 
-    /// Whether the longest frame still fits. Before sealing, it takes at most half of the buffer.
+    /// Whether the longest frame still fits. Before it is sealed, a frame takes at most half of the
+    /// buffer.
     pub(super) fn has_room_for_frame(&self) -> bool {
-        self.len <= self.room.len() / 2
+        self.len <= self.buffer.len() / 2
     }
 
+    /// Empties the outbox, and returns each message with its receiver, oldest first.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = (NodeId, &[u8])> {
         let len = core::mem::take(&mut self.len);
-        let mut rest = self.room.get(..len).unwrap_or_default();
+        let mut rest = self.buffer.get(..len).unwrap_or_default();
         core::iter::from_fn(move || {
             let (to, later) = rest.split_first_chunk()?;
             let (len, later) = later.split_first_chunk()?;

@@ -11,9 +11,9 @@ use crate::admission::Backoff;
 
 /// The timers of a group on one kind of link, for [`Settings::preset`](super::Settings::preset).
 ///
-/// Give all boards the same one. `members` is the size of the group; in a larger one, idle traffic
-/// grows in proportion. The repository's `docs/hardware.md` has the traffic and the failover time
-/// of each preset.
+/// Give all boards the same preset. `members` is the size of the group; in a larger one, idle
+/// traffic grows in proportion. The repository's `docs/hardware.md` has the traffic and the
+/// failover time of each preset.
 ///
 /// ```
 /// use raft_driver::runner::Preset;
@@ -42,13 +42,15 @@ impl Preset {
     /// CAN FD, give the nominal bit rate. One heartbeat may be lost. On a slow bus, also give the
     /// link its [`frame_timeout`](Self::frame_timeout).
     ///
-    /// `None` unless `bit_rate` is 10,000 to 1,000,000.
+    /// Returns `None` unless `bit_rate` is 10,000 to 1,000,000.
     #[must_use]
     pub const fn can(bit_rate: u32, members: usize) -> Option<Self> {
         if bit_rate < 10_000 || bit_rate > 1_000_000 {
             return None;
         }
-        // A short heartbeat and its acknowledgement are 14 frames of 131 bits, and take 2.8 %.
+
+        // A short heartbeat and its acknowledgement are 14 frames of 131 bits. At this interval,
+        // they take 2.8 % of the bus.
         let heartbeat = at_least((65_500_000 / bit_rate) as u64 * followers(members), 100);
         // The lower bounds leave time for flash erases, which do not shrink with the bit rate.
         let min = at_least(2 * heartbeat + heartbeat / 16, 500);
@@ -63,8 +65,8 @@ impl Preset {
         Self::radio(Duration::from_millis(400 * followers(members)))
     }
 
-    /// LoRa under a duty cycle of 1 %, of which the leader's heartbeats take less than half. Two in
-    /// a row may be lost.
+    /// LoRa under a duty cycle of 1 %, of which the leader's heartbeats take less than half. Two
+    /// heartbeats in a row may be lost.
     ///
     /// `airtime` is that of a frame of 64 bytes, which depends on the spreading factor:
     /// `Modulation::usual(SpreadingFactor::Sf9).airtime(64)`, from `links::transports::airtime`.
@@ -97,8 +99,8 @@ impl Preset {
         (self.election_timeout_min, self.election_timeout_max)
     }
 
-    /// A deadline for the application's calls, which have none of their own. It outlasts the loss
-    /// of the leader and two split votes.
+    /// A deadline for the application's calls, which have none of their own. This timeout outlasts
+    /// the loss of the leader and two split votes.
     pub const fn call_timeout(&self) -> Duration {
         self.election_timeout_max.saturating_mul(5)
     }
@@ -120,6 +122,7 @@ impl Preset {
         }
     }
 
+    /// The timers for a lossy link: the election timeout outlasts two lost heartbeats in a row.
     const fn radio(heartbeat_interval: Duration) -> Self {
         Self {
             heartbeat_interval,
@@ -129,17 +132,20 @@ impl Preset {
         }
     }
 
+    /// Sets this preset's timers in Raft's settings.
     pub(super) const fn apply(&self, raft: ConfigBuilder) -> ConfigBuilder {
         let raft = raft.election_timeout(self.election_timeout_min, self.election_timeout_max);
         let raft = raft.heartbeat_interval(self.heartbeat_interval);
-        match self.is_quiescent {
-            true => raft.quiet_after(self.election_timeout_min.saturating_mul(2)),
-            false => raft,
+        if self.is_quiescent {
+            raft.quiet_after(self.election_timeout_min.saturating_mul(2))
+        } else {
+            raft
         }
     }
 }
 
-/// A group has at most 64 members.
+/// The number of followers in a group of this size, but at least one. A group has at most 64
+/// members.
 const fn followers(members: usize) -> u64 {
     match members {
         0..=2 => 1,
@@ -148,6 +154,7 @@ const fn followers(members: usize) -> u64 {
     }
 }
 
+/// `Ord::max`, which is not `const`.
 const fn at_least(value: u64, min: u64) -> u64 {
     if value < min { min } else { value }
 }
@@ -159,8 +166,9 @@ mod tests {
     #[test]
     fn every_preset_is_a_valid_configuration() {
         for members in (0..=65).chain([usize::MAX]) {
-            let can = (1..=100).map(|it| Preset::can(it * 10_000, members).unwrap());
-            let lora = [10, 3000].map(|it| Preset::lora(Duration::from_millis(it), members));
+            let can = (1..=100).map(|step| Preset::can(step * 10_000, members).unwrap());
+            let lora =
+                [10, 3000].map(|millis| Preset::lora(Duration::from_millis(millis), members));
             let others = [Preset::ethernet(), Preset::ieee802154(members)];
             for preset in can.chain(lora).chain(others) {
                 #[cfg(feature = "quiet")]
@@ -173,6 +181,9 @@ mod tests {
 
     #[test]
     fn bit_rate_in_kilobits_or_of_the_data_phase_is_refused() {
-        assert_eq!([0, 250, 2_000_000].map(|it| Preset::can(it, 3)), [None; 3]);
+        assert_eq!(
+            [0, 250, 2_000_000].map(|bit_rate| Preset::can(bit_rate, 3)),
+            [None; 3]
+        );
     }
 }

@@ -23,12 +23,14 @@ use super::outbox::Outbox;
 use crate::disk::low_half;
 use crate::state::fnv1a;
 
+/// The first byte of an offer, and of a short frame.
 const REPEAT: u8 = 13;
 /// The first byte and the length of an append without entries, and of a plain acknowledgement.
 /// Both end with the low 32 bits of their round.
 const HEARTBEAT: (u8, usize) = (0x15, 40);
 const ACK: (u8, usize) = (0x16, 36);
 
+/// The buffer for a short frame.
 pub(super) type Short = [u8; 7];
 
 /// An idle frame without the low 16 bits of its round.
@@ -46,7 +48,8 @@ impl Idle {
         hash: 0,
     };
 
-    /// Splits a message into an idle frame and its round.
+    /// Splits a message into an idle frame and the low 16 bits of its round. Returns `None` for any
+    /// other kind of message.
     #[inline(never)]
     fn split(message: &[u8]) -> Option<(Self, [u8; 2])> {
         let (HEARTBEAT | ACK) = (*message.first()?, message.len()) else {
@@ -62,6 +65,7 @@ impl Idle {
     }
 }
 
+/// The two bytes of an idle frame that hold the low 16 bits of its round.
 fn round_of(frame: &mut [u8]) -> Option<&mut [u8; 2]> {
     frame.last_chunk_mut::<4>()?.first_chunk_mut()
 }
@@ -70,13 +74,14 @@ fn copy(from: &[u8], to: &mut [u8]) {
     to.iter_mut().zip(from).for_each(|(to, from)| *to = *from);
 }
 
-/// What a node remembers of one peer.
+/// The idle frames that this node and one peer have cached of each other.
 #[derive(Clone, Copy)]
 pub(super) struct Peer {
-    /// A sealed link has ids of 32 bits.
+    /// The peer's id, or `None` in an unused entry. A sealed link has ids of 32 bits.
     id: Option<u32>,
-    heard: Idle,
-    /// How often in a row `heard` has arrived again in full, modulo 256.
+    /// The latest idle frame from the peer.
+    cached: Idle,
+    /// How often in a row `cached` has arrived again in full, modulo 256.
     repeats: u8,
     /// The hash of this node's frame that the peer has cached, or zero.
     offered: u32,
@@ -85,7 +90,7 @@ pub(super) struct Peer {
 impl Peer {
     pub(super) const UNUSED: Self = Self {
         id: None,
-        heard: Idle::NONE,
+        cached: Idle::NONE,
         repeats: 0,
         offered: 0,
     };
@@ -96,7 +101,9 @@ impl Peer {
 #[inline(never)]
 fn find(peers: &mut [Peer], node: NodeId) -> Option<&mut Peer> {
     let id = low_half(node.value());
-    (peers.iter_mut()).find_map(|peer| (*peer.id.get_or_insert(id) == id).then_some(peer))
+    peers
+        .iter_mut()
+        .find_map(|peer| (*peer.id.get_or_insert(id) == id).then_some(peer))
 }
 
 /// Returns the short form of a message if the peer has offered it, or else the message itself.
@@ -114,13 +121,14 @@ pub(super) fn shorten<'m>(
             *short = [REPEAT, a, b, c, d, low, high];
             return short;
         }
+        // The whole frame replaces the peer's cached one, which ends the offer.
         peer.offered = 0;
     }
     message
 }
 
 /// Returns the message for the node, expanding the `len` bytes in `inbox` if they are a short
-/// frame.
+/// frame. Returns `None` for an offer, and for a short frame that cannot be expanded.
 #[inline(never)]
 pub(super) fn restore<'m>(
     peers: &mut [Peer],
@@ -135,33 +143,37 @@ pub(super) fn restore<'m>(
         let [a, b, c, d] = hash.to_le_bytes();
         let _ = outbox.push(from, &[REPEAT, a, b, c, d]);
     };
+
     match *inbox.get(..len)? {
+        // An offer, or its withdrawal.
         [REPEAT, a, b, c, d] => {
             peer.offered = u32::from_le_bytes([a, b, c, d]);
             return None;
         }
+        // A short frame.
         [REPEAT, a, b, c, d, low, high] => {
-            if peer.heard.hash != u32::from_le_bytes([a, b, c, d]) {
+            if peer.cached.hash != u32::from_le_bytes([a, b, c, d]) {
                 offer(0);
                 return None;
             }
             peer.repeats = 0;
-            let frame = inbox.get_mut(..peer.heard.len.into())?;
-            copy(&peer.heard.bytes, frame);
+            let frame = inbox.get_mut(..peer.cached.len.into())?;
+            copy(&peer.cached.bytes, frame);
             *round_of(frame)? = [low, high];
             return Some(frame);
         }
         ref message => match Idle::split(message) {
             Some((idle, _)) => {
-                let is_repeat = idle.hash == peer.heard.hash;
+                let is_repeat = idle.hash == peer.cached.hash;
                 peer.repeats = peer.repeats.wrapping_add(1) * u8::from(is_repeat);
-                peer.heard = idle;
+                peer.cached = idle;
                 // Offers may be lost, so repeat them with backoff. A peer that ignores them gets
                 // only 7 in 256 rounds.
                 if peer.repeats > 1 && peer.repeats.is_power_of_two() {
                     offer(idle.hash);
                 }
             }
+            // The peer may have been reverted to firmware that cannot expand short frames.
             None => peer.offered = 0,
         },
     }
@@ -188,13 +200,14 @@ mod tests {
         shorten(peers, (PEER, message), &mut [0; 7]).to_vec()
     }
 
-    /// What the node gets, and the answer.
+    /// Returns the message that the node gets, and the reply to the sender.
     fn receive(peers: &mut [Peer], bytes: &[u8]) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
-        let (mut inbox, mut room) = ([0; 128], [0; 128]);
-        let mut outbox = Outbox::new(&mut room);
+        let mut inbox = [0; 128];
+        let mut buffer = [0; 128];
+        let mut outbox = Outbox::new(&mut buffer);
         copy(bytes, &mut inbox);
         let message = restore(peers, (PEER, bytes.len()), &mut inbox, &mut outbox);
-        let answer = outbox.drain().next().map(|it| it.1.to_vec());
+        let answer = outbox.drain().next().map(|(_, reply)| reply.to_vec());
         (message.map(<[u8]>::to_vec), answer)
     }
 
@@ -202,16 +215,18 @@ mod tests {
     fn pass(sender: &mut [Peer], receiver: &mut [Peer], frame: &[u8]) -> (usize, bool) {
         let sent = send(sender, frame);
         let (message, answer) = receive(receiver, &sent);
-        assert!(message.as_ref().is_none_or(|it| it == frame));
+        assert!(message.as_ref().is_none_or(|message| message == frame));
         if let Some(answer) = answer {
             assert_eq!(receive(sender, &answer), (None, None));
         }
         (sent.len(), message.is_some())
     }
 
+    /// A sender and a receiver that have agreed on short frames.
     fn idle_pair() -> ([Peer; 1], [Peer; 1]) {
-        let (mut sender, mut receiver) = ([Peer::UNUSED], [Peer::UNUSED]);
-        let passed = [1, 2, 3, 4].map(|it| pass(&mut sender, &mut receiver, &heartbeat(it)));
+        let mut sender = [Peer::UNUSED];
+        let mut receiver = [Peer::UNUSED];
+        let passed = [1, 2, 3, 4].map(|round| pass(&mut sender, &mut receiver, &heartbeat(round)));
         assert_eq!(passed, [40, 40, 40, 7].map(|len| (len, true)));
         (sender, receiver)
     }
@@ -220,13 +235,8 @@ mod tests {
     fn short_frame_keeps_its_bytes_and_is_no_message_of_the_node() {
         let short = send(&mut idle_pair().0, &heartbeat(0x0107));
         assert_eq!(short, *b"\x0d\xda\x22\x24\x91\x07\x01");
-        assert_eq!(
-            (
-                DriverMessage::read(&short),
-                DriverMessage::read(&short[..5])
-            ),
-            (None, None)
-        );
+        assert_eq!(DriverMessage::read(&short), None);
+        assert_eq!(DriverMessage::read(&short[..5]), None);
     }
 
     #[test]
@@ -239,7 +249,8 @@ mod tests {
     #[test]
     fn frame_that_differs_in_any_other_bit_is_sent_whole() {
         for bit in (0..36 * 8).chain(38 * 8..40 * 8) {
-            let ((mut sender, mut receiver), mut frame) = (idle_pair(), heartbeat(5));
+            let (mut sender, mut receiver) = idle_pair();
+            let mut frame = heartbeat(5);
             frame[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(pass(&mut sender, &mut receiver, &frame), (40, true));
         }
@@ -248,9 +259,10 @@ mod tests {
     #[test]
     fn receiver_that_holds_no_frame_or_another_loses_one_short_frame() {
         for held in [None, Some(heartbeat(1 << 16))] {
-            let (mut sender, mut receiver) = (idle_pair().0, [Peer::UNUSED]);
+            let mut sender = idle_pair().0;
+            let mut receiver = [Peer::UNUSED];
             held.inspect(|frame| drop(receive(&mut receiver, frame)));
-            let passed = [5, 6].map(|it| pass(&mut sender, &mut receiver, &heartbeat(it)));
+            let passed = [5, 6].map(|round| pass(&mut sender, &mut receiver, &heartbeat(round)));
             assert_eq!(passed, [(7, false), (40, true)]);
         }
     }
@@ -265,7 +277,7 @@ mod tests {
     #[test]
     fn peer_that_ignores_offers_gets_few() {
         let mut receiver = [Peer::UNUSED];
-        let offers = (0..512).filter_map(|it| receive(&mut receiver, &heartbeat(it)).1);
+        let offers = (0..512).filter_map(|round| receive(&mut receiver, &heartbeat(round)).1);
         assert_eq!(offers.count(), 14);
     }
 }

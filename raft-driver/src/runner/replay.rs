@@ -1,4 +1,7 @@
-//! Replays the journal at a start.
+//! Replays the journal when the node starts.
+//!
+//! The journal has three kinds of record, which differ in their first byte: the start number, the
+//! snapshot, and the records of the Raft node.
 
 use raft_core::Recovered;
 use raft_core::error::RestoreError;
@@ -10,20 +13,26 @@ use crate::Failure;
 use crate::admission::Founders;
 use crate::flash::{RECORD, SNAPSHOT};
 
-/// Dispatches the journal's records by their tag.
+/// The state that is rebuilt from the journal's records.
 pub(super) struct Replay<'a, 'n, const MEMBERS: usize> {
     pub(super) recovered: Recovered<&'a mut [u8], MEMBERS>,
+    /// The initial members, if this node was still bootstrapping the group.
     pub(super) founders: Founders<MEMBERS>,
     snapshot: &'n mut Bytes,
     pub(super) start: StartRecord,
     /// Whether the journal has no record of the Raft node.
     pub(super) is_blank: bool,
+    /// The first error. All later records are ignored.
     pub(super) error: Option<Refusal>,
 }
 
+/// Why the journal cannot be replayed.
 pub(super) enum Refusal {
     Record(RestoreError),
-    Snapshot { bytes: usize },
+    /// The stored snapshot is longer than its buffer.
+    Snapshot {
+        bytes: usize,
+    },
 }
 
 impl<D, L> From<Refusal> for Error<D, L> {
@@ -37,6 +46,7 @@ impl<D, L> From<Refusal> for Error<D, L> {
 
 impl<'a, 'n, const MEMBERS: usize> Replay<'a, 'n, MEMBERS> {
     pub(super) fn new(window: &'a mut [u8], snapshot: &'n mut Bytes) -> Result<Self, Refusal> {
+        // The buffer may still hold the snapshot of an earlier start.
         snapshot.put(0, &[]);
         Ok(Self {
             recovered: Recovered::new(window).map_err(Refusal::Record)?,
@@ -48,7 +58,8 @@ impl<'a, 'n, const MEMBERS: usize> Replay<'a, 'n, MEMBERS> {
         })
     }
 
-    /// Not inlined, so that the size report can list it separately from the event loop.
+    /// Replays the next record. Not inlined, so that the size report can list it separately from
+    /// the event loop.
     #[inline(never)]
     pub(super) fn take(&mut self, record: &[u8]) {
         if self.error.is_some() {
@@ -58,6 +69,7 @@ impl<'a, 'n, const MEMBERS: usize> Replay<'a, 'n, MEMBERS> {
             self.start = start;
             return;
         }
+
         self.is_blank = false;
         self.error = match record.split_at_checked(1).unwrap_or_default() {
             (SNAPSHOT, bytes) => {

@@ -9,21 +9,27 @@ use raft_core::error::ChangeError;
 use super::calls::{Maybe, Shared};
 use super::{Event, StateMachine};
 
-/// In election timeouts: the minimum interval between two events of a kind, and how long a wait for
-/// the seeds or for an admission lasts before it is first reported.
+/// The minimum interval between two events of a kind, in election timeouts. After as long without a
+/// leader, the majority counts as lost.
 const PAUSE: u64 = 20;
+/// How many election timeouts a wait for the seeds or for an admission lasts before it is first
+/// reported.
 const GRACE: u64 = 4;
 
+/// The rate limits of the runner's events.
 pub(super) struct Reports<'a, S> {
     shared: &'a Shared<S>,
     pause: Duration,
+    /// The kind of the link error that was last reported.
     link_error: Option<Discriminant<links::Error<()>>>,
-    /// The earliest time at which the next event of each kind may be reported.
-    unauthentic_from: Instant,
-    waiting_from: Instant,
+    /// The earliest time for the next [`Event::Unauthentic`].
+    next_unauthentic_at: Instant,
+    /// The earliest time for the next [`Event::WaitingForSeed`].
+    next_waiting_at: Instant,
+    /// The newcomer that is being refused, and the earliest time at which to report that.
     refused: Option<(NodeId, Instant)>,
     /// When the newcomer in `refused` last asked to join.
-    asked: Instant,
+    last_asked_at: Instant,
     /// When the majority counts as lost, while this member knows no leader.
     lost_at: Option<Instant>,
 }
@@ -34,15 +40,16 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             shared,
             pause: election_timeout.saturating_mul(PAUSE),
             link_error: None,
-            unauthentic_from: Instant::ZERO,
-            waiting_from: now.saturating_add(election_timeout.saturating_mul(GRACE)),
+            next_unauthentic_at: Instant::ZERO,
+            next_waiting_at: now.saturating_add(election_timeout.saturating_mul(GRACE)),
             refused: None,
-            asked: Instant::ZERO,
+            last_asked_at: Instant::ZERO,
             lost_at: None,
         }
     }
 
-    /// Reports an error that only loses one message as an event. Returns any other error.
+    /// Turns an error that only loses one message into an event. Returns a fatal error to the
+    /// caller.
     #[inline(never)]
     pub(super) fn tolerate<E>(
         &mut self,
@@ -52,11 +59,13 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         if error.is_fatal() {
             return Err(error);
         }
+
+        // `NotConnected` is not reported, because it is normal until a handshake completes.
         let error = error.map_driver(drop);
         let kind = discriminant(&error);
         if let links::Error::Unauthentic { from } = error {
-            if now >= self.unauthentic_from {
-                self.unauthentic_from = now.saturating_add(self.pause);
+            if now >= self.next_unauthentic_at {
+                self.next_unauthentic_at = now.saturating_add(self.pause);
                 self.shared.report(Event::Unauthentic { from });
             }
         } else if error != links::Error::NotConnected && self.link_error.replace(kind) != Some(kind)
@@ -76,30 +85,36 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         now: Instant,
     ) {
         let Err(reason) = result else {
-            self.refused.take_if(|it| it.0 == node);
+            self.refused.take_if(|(tracked, _)| *tracked == node);
             return;
         };
+
         // Only one newcomer is tracked at a time. Another replaces it once it has stopped asking.
         let grace = self.pause.saturating_div(PAUSE / GRACE);
-        let is_gone = now >= self.asked.saturating_add(grace);
-        self.refused.take_if(|it| it.0 != node && is_gone);
+        let is_gone = now >= self.last_asked_at.saturating_add(grace);
+        self.refused
+            .take_if(|(tracked, _)| *tracked != node && is_gone);
         let first = (node, now.saturating_add(grace));
-        let (watched, from) = self.refused.get_or_insert(first);
-        if *watched != node {
+        let (tracked, report_at) = self.refused.get_or_insert(first);
+        if *tracked != node {
             return;
         }
-        self.asked = now;
-        if now >= *from {
-            *from = now.saturating_add(self.pause);
+
+        self.last_asked_at = now;
+        if now >= *report_at {
+            *report_at = now.saturating_add(self.pause);
             self.shared.report(Event::AdmissionRefused { node, reason });
         }
     }
 
-    /// Publishes whether this member has known no leader for long. Its campaigns keep it awake.
+    /// Publishes whether this member has known no leader for [`PAUSE`] election timeouts. That
+    /// needs no timer, because the member wakes up for each of its campaigns.
     #[inline(never)]
     pub(super) fn watch_leader(&mut self, now: Instant) {
-        let (shared, end) = (self.shared, now.saturating_add(self.pause));
-        let is_leaderless = matches!(shared.status.get(), Maybe::Some(it) if it.leader.is_none())
+        let shared = self.shared;
+        let end = now.saturating_add(self.pause);
+        let status = shared.status.get();
+        let is_leaderless = matches!(status, Maybe::Some(status) if status.leader.is_none())
             && !shared.is_removed.get();
         self.lost_at = is_leaderless.then(|| self.lost_at.unwrap_or(end));
         let is_lost = self.lost_at.is_some_and(|at| at <= now);
@@ -109,8 +124,8 @@ impl<'a, S: StateMachine> Reports<'a, S> {
     /// Reports the seeds that a node without a group has not heard from.
     #[inline(never)]
     pub(super) fn wait_for(&mut self, seeds: impl Iterator<Item = NodeId>, now: Instant) {
-        if now >= self.waiting_from {
-            self.waiting_from = now.saturating_add(self.pause);
+        if now >= self.next_waiting_at {
+            self.next_waiting_at = now.saturating_add(self.pause);
             seeds.for_each(|seed| self.shared.report(Event::WaitingForSeed { seed }));
         }
     }

@@ -1,7 +1,8 @@
 //! One start of a node: replay the journal, build the node, store the start number, and serve.
 //!
-//! All the state of a start lives in the future of [`Runner::run`]. So dropping that future is the
-//! same as a power cut, and needs no other recovery.
+//! A *start* lasts until the node fails or has to restart. All the state of a start lives in the
+//! future of [`Runner::run`]. So dropping that future is the same as a power cut, and needs no
+//! other recovery.
 
 use core::cell::{Cell, RefCell};
 use core::convert::Infallible;
@@ -29,10 +30,11 @@ pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
 /// After this many election timeouts a start counts as stable. Two running boards with one id force
 /// each other to restart sooner than that.
 const STABLE_START: u64 = 20;
-/// The most objections of any kind to the start number between two stable starts.
+/// The most objections of any kind between two stable starts. A peer *objects* to a start number if
+/// it remembers a higher one for this id.
 const OBJECTIONS_MAX: u8 = 64;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
-/// from a quarter of an election timeout, and add up to about 32.
+/// from a quarter of an election timeout, and add up to about 32 election timeouts.
 const RETRIES_MAX: u8 = 7;
 
 /// Runs a node. Create it with [`new`](super::new).
@@ -90,21 +92,33 @@ where
         let shared = self.handle.shared;
         shared.has_failed.set(false);
         shared.must_stop.set(false);
-        let (mut was_blank, mut is_superseded, mut restarts) = (false, false, 0);
+
+        // Whether any start of this run has found the storage empty.
+        let mut was_blank = false;
+        let mut is_superseded = false;
+        // The restarts that another running board with this id has forced.
+        let mut restarts = 0;
         let mut retries = 0;
         let mut objections = 0_u8;
         loop {
             let timeout = self.settings.raft.election_timeout_min();
-            let stable_at = (self.timer.now()).saturating_add(timeout.saturating_mul(STABLE_START));
+            let stable_at = self
+                .timer
+                .now()
+                .saturating_add(timeout.saturating_mul(STABLE_START));
             let Err(error) = self.start(&mut was_blank, &mut retries).await;
             if self.timer.now() >= stable_at {
                 restarts = 0;
                 objections = 0;
             }
+
+            // An objection proves that the storage is an older copy, unless the storage was empty
+            // or the higher number is another board's.
             let is_older_copy = !was_blank && !self.starts.is_outnumbered;
             match error {
-                // After an erase, each peer may remember another number, and recorded frames name
-                // more. Another running board with this id is allowed only a few restarts.
+                // After an erase, each peer may remember a different start number, and replayed
+                // frames can carry still others, so many objections are tolerated. Another running
+                // board with this id may force only a few restarts.
                 Error::Link(links::Error::StartReused { start_min })
                     if is_older_copy || restarts < MEMBERS && objections < OBJECTIONS_MAX =>
                 {
@@ -113,9 +127,14 @@ where
                     self.starts.start_min = start_min;
                     self.starts.is_rolled_back = is_older_copy;
                 }
+                // The next start stores the rollback mark, and then ends in `RolledBack`.
                 Error::Node(Failure::Amnesia) => self.starts.is_rolled_back = true,
-                // Without the mark, each reset would raise the start number past the replacement's.
-                Error::Superseded => (self.starts.is_rolled_back, is_superseded) = (true, true),
+                // Without the rollback mark, each reset would raise the start number past that of
+                // the board that has replaced this one.
+                Error::Superseded => {
+                    self.starts.is_rolled_back = true;
+                    is_superseded = true;
+                }
                 Error::Storage(ref error) if D::is_transient(error) && retries < RETRIES_MAX => {
                     shared.report(Event::FlashFailed);
                     let pause = timeout.saturating_div(4).saturating_mul(1 << retries);
@@ -126,6 +145,7 @@ where
                 _ => {
                     shared.has_failed.set(true);
                     shared.wake_callers();
+                    // The mark does not record its cause, so report the cause that this run saw.
                     return match error {
                         Error::RolledBack if is_superseded => Error::Superseded,
                         error => error,
@@ -135,36 +155,41 @@ where
         }
     }
 
-    /// Deletes this node's log, votes and snapshot, and keeps its start number. At the next `run` it
-    /// joins as a new incarnation. Do it to one node at a time, while a majority is running.
+    /// Deletes this node's log, votes and snapshot, and keeps its start number. At the next `run`
+    /// it joins as a new incarnation. Do it to one node at a time, while a majority is running.
     ///
     /// # Errors
     ///
-    /// The storage has failed, or cannot be opened. Then erase it with its driver.
+    /// The storage has failed, or cannot be opened. In that case, erase it with its driver.
     pub async fn forget(&mut self) -> Result<(), D::Error> {
         let mut stored = StartRecord::default();
         let each = &mut |record: &[u8]| stored = StartRecord::decode(record).unwrap_or(stored);
-        let buffer = &mut self.buffers.record.get_mut().room;
+        let buffer = &mut self.buffers.record.get_mut().buffer;
         let mut journal = self.storage.open(buffer, each).await?;
+
         stored.is_rolled_back = false;
-        // Every journal has room for five bytes.
+        // The result cannot be `Full`: every journal has room for five bytes.
         let _ = journal.rewrite(&[&[&stored.encode()]]).await?;
         self.starts.is_rolled_back = false;
         Ok(())
     }
 
-    /// Call this before the journal is opened, because opening it fixes the range permanently.
+    /// Checks that the link and the flash range are large enough. Call this before the journal is
+    /// opened, because opening it fixes the range permanently.
     pub(super) fn check_sizes(&self) -> Result<(), Error<D::Error, L::DriverError>> {
         let bytes_max = self.link.message_bytes_max();
         if bytes_max < FRAME {
             return Err(Error::LinkTooShort { bytes_max });
         }
+
+        // A rewrite has three records: the start number, the snapshot and the log.
         let free = record_bytes_max(WINDOW, MEMBERS) + SNAPSHOT + 3 * OVERHEAD_BYTES_MAX;
         let bytes_min = self.storage.larger_range_needed(free);
         bytes_min.map_or(Ok(()), |bytes_min| Err(Error::RangeTooSmall { bytes_min }))
     }
 
-    /// If the storage was found to be rolled back, this start only stores the mark.
+    /// Runs the node from its storage until an error. If the storage was found to be rolled back,
+    /// this start only stores the rollback mark.
     async fn start(
         &mut self,
         was_blank: &mut bool,
@@ -172,12 +197,17 @@ where
     ) -> Result<Infallible, Error<D::Error, L::DriverError>> {
         let _running = Running(self.handle);
         self.check_sizes()?;
-        let (settings, handle, buffers) = (&self.settings, self.handle, &mut *self.buffers);
-        let mut replay = Replay::<MEMBERS>::new(&mut buffers.window, buffers.named.get_mut())?;
+        let settings = &self.settings;
+        let handle = self.handle;
+        let buffers = &mut *self.buffers;
+
+        // Replay the journal.
+        let mut replay =
+            Replay::<MEMBERS>::new(&mut buffers.window, buffers.base_snapshot.get_mut())?;
         let each = &mut |record: &[u8]| replay.take(record);
         let opened = self
             .storage
-            .open(&mut buffers.record.get_mut().room, each)
+            .open(&mut buffers.record.get_mut().buffer, each)
             .await;
         let mut journal = opened.map_err(Error::Storage)?;
         let Replay {
@@ -188,6 +218,7 @@ where
             error,
             ..
         } = replay;
+
         if stored.is_rolled_back {
             return Err(Error::RolledBack);
         }
@@ -198,6 +229,7 @@ where
         if let Some(error) = error {
             return Err(error.into());
         }
+
         *was_blank |= is_blank;
         // An erase ends a rollback, as `forget` does.
         self.starts.is_rolled_back &= !is_blank;
@@ -206,16 +238,18 @@ where
             .next(stored.number, self.timer.now().as_micros());
         let (start, record) = next.ok_or(Error::Link(links::Error::StartExhausted))?;
 
+        // Load the state, and build the node. It is built in place, to save stack.
         let staged = Staged {
             job: Cell::new(Job::Finished(Stored::Done(()))),
             record: &buffers.record as &RefCell<Bytes>,
-            named: &buffers.named,
+            base_snapshot: &buffers.base_snapshot,
         };
         let snapshot = recovered.snapshot();
         let disk = Staging::new(handle.shared, &staged, &mut buffers.fresh, snapshot);
         let mut disk = disk.ok_or(Error::UnreadableState)?;
         let state = disk.load(&snapshot).ok_or(Error::UnreadableState)?;
-        let (mut places, mut slot) = (None, None);
+        let mut places = None;
+        let mut slot = None;
         let places = Places::new_in(&mut places);
         let node = Node::<S, FRAME, MEMBERS>::uninit_in(&mut slot, state, disk, places);
         node.resume_in(
@@ -242,12 +276,17 @@ where
             remind_at: None,
         };
 
-        // The first write is a rewrite, which stores the start number. Nothing is sealed before.
+        // The first write is a rewrite, which stores the start number. No frame is sealed before
+        // that, or a power cut could lead to a reused nonce.
         network.turn(None)?;
+        // A node that knows no group yet has no record of its own to write.
         if is_blank && !staged.is_due() {
             staged.job.set(Job::StartOnly);
         }
         let is_rewrite = matches!(staged.job.get(), Job::Rewrite | Job::StartOnly);
+
+        // Two futures run side by side: `storing` writes each staged record to the journal, and
+        // `serving` runs the event loop.
         let is_writing = Cell::new(false);
         let mut storing = pin!(async {
             loop {
@@ -264,6 +303,7 @@ where
             }
         });
         let mut serving = pin!(async {
+            // Wait for the first write.
             poll_fn(|context| {
                 handle.shared.register_runner(context.waker());
                 ready_if(!staged.is_due())
@@ -275,20 +315,25 @@ where
             if record.is_rolled_back {
                 return Err(Error::RolledBack);
             }
+
             let mut sealed = None;
             let link = seal::<_, MEMBERS, FRAME>(&mut sealed, &mut self.link, settings, start);
-            let (link, inbox) = (link.map_err(Error::Link)?, &mut buffers.inbox);
+            let link = link.map_err(Error::Link)?;
+            let inbox = &mut buffers.inbox;
             let result = network.run::<D, _>(link, settings, inbox, *was_blank).await;
             self.starts.is_outnumbered = link.sessions().outnumbered().is_some();
             result
         });
+
         // Only `serving` stages writes, so `storing` needs no waker while it is idle.
         let result = poll_fn(|context| match serving.as_mut().poll(context) {
             Poll::Ready(result) => Poll::Ready(result),
             Poll::Pending => storing.as_mut().poll(context).map(Err),
         })
         .await;
-        // Some drivers panic or stay busy if an operation is dropped. No new write begins here.
+
+        // Finish the write in flight, because some drivers panic or stay busy if an operation is
+        // dropped. No new write begins here.
         poll_fn(|context| {
             if is_writing.get() {
                 let _ = storing.as_mut().poll(context);

@@ -1,8 +1,9 @@
 //! Connects the node's blocking [`Disk`] to an async journal, one record at a time.
 //!
-//! The node copies a record to a buffer and is told [`Stored::Later`]. [`Staged::write`] stores it
-//! while the node goes on. A snapshot stays in RAM until the record that names it is stored together
-//! with it, so a power cut finds either the old snapshot with its log or the new one.
+//! The node *stages* a record by copying it to a buffer, and gets [`Stored::Later`].
+//! [`Staged::write`] stores the record while the node keeps running. A snapshot stays in RAM until
+//! the record that refers to it is stored together with it, so a power cut finds either the old
+//! snapshot with its log or the new one.
 //!
 //! The records are those of [`Flash`](crate::Flash), and one more: every rewrite starts with a
 //! [`StartRecord`].
@@ -24,33 +25,34 @@ use crate::{Disk, Part, Stored};
 /// A buffer with a length. Unlike a `heapless::Vec`, it exposes its whole capacity as a slice.
 pub(super) struct Bytes<B: ?Sized = [u8]> {
     len: usize,
-    pub(super) room: B,
+    pub(super) buffer: B,
 }
 
 impl<const CAPACITY: usize> Bytes<[u8; CAPACITY]> {
     pub(super) const fn new() -> Self {
         Self {
             len: 0,
-            room: [0; CAPACITY],
+            buffer: [0; CAPACITY],
         }
     }
 }
 
 impl Bytes {
     pub(super) fn as_slice(&self) -> &[u8] {
-        self.room.get(..self.len).unwrap_or_default()
+        self.buffer.get(..self.len).unwrap_or_default()
     }
 
-    /// Replaces everything with a value in postcard's format.
+    /// Replaces the content with a value in postcard's format.
     pub(super) fn encode(&mut self, value: &impl serde::Serialize) -> postcard::Result<()> {
-        encode(value, &mut self.room).map(|len| self.len = len)
+        encode(value, &mut self.buffer).map(|len| self.len = len)
     }
 
     /// Replaces everything from `offset` on. Nothing changes unless `bytes` fit.
     #[inline(never)]
     pub(super) fn put(&mut self, offset: usize, bytes: &[u8]) -> Option<()> {
-        let room = self.room.get_mut(offset..)?.get_mut(..bytes.len())?;
-        room.iter_mut()
+        let buffer = self.buffer.get_mut(offset..)?.get_mut(..bytes.len())?;
+        buffer
+            .iter_mut()
             .zip(bytes)
             .for_each(|(to, from)| *to = *from);
         self.len = offset + bytes.len();
@@ -67,9 +69,12 @@ fn name(last: EntryId, bytes: &[u8]) -> Snapshot {
     }
 }
 
+/// The journal operation that the staged record needs, or the result of that operation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Job {
+    /// Append the record.
     Append,
+    /// Replace the journal with the start number, the snapshot and the record.
     Rewrite,
     /// A rewrite with only the start number, for a node that has nothing else.
     StartOnly,
@@ -80,10 +85,12 @@ pub(super) enum Job {
 pub(super) struct Staged<'a> {
     pub(super) job: Cell<Job>,
     pub(super) record: &'a RefCell<Bytes>,
-    pub(super) named: &'a RefCell<Bytes>,
+    /// The snapshot that the log starts with. Every rewrite with a log stores it again.
+    pub(super) base_snapshot: &'a RefCell<Bytes>,
 }
 
 impl Staged<'_> {
+    /// Whether a write is staged, and has not finished.
     pub(super) fn is_due(&self) -> bool {
         !matches!(self.job.get(), Job::Finished(_))
     }
@@ -99,18 +106,24 @@ impl Staged<'_> {
         journal: &mut impl Records<E>,
         start: StartRecord,
     ) -> Result<(), E> {
-        let (Ok(record), Ok(named)) = (self.record.try_borrow(), self.named.try_borrow()) else {
+        let (Ok(record), Ok(snapshot)) =
+            (self.record.try_borrow(), self.base_snapshot.try_borrow())
+        else {
             self.job.set(Job::Finished(Stored::Full));
             return Ok(());
         };
-        let (start, record) = (start.encode(), [RECORD, record.as_slice()]);
-        let records: [&[&[u8]]; 3] = [&[&start], &[SNAPSHOT, named.as_slice()], &record];
+
+        let start = start.encode();
+        let record = [RECORD, record.as_slice()];
+        let records: [&[&[u8]]; 3] = [&[&start], &[SNAPSHOT, snapshot.as_slice()], &record];
+        // The records that replace the journal, or `None` for an append.
         let records = match self.job.get() {
             Job::Finished(_) => return Ok(()),
             Job::Append => None,
             Job::Rewrite => Some(records.as_slice()),
             Job::StartOnly => records.get(..1),
         };
+
         let stored = match records {
             Some(records) => journal.rewrite(records).await?,
             None => journal.append(&record).await?,
@@ -124,46 +137,48 @@ impl Staged<'_> {
 pub(super) struct Staging<'a, S> {
     shared: &'a Shared<S>,
     staged: &'a Staged<'a>,
-    /// The descriptor of the snapshot in `staged.named`.
-    named: Snapshot,
+    /// The descriptor of the snapshot in `staged.base_snapshot`.
+    base_descriptor: Snapshot,
+    /// A newer snapshot, taken or being received, to which no record refers yet.
     fresh: &'a mut Bytes,
     /// The descriptor of the snapshot in `fresh`, if it is complete and this firmware can read it.
-    fresh_name: Option<Snapshot>,
+    fresh_descriptor: Option<Snapshot>,
 }
 
 impl<'a, S: StateMachine> Staging<'a, S> {
-    /// Returns `None` unless the replayed snapshot is the one that the records name.
+    /// Returns `None` unless the replayed snapshot is the one to which the records refer.
     pub(super) fn new(
         shared: &'a Shared<S>,
         staged: &'a Staged<'a>,
         fresh: &'a mut Bytes,
-        named: Snapshot,
+        base_descriptor: Snapshot,
     ) -> Option<Self> {
-        let bytes = staged.named.try_borrow().ok()?;
-        let is_whole = named.size == 0 || name(named.last, bytes.as_slice()) == named;
+        let bytes = staged.base_snapshot.try_borrow().ok()?;
+        let is_whole = base_descriptor.size == 0
+            || name(base_descriptor.last, bytes.as_slice()) == base_descriptor;
         is_whole.then_some(Self {
             shared,
             staged,
-            named,
+            base_descriptor,
             fresh,
-            fresh_name: None,
+            fresh_descriptor: None,
         })
     }
 
     /// Calls `look` with the bytes of this snapshot, if one of the buffers holds it.
-    fn with<R>(&self, of: &Snapshot, look: impl FnOnce(&[u8]) -> Option<R>) -> Option<R> {
-        let named = self.staged.named.try_borrow().ok()?;
-        look(match of {
-            _ if of.size == 0 => &[],
-            _ if *of == self.named => named.as_slice(),
-            _ if Some(*of) == self.fresh_name => self.fresh.as_slice(),
+    fn with<R>(&self, descriptor: &Snapshot, look: impl FnOnce(&[u8]) -> Option<R>) -> Option<R> {
+        let base = self.staged.base_snapshot.try_borrow().ok()?;
+        look(match descriptor {
+            _ if descriptor.size == 0 => &[],
+            _ if *descriptor == self.base_descriptor => base.as_slice(),
+            _ if Some(*descriptor) == self.fresh_descriptor => self.fresh.as_slice(),
             _ => return None,
         })
     }
 
     /// Replaces the shared state with that of a snapshot.
-    pub(super) fn load(&mut self, of: &Snapshot) -> Option<Lent<'a, S>> {
-        self.with(of, |bytes| install(self.shared, bytes))?;
+    pub(super) fn load(&mut self, descriptor: &Snapshot) -> Option<Lent<'a, S>> {
+        self.with(descriptor, |bytes| install(self.shared, bytes))?;
         Some(Lent(Some(self.shared)))
     }
 
@@ -172,6 +187,9 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         S::VERSION > 0 && matches!(self.shared.trial.get(), Maybe::Some(old) if old < version)
     }
 
+    /// Copies a record to the buffer, and returns the job that stores it. For a full record,
+    /// `rewrite` describes its snapshot. Returns `None` if the record does not fit, or its snapshot
+    /// is in neither buffer.
     fn stage(&mut self, parts: &[&[u8]], rewrite: Option<&Snapshot>) -> Option<Job> {
         let mut record = self.staged.record.try_borrow_mut().ok()?;
         record.len = 0;
@@ -180,34 +198,45 @@ impl<'a, S: StateMachine> Staging<'a, S> {
             record.put(end, part)?;
         }
         // The record and its tag must fit the buffer at the next start.
-        (record.len < record.room.len()).then_some(())?;
-        let Some(of) = rewrite else {
+        (record.len < record.buffer.len()).then_some(())?;
+
+        let Some(descriptor) = rewrite else {
             return Some(Job::Append);
         };
-        if *of != self.named {
-            let fresh = (self.fresh_name == Some(*of)).then_some(self.fresh.as_slice());
-            let bytes = if of.size == 0 { &[] } else { fresh? };
-            self.staged.named.try_borrow_mut().ok()?.put(0, bytes)?;
-            self.named = *of;
-            if bytes.first().is_some_and(|it| self.breaks_revert(*it)) {
+        // The record refers to a new snapshot, which becomes the base of the log.
+        if *descriptor != self.base_descriptor {
+            let fresh =
+                (self.fresh_descriptor == Some(*descriptor)).then_some(self.fresh.as_slice());
+            let bytes = if descriptor.size == 0 { &[] } else { fresh? };
+            self.staged
+                .base_snapshot
+                .try_borrow_mut()
+                .ok()?
+                .put(0, bytes)?;
+            self.base_descriptor = *descriptor;
+            if bytes
+                .first()
+                .is_some_and(|version| self.breaks_revert(*version))
+            {
                 self.shared.report(Event::CannotRevert);
             }
         }
         Some(Job::Rewrite)
     }
 
-    /// An unreadable snapshot gets no descriptor, so the node fails to read it back, and refuses
-    /// it.
-    fn complete(&mut self, of: Snapshot) {
-        self.fresh_name = is_readable::<S>(self.fresh.as_slice()).then_some(of);
+    /// Marks the snapshot in `fresh` as complete. An unreadable snapshot gets no descriptor, so the
+    /// node fails to read it back, and refuses it.
+    fn complete(&mut self, descriptor: Snapshot) {
+        self.fresh_descriptor = is_readable::<S>(self.fresh.as_slice()).then_some(descriptor);
     }
 }
 
 impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
-    /// A failed downgrade on trial. The storage reports its own errors to the runner.
+    /// The only error is a failed downgrade during a firmware trial. The storage reports its own
+    /// errors to the runner.
     type Error = ();
 
-    /// The runner has replayed the records.
+    /// Does nothing, because the runner has already replayed the records.
     fn open(&mut self, _: &mut dyn FnMut(&[u8])) -> Result<(), ()> {
         Ok(())
     }
@@ -228,37 +257,41 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
     }
 
     fn save(&mut self, _: &Lent<'a, S>, last: EntryId) -> Result<Stored<Snapshot>, ()> {
-        self.fresh_name = None;
+        self.fresh_descriptor = None;
         let state = self.shared.state.try_borrow();
         // A state that has skipped a command must never replace the log that holds the command.
         let (Ok(Maybe::Some(state)), None) = (state.as_deref(), self.shared.skipped()) else {
             return Ok(Stored::Full);
         };
+
         match self.fresh.encode(&(S::VERSION, state)) {
             Ok(()) => {}
             Err(postcard::Error::SerializeBufferFull) => return Ok(Stored::Full),
             // No buffer matches this descriptor, so reading the snapshot back fails.
             Err(_) => return Ok(Stored::Done(name(last, &[S::VERSION]))),
         }
-        // Once a node has stored the new format, it never returns to the old one.
+
+        // Keep the previous firmware's format until all members are updated. But once a node has
+        // stored the new format, it never returns to the old one.
         if S::VERSION > 0
             && !self.shared.is_group_updated.get()
-            && self.with(&self.named, |bytes| bytes.first().copied()) != Some(S::VERSION)
+            && self.with(&self.base_descriptor, |bytes| bytes.first().copied()) != Some(S::VERSION)
         {
             let version = downgrade(state, self.fresh).unwrap_or(S::VERSION);
             if self.breaks_revert(version) {
                 return Err(());
             }
         }
-        let of = name(last, self.fresh.as_slice());
-        self.complete(of);
-        Ok(Stored::Done(of))
+
+        let descriptor = name(last, self.fresh.as_slice());
+        self.complete(descriptor);
+        Ok(Stored::Done(descriptor))
     }
 
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, ()> {
-        self.fresh_name = None;
+        self.fresh_descriptor = None;
         let offset = usize::try_from(part.offset).unwrap_or(usize::MAX);
-        if part.of.size > self.fresh.room.len() as u64
+        if part.of.size > self.fresh.buffer.len() as u64
             || self.fresh.put(offset, part.bytes).is_none()
         {
             return Ok(Stored::Full);
@@ -266,12 +299,13 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
         if part.is_last() {
             self.complete(part.of);
         }
-        // It becomes durable with the record that names it, and nothing depends on it until then.
+        // The snapshot becomes durable with the record that refers to it, and nothing depends on it
+        // until then.
         Ok(Stored::Done(()))
     }
 
-    fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, ()> {
-        let copied = self.with(of, |bytes| {
+    fn read(&mut self, descriptor: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, ()> {
+        let copied = self.with(descriptor, |bytes| {
             let bytes = bytes
                 .get(usize::try_from(offset).ok()?..)?
                 .get(..into.len())?;

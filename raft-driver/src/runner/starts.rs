@@ -1,5 +1,8 @@
 //! The start number of the sealed link, and the mark of a storage that was rolled back.
 //!
+//! The link's nonces contain the start number, so each start needs a higher number than all earlier
+//! ones. Peers remember the highest number that they have seen, and object to a lower one.
+//!
 //! Every rewrite of the journal begins with a record of five bytes: `n` and the number, little
 //! endian. Once a peer has proved that the journal is an older copy, the tag is `x`. Without that
 //! mark each restart would raise the number, until no peer objected to the old votes and log. A
@@ -15,6 +18,7 @@ use crate::state::fnv1a;
 const CURRENT: u8 = b'n';
 const ROLLED_BACK: u8 = b'x';
 
+/// The journal record that holds the start number and the rollback mark.
 #[derive(Clone, Copy, Default)]
 pub(super) struct StartRecord {
     /// Zero if the journal has no such record.
@@ -23,6 +27,7 @@ pub(super) struct StartRecord {
 }
 
 impl StartRecord {
+    /// Returns `None` for any other kind of record.
     pub(super) fn decode(record: &[u8]) -> Option<Self> {
         let [tag @ (CURRENT | ROLLED_BACK), a, b, c, d] = *record else {
             return None;
@@ -35,14 +40,15 @@ impl StartRecord {
 
     pub(super) fn encode(self) -> [u8; 5] {
         let [a, b, c, d] = self.number.to_le_bytes();
-        match self.is_rolled_back {
-            true => [ROLLED_BACK, a, b, c, d],
-            false => [CURRENT, a, b, c, d],
+        if self.is_rolled_back {
+            [ROLLED_BACK, a, b, c, d]
+        } else {
+            [CURRENT, a, b, c, d]
         }
     }
 }
 
-/// The state about start numbers that a runner keeps in RAM, so it survives changes to the storage.
+/// A runner's knowledge of start numbers. It is kept in RAM, so it survives changes to the storage.
 pub(super) struct Starts {
     entropy: u64,
     /// The number of the latest start.
@@ -67,15 +73,16 @@ impl Starts {
         }
     }
 
-    /// A new value at each call. With the time as its salt, it also differs between
-    /// most runners that were given the same entropy.
+    /// Derives a new value from the entropy at each call. With the time as its salt, the value also
+    /// differs between most runners that were given the same entropy.
     #[inline(never)]
     pub(super) fn draw(&mut self, salt: u64) -> u64 {
         self.entropy = fnv1a(Some(self.entropy), &salt.to_le_bytes());
         self.entropy
     }
 
-    /// The start after the stored one, and the record that must be durable before it is used.
+    /// Chooses the start after the stored one, and returns it with the record that must be durable
+    /// before it is used. Returns `None` if the numbers are used up.
     #[inline(never)]
     pub(super) fn next(&mut self, stored: u32, micros: u64) -> Option<(Start, StartRecord)> {
         let start = Start::next(stored, self.start_min, self.draw(micros))?;

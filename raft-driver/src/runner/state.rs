@@ -20,7 +20,7 @@ use crate::{Sink, Source, State};
 /// [`downgrade`](Self::downgrade). Change commands only by adding variants at the end of an enum.
 /// Raise the version for those too, and execute them only once
 /// [all members are updated](super::Handle::is_group_updated). A node stops at a command that it
-/// cannot read, and goes on after its update.
+/// cannot read, and continues once its firmware is updated.
 ///
 /// Each node upgrades its own last snapshot, and applies the later commands again. So old commands
 /// must keep their effect: upgrading before or after one must give the same state. Let only new
@@ -30,8 +30,8 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
     type Command: Serialize + DeserializeOwned;
     /// The result of applying a command.
     type Answer;
-    /// The format of the state. A node refuses a snapshot of a later version, and stays behind until
-    /// it is updated.
+    /// The format of the state. A node refuses a snapshot of a later version, and stays behind
+    /// until it is updated.
     const VERSION: u8 = 0;
 
     /// Applies a committed command. The effect must follow from the state and the command alone.
@@ -49,7 +49,7 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
     /// Snapshots keep that format until [all members are updated](super::Handle::is_group_updated),
     /// so that old members can read them and a bootloader can revert. The new format is written
     /// earlier only if this returns `None`, or `upgrade` would not give the same state back. On
-    /// trial, the first stops the node instead, and the second is
+    /// trial, the first case stops the node instead, and the second case is
     /// [reported](super::Event::CannotRevert).
     fn downgrade(&self) -> Option<(u8, impl Serialize)> {
         None::<(u8, ())>
@@ -68,25 +68,32 @@ pub(super) fn encode(value: &impl Serialize, buffer: &mut [u8]) -> postcard::Res
 }
 
 /// Replaces the snapshot of `state` in `snapshot` with one of the previous version, unless that
-/// would lose something. Returns that version, if the conversions work at all. Not inlined, like
-/// [`is_readable`].
+/// would lose information. Returns the previous version if both `downgrade` and `upgrade` work,
+/// even if they lose information. Not inlined, like [`is_readable`].
 #[inline(never)]
 pub(super) fn downgrade<S: StateMachine>(state: &S, snapshot: &mut Bytes) -> Option<u8> {
     let previous = state.downgrade()?;
+
+    // The conversion is lossless if a downgrade and an upgrade give the same bytes again. Each step
+    // overwrites the buffer, so the bytes are compared by their hash.
     let hash = fnv1a(None, snapshot.as_slice());
     let encoded = snapshot.encode(&previous).ok();
-    let again = encoded.and_then(|()| decode_snapshot::<S>(snapshot.as_slice()));
-    let is_lossless = (again.as_ref()).is_some_and(|it| snapshot.encode(&(S::VERSION, it)).is_ok())
+    let round_trip = encoded.and_then(|()| decode_snapshot::<S>(snapshot.as_slice()));
+    let is_lossless = round_trip
+        .as_ref()
+        .is_some_and(|upgraded| snapshot.encode(&(S::VERSION, upgraded)).is_ok())
         && fnv1a(None, snapshot.as_slice()) == hash;
-    match is_lossless {
-        true => snapshot.encode(&previous).ok()?,
-        false => snapshot.encode(&(S::VERSION, state)).ok()?,
+
+    if is_lossless {
+        snapshot.encode(&previous).ok()?;
+    } else {
+        snapshot.encode(&(S::VERSION, state)).ok()?;
     }
-    again.map(|_| previous.0)
+    round_trip.map(|_| previous.0)
 }
 
-/// Whether a snapshot of the state would not fit `SNAPSHOT`. It is measured, because a follower
-/// may not have tried to take one when its leader's log is already full.
+/// Whether a snapshot of the state would not fit `SNAPSHOT`. The size is computed here, because a
+/// follower may not have tried to take one when its leader's log is already full.
 #[inline(never)]
 pub(super) fn is_too_large<S: StateMachine>(shared: &Shared<S>) -> bool {
     let state = shared.state.try_borrow();
@@ -97,7 +104,8 @@ pub(super) fn is_too_large<S: StateMachine>(shared: &Shared<S>) -> bool {
     bytes.is_ok_and(|bytes: usize| bytes > shared.snapshot_bytes_max.get())
 }
 
-/// A snapshot is the version and the state.
+/// Decodes a snapshot, which is one byte for the version and then the state. An empty snapshot is
+/// the default state.
 fn decode_snapshot<S: StateMachine>(snapshot: &[u8]) -> Option<S> {
     match snapshot.split_first() {
         None => Some(S::default()),
@@ -107,7 +115,8 @@ fn decode_snapshot<S: StateMachine>(snapshot: &[u8]) -> Option<S> {
     }
 }
 
-/// Not inlined, so that the decoded state takes stack only during this call.
+/// Whether this firmware can decode a snapshot. Not inlined, so that the decoded state takes stack
+/// only during this call.
 #[inline(never)]
 pub(super) fn is_readable<S: StateMachine>(snapshot: &[u8]) -> bool {
     decode_snapshot::<S>(snapshot).is_some()
@@ -122,7 +131,7 @@ pub(super) fn install<S: StateMachine>(shared: &Shared<S>, snapshot: &[u8]) -> O
     Some(())
 }
 
-/// The node's view of the state, which it shares with the handles.
+/// The [`State`] that the node sees: a reference to the user's state, which the handles share.
 ///
 /// Postcard needs a snapshot in one slice, so [`Staging`](super::staging::Staging) encodes and
 /// validates snapshots. `load` only checks that `Staging` provides the snapshot.
@@ -139,6 +148,7 @@ impl<S: StateMachine> State for Lent<'_, S> {
     type Answer = Option<S::Answer>;
 
     fn apply(&mut self, entry: &Entry<'_>) -> Self::Answer {
+        // Applying a command after a skipped one would make this replica diverge.
         let shared = self.0.filter(|shared| shared.skipped().is_none())?;
         let mut state = shared.state.try_borrow_mut();
         let (Ok(Maybe::Some(state)), Some(command)) =
@@ -147,6 +157,8 @@ impl<S: StateMachine> State for Lent<'_, S> {
             shared.skipped.set(entry.id.index);
             return None;
         };
+
+        // The woken tasks share this executor, so they run only after the command is applied.
         shared.wake_callers();
         Some(state.apply(command))
     }

@@ -1,4 +1,8 @@
-//! Where a runner keeps its journal.
+//! The storage in which a runner keeps its journal.
+//!
+//! [`Storage`] is a sealed trait. Its private part opens a journal, which can append a record or
+//! replace all records atomically. This module implements it for NOR flash with an async or a
+//! blocking driver.
 
 use core::fmt;
 use core::ops::Range;
@@ -23,12 +27,13 @@ mod sealed {
     use super::Wear;
     use crate::Stored;
 
+    /// Opens the journal in a storage whose error type is `E`.
     pub trait Open<E> {
         type Journal<'a>: Records<E>
         where
             Self: 'a;
 
-        /// Whether it has to remember the retirement of an old key.
+        /// Whether this storage has to remember the retirement of an old key.
         const HAS_OLD_KEY: bool = false;
 
         /// If this storage has less than this many bytes free, returns the range length that it
@@ -37,12 +42,13 @@ mod sealed {
             None
         }
 
-        /// Whether a later attempt may succeed.
+        /// Whether a later attempt may succeed after this error.
         fn is_transient(_error: &E) -> bool {
             false
         }
 
-        /// Gives the records to `each`, oldest first. `buffer` has room for the longest.
+        /// Opens the journal, and passes its records to `each`, oldest first. `buffer` has room for
+        /// the longest record.
         async fn open(
             &mut self,
             buffer: &mut [u8],
@@ -52,8 +58,10 @@ mod sealed {
 
     /// An open journal. Each write is atomic, and durable when it returns.
     pub trait Records<E> {
+        /// Appends one record, which is the concatenation of `parts`.
         async fn append(&mut self, parts: &[&[u8]]) -> Result<Stored, E>;
 
+        /// Replaces all records with these, each of which is given in parts.
         async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, E>;
 
         fn wear(&self) -> Option<Wear> {
@@ -62,6 +70,7 @@ mod sealed {
     }
 }
 
+/// Converts the result of a write. A full journal is no error, because the node can rewrite it.
 fn outcome<E>(result: Result<(), flashlog::Error<E>>) -> Result<Stored, OpenError<E>> {
     match result {
         Ok(()) => Ok(Stored::Done(())),

@@ -10,8 +10,8 @@
 //! 10  group 8  incarnation 4  commit 8      little endian
 //! ```
 //!
-//! A new incarnation gets that message too. It ignores it while it is joining, and afterwards
-//! because its own configuration is later than that commit index.
+//! A new incarnation gets that message too. It ignores the message while it is joining, and
+//! afterwards because its own configuration is later than that commit index.
 
 use quorum::NodeId;
 use raft_core::{Body, GroupId, Incarnation, LogIndex, wire};
@@ -40,7 +40,8 @@ pub(super) fn answer<const MEMBERS: usize>(
     Some(frame.incarnation)
 }
 
-/// Whether a message proves that this incarnation, which has joined, was replaced since.
+/// Whether a message proves that this incarnation was replaced. The result is valid only once this
+/// incarnation has joined.
 pub(super) fn is_proved<const MEMBERS: usize>(raft: &Raft<'_, MEMBERS>, message: &[u8]) -> bool {
     decode(message).is_some_and(|(group, member, commit)| {
         group == raft.group()
@@ -49,8 +50,8 @@ pub(super) fn is_proved<const MEMBERS: usize>(raft: &Raft<'_, MEMBERS>, message:
     })
 }
 
-/// The sender's group, if only a leader sends this message. An erased board learns from it that a
-/// running group counts its id as a member.
+/// The sender's group, if the message is of a kind that only a leader sends. An erased board learns
+/// from such a message that a running group counts its id as a member.
 #[inline(never)]
 pub(super) fn leaders_group(message: &[u8]) -> Option<GroupId> {
     let frame = wire::decode(message).ok()?;

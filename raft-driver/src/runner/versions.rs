@@ -21,8 +21,10 @@ use super::membership::{Raft, incarnation};
 use super::outbox::Outbox;
 use super::{Handle, StateMachine};
 
+/// The first byte of the message.
 const VERSION: u8 = 12;
-/// The pauses double from one election timeout to 128. A quiescent node then stops.
+/// The pauses between announcements double from one election timeout to 128. A quiescent node then
+/// stops announcing.
 const DOUBLINGS_MAX: u8 = 7;
 
 impl<S: StateMachine> Handle<'_, S> {
@@ -31,7 +33,7 @@ impl<S: StateMachine> Handle<'_, S> {
     /// used.
     ///
     /// This node must vote, and have heard each member since either of them started. So a dead
-    /// member keeps it false until it is removed. With version 0 it is always true.
+    /// member keeps the result false until it is removed. With version 0 it is always true.
     /// [`wait_for`](Self::wait_for) looks again when it changes.
     #[must_use]
     pub fn is_group_updated(&self) -> bool {
@@ -52,20 +54,26 @@ impl<S: StateMachine> Handle<'_, S> {
     }
 }
 
-struct Heard {
+/// The version that a member has announced.
+struct PeerVersion {
     node: NodeId,
+    /// The start number of the member's link at the time of the announcement.
     start: u32,
     version: u8,
     /// This node's version, as the member has echoed it.
-    repeated: Option<u8>,
+    echoed: Option<u8>,
 }
 
+/// The versions of the other members, and the schedule of this node's announcements.
 #[derive(Default)]
 pub(super) struct Versions<const MEMBERS: usize> {
-    heard: Vec<Heard, MEMBERS>,
+    peers: Vec<PeerVersion, MEMBERS>,
+    /// The version that this node announced in the previous turn.
     own: u8,
+    /// How often the pause between announcements has doubled.
     doublings: u8,
-    pub(super) tell_at: Option<Instant>,
+    /// When to repeat the announcement, if a member has not echoed it.
+    pub(super) announce_at: Option<Instant>,
 }
 
 impl<const MEMBERS: usize> Versions<MEMBERS> {
@@ -79,63 +87,74 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
         outbox: &mut Outbox<'_>,
         (now, election_timeout): (Instant, Duration),
     ) {
+        // During a trial, this node announces the version to which it can revert.
         let own = shared.trial.get().into_option().unwrap_or(S::VERSION);
         let own = own.min(S::VERSION);
         if core::mem::replace(&mut self.own, own) != own {
-            (self.doublings, self.tell_at) = (0, None);
+            self.doublings = 0;
+            self.announce_at = None;
         }
-        self.heard.retain(|it| {
-            incarnation(raft, it.node).is_some() && sessions.peer_start(it.node) == it.start
+
+        // Forget the members that were removed or have restarted.
+        self.peers.retain(|peer| {
+            incarnation(raft, peer.node).is_some() && sessions.peer_start(peer.node) == peer.start
         });
+
         // A sender that is not yet known as a member gets no answer, so that it retries.
-        if let Some((from, &[VERSION, version, repeated, is_answer, ..])) = message
+        if let Some((from, &[VERSION, version, echoed, is_answer, ..])) = message
             && incarnation(raft, from).is_some()
-            && let Some(heard) = self.entry(from, sessions.peer_start(from))
+            && let Some(peer) = self.entry(from, sessions.peer_start(from))
         {
             // Messages may be reordered, but both versions only rise until the sender restarts.
-            heard.version = heard.version.max(version);
-            heard.repeated = heard.repeated.max(Some(repeated));
+            peer.version = peer.version.max(version);
+            peer.echoed = peer.echoed.max(Some(echoed));
             if is_answer == 0 {
-                let _ = outbox.push(from, &[VERSION, own, heard.version, 1]);
+                let _ = outbox.push(from, &[VERSION, own, peer.version, 1]);
             }
         }
 
+        // Announce the version to each member that has not echoed it.
         let has_given_up = self.doublings > DOUBLINGS_MAX && raft.is_quiet();
-        let is_due = self.tell_at.take_if(|at| *at <= now).is_some() || self.tell_at.is_none();
-        let (mut is_updated, mut is_told) = (own >= S::VERSION && raft.is_voter(), true);
+        let is_due =
+            self.announce_at.take_if(|at| *at <= now).is_some() || self.announce_at.is_none();
+        let mut is_updated = own >= S::VERSION && raft.is_voter();
+        let mut have_all_echoed = true;
         let members = raft.members().map(|seat| seat.identity.node);
         for node in members.filter(|node| *node != raft.identity().node) {
-            let heard = self.heard.iter().find(|it| it.node == node);
-            let version = heard.map_or(0, |it| it.version);
+            let peer = self.peers.iter().find(|peer| peer.node == node);
+            let version = peer.map_or(0, |peer| peer.version);
             is_updated &= version >= S::VERSION;
-            if heard.and_then(|it| it.repeated) < Some(own) {
-                is_told = false;
+            if peer.and_then(|peer| peer.echoed) < Some(own) {
+                have_all_echoed = false;
                 if is_due && !has_given_up {
                     let _ = outbox.push(node, &[VERSION, own, version, 0]);
                 }
             }
         }
-        if is_told {
-            (self.doublings, self.tell_at) = (0, None);
+
+        if have_all_echoed {
+            self.doublings = 0;
+            self.announce_at = None;
         } else if is_due && !has_given_up {
             let doublings = self.doublings.min(DOUBLINGS_MAX);
             self.doublings = doublings + 1;
             let pause = election_timeout.saturating_mul(1 << doublings);
-            self.tell_at = Some(now.saturating_add(pause));
+            self.announce_at = Some(now.saturating_add(pause));
         }
         shared.publish(&shared.is_group_updated, is_updated);
     }
 
-    fn entry(&mut self, node: NodeId, start: u32) -> Option<&mut Heard> {
-        if self.heard.iter().all(|it| it.node != node) {
-            let _ = self.heard.push(Heard {
+    /// Finds or adds the entry of a member. Returns `None` if the table is full.
+    fn entry(&mut self, node: NodeId, start: u32) -> Option<&mut PeerVersion> {
+        if self.peers.iter().all(|peer| peer.node != node) {
+            let _ = self.peers.push(PeerVersion {
                 node,
                 start,
                 version: 0,
-                repeated: None,
+                echoed: None,
             });
         }
-        self.heard.iter_mut().find(|it| it.node == node)
+        self.peers.iter_mut().find(|peer| peer.node == node)
     }
 }
 
