@@ -43,7 +43,7 @@ pub use hosted::{Engine, Hosted, Server};
 /// The snapshot size that means "no snapshot": the window was compacted, but the log stays on disk.
 pub const CUT_SIZE: u64 = u64::MAX;
 
-/// What the driver reads of a stored record.
+/// The parts of a stored record that the driver needs, independent of the protocol's encoding.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Record<'a> {
@@ -63,13 +63,13 @@ pub struct Record<'a> {
 /// A callback that stores a record. It gets the encoded parts, at most four, and their description.
 pub type Store<'s> = dyn FnMut(&[&[u8]], Record<'_>) + 's;
 
-/// A table of members.
+/// A table of members, which [`Members`] iterates over.
 pub trait Seats {
     /// The member at this position, in the order of their ids.
     fn seat(&self, position: usize) -> Option<Seat>;
 }
 
-/// The members of a [`Protocol`].
+/// An iterator over the members of a [`Protocol`], in the order of their ids.
 pub struct Members<'a>(&'a dyn Seats, usize);
 
 impl<'a> Members<'a> {
@@ -115,26 +115,26 @@ pub trait Protocol {
     fn group(&self) -> GroupId;
     /// Whether this node is a follower, a candidate or the leader.
     fn role(&self) -> Role;
-    /// The latest term that it knows.
+    /// The latest term that this node knows.
     fn term(&self) -> Term;
     /// The leader of that term, as far as it is known.
     fn leader(&self) -> Option<NodeId>;
     /// Whether this node leads.
     fn is_leader(&self) -> bool;
-    /// Whether it leads, and has committed an entry of its term.
+    /// Whether this node leads, and has committed an entry of its term.
     fn is_established(&self) -> bool;
     /// On a candidate: whether this voter supports it, or `None` if the voter has not answered.
     fn support(&self, voter: NodeId) -> Option<bool>;
     /// On a leader: the target of the leadership transfer in progress.
     fn transferring_to(&self) -> Option<NodeId>;
-    /// For how long a silent leader keeps its followers.
+    /// The stickiness period: how long a voter refuses to vote after hearing from a leader.
     fn stickiness(&self) -> Duration;
 
     /// The members of the configuration in force.
     fn members(&self) -> Members<'_>;
-    /// The entry that holds that configuration.
+    /// The index of the entry that holds the configuration in force.
     fn configuration_index(&self) -> LogIndex;
-    /// Whether the group still needs the members of the configuration before.
+    /// Whether the configuration is joint: the group still needs the members of the previous one.
     fn is_joint(&self) -> bool;
     /// Whether this node votes.
     fn is_voter(&self) -> bool;
@@ -147,9 +147,9 @@ pub trait Protocol {
     /// The command version that all members support.
     fn common_version(&self) -> u8;
 
-    /// The end of the log.
+    /// The id of the last entry in the log.
     fn last(&self) -> EntryId;
-    /// The entry before the window.
+    /// The id of the entry before the window, which is the part of the log that is in memory.
     fn base(&self) -> EntryId;
     /// The snapshot that covers the log up to `base`.
     fn snapshot(&self) -> Snapshot;
@@ -157,15 +157,15 @@ pub trait Protocol {
     fn commit(&self) -> LogIndex;
     /// The last committed index that is also durable on this node, and so can be delivered.
     fn deliverable(&self) -> LogIndex;
-    /// The last entry that was delivered or skipped.
+    /// The index of the last entry that was delivered or skipped.
     fn delivered(&self) -> LogIndex;
-    /// An entry of the window. At least the committed ones are shown.
+    /// An entry of the window. An uncommitted entry may be hidden.
     fn entry(&self, index: LogIndex) -> Option<Entry<'_>>;
-    /// The longest command.
+    /// The length of the longest command that can be proposed.
     fn payload_bytes_max(&self) -> usize;
     /// Whether at least this share of the window is taken.
     fn is_log_filled(&self, percent: u8) -> bool;
-    /// Whether a member still needs entries up to here, so that compaction should wait.
+    /// Whether a member still needs entries up to `index`, so that compaction should wait.
     fn is_held(&self, index: LogIndex) -> bool;
 
     /// Bootstraps a new group, reusing this node's memory.
@@ -189,7 +189,7 @@ pub trait Protocol {
     fn transfer(&mut self, now: Instant, to: NodeId) -> Result<(), TransferError>;
     /// Drops the window up to a delivered entry, for a snapshot or with [`CUT_SIZE`].
     fn compact(&mut self, index: LogIndex, size: u64, checksum: u32) -> Result<(), CompactError>;
-    /// Makes the next record a full one.
+    /// Makes the next record a full one, which replaces all earlier records.
     fn rewrite(&mut self);
 
     /// Handles a frame, which may hold a chunk of a snapshot for the driver to store.
@@ -201,13 +201,13 @@ pub trait Protocol {
     ) -> Result<Option<Piece<'f>>, FrameError>;
     /// Handles the timers that have expired.
     fn handle_timeout(&mut self, now: Instant) -> Result<(), HandleError>;
-    /// A record is durable.
+    /// Reports that the record with this ticket is durable.
     fn handle_persisted(&mut self, now: Instant, ticket: Ticket) -> Result<(), HandleError>;
-    /// A record was not stored.
+    /// Reports that the record with this ticket was not stored.
     fn handle_persist_failed(&mut self, now: Instant, ticket: Ticket) -> Result<(), HandleError>;
-    /// A chunk is stored.
+    /// Reports that a snapshot chunk is stored.
     fn handle_stored(&mut self, now: Instant, receipt: Receipt) -> Result<(), HandleError>;
-    /// The stored chunks of a snapshot were rejected or lost.
+    /// Reports that the stored chunks of a snapshot were rejected or lost.
     fn handle_store_failed(&mut self, now: Instant, receipt: Receipt) -> Result<(), HandleError>;
 
     /// When [`handle_timeout`](Self::handle_timeout) is due.
@@ -223,9 +223,9 @@ pub trait Protocol {
     ) -> Option<Draft<'f>>;
     /// The next committed command or snapshot to apply.
     fn poll_committed(&mut self) -> Option<Committed<'_>>;
-    /// The next read that has ended.
+    /// The outcome of the next read that has completed or failed.
     fn poll_read(&mut self) -> Option<ReadOutcome>;
-    /// The next event.
+    /// The next event for the application, such as a change of leader.
     fn poll_event(&mut self) -> Option<Event>;
 
     /// The next request for entries from before the window, if the driver serves them from storage.
@@ -259,7 +259,7 @@ pub trait Protocol {
         None
     }
     /// Whether the leader's report of an acknowledgement proves that this node has lost entries.
-    fn has_lost(&self, _told: &Acknowledged) -> bool {
+    fn has_lost(&self, _statement: &Acknowledged) -> bool {
         false
     }
     /// Whether a frame has proved that this node has lost entries. The node must then stop.
@@ -267,11 +267,11 @@ pub trait Protocol {
         false
     }
     /// With [`has_amnesia`](Self::has_amnesia): whether this node has in fact lost nothing, and
-    /// another member has committed other entries than it has.
+    /// another member's committed entries differ from this node's.
     fn is_contradicted(&self) -> bool {
         false
     }
-    /// Whether a frame shows that its sender has committed other entries than this node has.
+    /// Whether a frame shows that its sender's committed entries differ from this node's.
     fn contradicts(&self, _frame: &[u8]) -> bool {
         false
     }
@@ -283,7 +283,7 @@ pub trait Protocol {
     fn is_campaign(&self, _frame: &[u8]) -> bool {
         false
     }
-    /// Whether this node keeps no commands.
+    /// Whether this node is a witness, which stores no commands.
     fn is_witness(&self) -> bool {
         false
     }
@@ -305,7 +305,8 @@ pub trait Protocol {
     /// On the leader: the link to this member has a backlog, or has just delivered one, so nothing
     /// should be retransmitted for now.
     fn handle_backlog(&mut self, _to: NodeId) {}
-    /// At the leader: writes a heartbeat that may overtake the backlog, if its usual ones may not.
+    /// At the leader: writes a heartbeat that may overtake the backlog, if ordinary heartbeats may
+    /// not.
     fn poll_overtaking_heartbeat<'f>(
         &mut self,
         _to: NodeId,
@@ -313,14 +314,14 @@ pub trait Protocol {
     ) -> Option<&'f [u8]> {
         None
     }
-    /// A part of a frame has arrived from this node.
+    /// Reports that a part of a frame has arrived from a peer.
     fn handle_partial_frame(&mut self, _now: Instant, _from: NodeId) {}
     /// Reports when transfers to or from these nodes last made progress. That may postpone an
     /// election, but must not count for a lease or a read.
     fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
     /// At the leader, in every turn: tells the members if it takes no lease.
     fn waive_lease(&mut self) {}
-    /// There is evidence, which may be false, that this node's process has ended. That may hasten an
+    /// Reports evidence, which may be false, that a peer's process has ended. That may hasten an
     /// election, but must not shorten a lease.
     fn handle_peer_down(&mut self, _now: Instant, _peer: NodeId) {}
 
@@ -330,7 +331,8 @@ pub trait Protocol {
     fn propose_run(&mut self, _run: &[u8]) -> Option<EntryId> {
         None
     }
-    /// Any number of the encoded entries that [`poll_committed`](Self::poll_committed) passes next.
+    /// The encoded entries that [`poll_committed`](Self::poll_committed) delivers next. The run may
+    /// have any number of them, or none.
     #[doc(hidden)]
     fn committed_run(&self) -> &[u8] {
         &[]
@@ -341,9 +343,10 @@ pub trait Protocol {
 
     /// The id of the last delivered entry.
     fn last_delivered(&self) -> EntryId {
-        (self.entry(self.delivered())).map_or(self.base(), |entry| entry.id)
+        self.entry(self.delivered())
+            .map_or(self.base(), |entry| entry.id)
     }
-    /// Whether the configuration in force has this incarnation.
+    /// Whether this incarnation is a member of the configuration in force.
     fn is_seated(&self) -> bool {
         let me = self.identity();
         self.members().any(|seat| seat.identity == me)
@@ -356,11 +359,11 @@ pub trait Protocol {
     reason = "the errors are those of Raft's methods"
 )]
 pub trait Replay {
-    /// Takes the next record.
+    /// Replays the next record, in the order in which the records were stored.
     fn replay(&mut self, record: &[u8]) -> Result<(), RestoreError>;
     /// The snapshot before the window.
     fn snapshot(&self) -> Snapshot;
-    /// What a new cluster could be recovered from.
+    /// Summarises the log from which a new cluster could be recovered.
     fn survivor(&self) -> Result<Survivor, RecoverError>;
 }
 
@@ -370,16 +373,16 @@ pub trait Replay {
     reason = "the errors are those of Raft's methods"
 )]
 pub trait Start<B>: Protocol + Sized {
-    /// What its journal is replayed into.
+    /// The state into which the protocol's journal is replayed.
     type Recovered: Replay;
 
-    /// An empty journal.
+    /// The state of an empty journal, ready for a replay.
     fn recovered(memory: B) -> Result<Self::Recovered, RestoreError>;
-    /// Gives the memory back.
+    /// Discards the replayed state, and returns the memory of its window.
     fn into_memory(recovered: Self::Recovered) -> B;
     /// An idle node, which does nothing until it bootstraps or joins a group.
     fn vacant(memory: B) -> Self;
-    /// Restarts after `applied`.
+    /// Restarts a node from its replayed journal. Delivery resumes after `applied`.
     fn restore(
         config: Config,
         recovered: Self::Recovered,
@@ -388,7 +391,7 @@ pub trait Start<B>: Protocol + Sized {
         now: Instant,
     ) -> Result<Self, RestoreError>;
     /// As [`restore`](Start::restore), but `place` moves the node to where it stays, and returns it
-    /// there. A large protocol calls that early, and does the rest in place to save stack.
+    /// there. A large protocol calls `place` early, and does the rest in place to save stack.
     #[inline(never)]
     fn restore_into<'a>(
         place: impl FnOnce(Self) -> Option<&'a mut Self>,
@@ -404,7 +407,7 @@ pub trait Start<B>: Protocol + Sized {
         let recovered = recovered.take().ok_or(RestoreError::NoBeginning)?;
         Self::restore(config, recovered, applied, seed, now).map(|node| _ = place(node))
     }
-    /// Begins a new group from the log of a lost one.
+    /// Creates a new group from the log of a group that has lost its majority.
     fn recover(
         config: Config,
         recovered: Self::Recovered,
@@ -412,7 +415,7 @@ pub trait Start<B>: Protocol + Sized {
         seed: u64,
         now: Instant,
     ) -> Result<Self, RecoverError>;
-    /// Begins a new group from a backup.
+    /// Bootstraps a new group whose log starts after the snapshot of a backup.
     fn found_after(
         config: Config,
         memory: B,
@@ -421,9 +424,9 @@ pub trait Start<B>: Protocol + Sized {
         now: Instant,
     ) -> Result<Self, RestoreError>;
 
-    /// Reads a stored record.
+    /// Decodes a stored record. Returns `None` if it is malformed.
     fn decode(record: &[u8]) -> Option<Record<'_>>;
-    /// The longest record with a window of this size.
+    /// The length of the longest record with a window of this size.
     fn record_bytes_max(window_bytes: usize) -> usize;
     /// Checks that frames of this length can serve a group of these seeds, if there are any.
     fn check_frames(frame_bytes: usize, seeds: &[NodeId]) -> Result<(), ConfigError>;

@@ -28,14 +28,16 @@
 //!
 //! # How it works
 //!
-//! One sans-IO machine holds the protocol. It gives out jobs for everything that blocks or grows
-//! with the state: journal writes, `apply`, and saving, receiving and sending snapshots. An event
-//! loop runs short jobs itself and long ones on other threads. Commands that wait together are
-//! proposed, stored, sent and delivered as one run of bytes, and each keeps an entry of its own.
+//! One sans-IO state machine, the replica, holds the protocol. It gives out jobs for everything
+//! that blocks or grows with the state: journal writes, `apply`, and saving, receiving and sending
+//! snapshots. An event loop runs short jobs itself and long ones on other threads. Commands that
+//! wait together are proposed, stored, sent and delivered as one run of bytes, and each keeps an
+//! entry of its own.
 //!
 //! The log on disk is longer than the window in memory. A snapshot is due when the log since the
-//! last one is as large as that snapshot, so the cost of a command does not grow with the state.
-//! A member that lags is served from the journal, and the leader keeps the log that it needs.
+//! last snapshot is as large as that snapshot, so the cost of a command does not grow with the
+//! state. A member that lags is served from the journal, and the leader keeps the log that it
+//! needs.
 
 mod alarm;
 pub(crate) mod applier;
@@ -104,7 +106,7 @@ pub fn inspect(directory: impl AsRef<std::path::Path>) -> std::io::Result<Surviv
 /// The consensus protocol of a node. The code calls it `raft`, after the API that it has.
 pub(crate) type Machine = dyn crate::protocol::Hosted;
 
-/// The loom models replace these.
+/// The synchronisation primitives, in one place so that the loom models can replace them.
 mod sync {
     pub(super) use std::sync::atomic::AtomicU64;
     pub(super) use std::sync::{Condvar, Mutex, MutexGuard};

@@ -16,7 +16,8 @@ use crate::protocol::{Replay, Start};
 use crate::state::fnv1a;
 use crate::{Disk, Failure, State};
 
-/// This and the next are not inlined, so that their copies leave the stack again.
+/// Creates the empty replay state in `slot`. Not inlined, so that its temporary copy takes stack
+/// only during this call.
 #[inline(never)]
 fn recovered_in<B, P: Start<B>>(
     slot: &mut Option<P::Recovered>,
@@ -25,6 +26,8 @@ fn recovered_in<B, P: Start<B>>(
     P::recovered(window).map(|recovered| slot.insert(recovered))
 }
 
+/// Empties `slot`, and passes the memory of its log window to `take`. Not inlined, like
+/// [`recovered_in`].
 #[inline(never)]
 fn with_memory<B, P: Start<B>>(slot: &mut Option<P::Recovered>, take: impl FnOnce(B)) {
     if let Some(recovered) = slot.take() {
@@ -59,7 +62,9 @@ where
         let node = Self::uninit_in(slot, S::default(), disk, places);
         let opened = node.open(settings, origin, window, seed, now);
         opened.inspect_err(|_| *slot = None)?;
-        (slot.as_mut()).ok_or(Failure::Restore(RestoreError::NoBeginning))
+        // The slot is still filled, so this error cannot occur. It avoids linking a panic.
+        slot.as_mut()
+            .ok_or(Failure::Restore(RestoreError::NoBeginning))
     }
 
     /// Puts an uninitialised node into `slot`. Not inlined, so that it takes stack space only
@@ -85,7 +90,7 @@ where
         })
     }
 
-    /// Starts an uninitialised node.
+    /// Starts an uninitialised node from its disk, or as `origin` says if the disk is empty.
     #[inline(never)]
     fn open(
         &mut self,
@@ -99,31 +104,40 @@ where
         let config = complete(settings, F).build().map_err(Failure::Config)?;
         let id = config.id();
         let record_bytes_max = P::record_bytes_max(window.as_ref().len());
+
+        // Replay the stored records. The callback cannot fail, so it keeps the first error.
         let mut slot = None;
         let recovered = recovered_in::<B, P>(&mut slot, window).map_err(Failure::Restore)?;
-        let (mut replayed, mut is_blank) = (Ok(()), true);
+        let mut replayed = Ok(());
+        let mut is_blank = true;
         let mut founders = Founders::<N>::default();
-        // Two starts with one seed still differ if anything was stored between them.
-        let mut past = fnv1a(None, &seed.to_le_bytes());
+        // The records are hashed into the seed, so two starts with the same seed still differ if
+        // anything was stored between them.
+        let mut history_hash = fnv1a(None, &seed.to_le_bytes());
         let opened = self.disk.open(&mut |record| {
             let record = founders.strip(record);
             is_blank = false;
-            past = fnv1a(Some(past), record);
+            history_hash = fnv1a(Some(history_hash), record);
             if replayed.is_ok() {
                 replayed = recovered.replay(record);
             }
         });
         opened.map_err(Failure::Disk)?;
         replayed.map_err(Failure::Restore)?;
-        let seed = fnv1a(Some(past), &id.value().to_le_bytes());
+        let seed = fnv1a(Some(history_hash), &id.value().to_le_bytes());
+
+        // Refuse a disk that is too small now, and not when the log has filled up.
         if is_blank && !self.disk.has_room(record_bytes_max) {
             return Err(Failure::Full);
         }
+
         let machine = &mut self.machine;
         if let Origin::Seeds(seeds) = origin
             && is_blank
             && cfg!(feature = "admission")
         {
+            // The node stays without a group until it has bootstrapped or joined one with the
+            // seeds.
             sizes::check_seeds::<_, B, P, N>(seeds, F)?;
             with_memory::<B, P>(&mut slot, |memory| {
                 *machine = Machine::blank(config, memory);
@@ -131,13 +145,21 @@ where
         } else {
             P::check_frames(F, &[]).map_err(Failure::Config)?;
             let started = match origin {
+                // A node with stored records restarts from them, whatever its origin.
                 _ if !is_blank => {
-                    let name = recovered.snapshot();
-                    self.state = snapshot::load(&mut self.disk, &name)
+                    let descriptor = recovered.snapshot();
+                    self.state = snapshot::load(&mut self.disk, &descriptor)
                         .map_err(Failure::Disk)?
                         .ok_or(Failure::Snapshot)?;
-                    let last = name.last.index;
-                    P::restore_into(|it| machine.insert(it), config, &mut slot, last, seed, now)
+                    let last = descriptor.last.index;
+                    P::restore_into(
+                        |raft| machine.insert(raft),
+                        config,
+                        &mut slot,
+                        last,
+                        seed,
+                        now,
+                    )
                 }
                 Origin::Found | Origin::Join(_) => {
                     with_memory::<B, P>(&mut slot, |memory| machine.vacate(memory));
@@ -150,10 +172,12 @@ where
             };
             started.map_err(Failure::Restore)?;
         }
+
         let mut admission = Admission::new(id, seed, origin, &self.machine);
         admission.resume_founding(&founders.0);
         self.admission = admission.with_election_timeout(timeout);
-        (self.forward, self.latest) = (Forward::new(low_half(seed)), Latest::new(now));
+        self.forward = Forward::new(low_half(seed));
+        self.latest = Latest::new(now);
         Ok(())
     }
 }

@@ -1,4 +1,7 @@
-//! A protocol behind a pointer, so that the server is compiled once for all protocols.
+//! A protocol as a trait object, so that the server is compiled once for all protocols.
+//!
+//! An [`Engine`] creates a [`Stored`], into which the server replays its journal. That is then
+//! turned into a running [`Hosted`] protocol.
 
 use std::any::Any;
 use std::boxed::Box;
@@ -15,12 +18,14 @@ pub trait Hosted: Protocol + Any + Send {}
 
 impl<P: Protocol + Any + Send> Hosted for P {}
 
-/// Names the protocol of a [`Builder`](super::Builder).
+/// Selects the protocol of a [`Builder`](super::Builder).
 pub trait Server {
-    /// Do not inline it, so that the protocol is compiled in its own crate.
+    /// The protocol's engine. An implementation must not be inlined, so that the protocol is
+    /// compiled in its own crate.
     fn engine() -> Engine;
 }
 
+/// Creates the state of an empty journal, with this memory for the log window.
 type Open = fn(Vec<u8>) -> Result<Box<dyn Stored>, RestoreError>;
 
 /// How a server reads the journal of a protocol, and starts it.
@@ -51,6 +56,7 @@ impl Engine {
 pub(crate) trait Stored: Send {
     fn records(&self) -> &dyn Replay;
     fn replay(&mut self, record: &[u8]) -> Result<(), RestoreError>;
+    // Each of these calls the constructor of `Start` with the same name.
     fn vacant(self: Box<Self>) -> Box<dyn Hosted>;
     fn restore(self: Box<Self>, config: Config, applied: LogIndex, seed: u64) -> Started;
     fn found_after(self: Box<Self>, config: Config, snapshot: Snapshot, seed: u64) -> Started;
@@ -64,6 +70,7 @@ pub(crate) trait Stored: Send {
 
 type Started<E = RestoreError> = Result<Box<dyn Hosted>, E>;
 
+/// The replayed journal of the protocol `P`.
 struct Journal<P: Start<Vec<u8>>>(P::Recovered);
 
 impl<P: Start<Vec<u8>, Recovered: Send> + Hosted> Stored for Journal<P> {

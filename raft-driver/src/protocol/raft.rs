@@ -1,4 +1,4 @@
-//! Raft as a [`Protocol`].
+//! Raft as a [`Protocol`]. Most methods delegate to `raft-core`, and the others inspect its frames.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -16,7 +16,8 @@ use raft_core::{
 use super::{Members, Protocol, Record, Replay, Seats, Start, Store};
 use crate::node::sizes;
 
-/// Implements methods by delegating to Raft's methods of the same name.
+/// Implements methods by delegating to Raft's methods of the same name. The receiver's `&` or
+/// `&mut` is written in brackets, so that the macro can tell it from `self`.
 macro_rules! same {
     ($(fn $name:ident $(<$life:lifetime>)? ([$($receiver:tt)+] $this:ident $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)*) => {
         $(
@@ -82,7 +83,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         fn poll_fetch([&mut] self) -> Option<Fetch>;
         fn lend_chunk<'f>([&mut] self, to: NodeId, snapshot: Snapshot, configuration: &[u8], offset: u64, data: &[u8], buffer: &'f mut [u8]) -> Option<&'f [u8]>;
         fn disputed([&] self, from: NodeId, frame: &[u8]) -> Option<Acknowledged>;
-        fn has_lost([&] self, told: &Acknowledged) -> bool;
+        fn has_lost([&] self, statement: &Acknowledged) -> bool;
         fn is_witness([&] self) -> bool;
         fn is_quiet([&] self) -> bool;
         fn wake([&mut] self, now: Instant) -> Result<(), HandleError>;
@@ -98,8 +99,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
     }
 
     fn support(&self, voter: NodeId) -> Option<bool> {
-        let is_granted = self.grants().any(|it| it.node == voter);
-        (is_granted || self.refusals().any(|it| it.node == voter)).then_some(is_granted)
+        let is_granted = self.grants().any(|member| member.node == voter);
+        (is_granted || self.refusals().any(|member| member.node == voter)).then_some(is_granted)
     }
 
     #[inline]
@@ -108,7 +109,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
     }
 
     fn was_member(&self) -> bool {
-        // A leader that has removed itself is in no configuration any more, but has voted for itself.
+        // A leader that has removed itself is in no configuration any more, but has voted for
+        // itself.
         self.hard_state().vote == Some(self.identity()) || self.is_seated()
     }
 
@@ -165,9 +167,11 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
     }
 
     fn chunk_bytes_max(&self, to: NodeId, frame_bytes: usize) -> usize {
-        let theirs =
-            (self.capacity(to)).map(|it| it.entry_bytes_max as usize + APPEND_HEADER_BYTES);
-        let frame_bytes = theirs.unwrap_or(usize::MAX).min(frame_bytes);
+        // The receiver may accept only shorter frames than this node sends.
+        let peer_frame_bytes = self
+            .capacity(to)
+            .map(|capacity| capacity.entry_bytes_max as usize + APPEND_HEADER_BYTES);
+        let frame_bytes = peer_frame_bytes.unwrap_or(usize::MAX).min(frame_bytes);
         frame_bytes.saturating_sub(CHUNK_HEADER_BYTES)
     }
 
@@ -179,22 +183,29 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         };
         let chunk = ack
             .chunk
-            .filter(|it| is_current && it.index == of.last.index);
+            .filter(|chunk| is_current && chunk.index == of.last.index);
         chunk.map(|chunk| chunk.stored)
     }
 
     fn contradicts(&self, frame: &[u8]) -> bool {
         let message = wire::decode(frame).ok();
-        let body = message.filter(|it| it.group == self.group());
-        let Some(Body::Append(append)) = body.map(|it| it.body) else {
+        let message = message.filter(|message| message.group == self.group());
+        let Some(Body::Append(append)) = message.map(|message| message.body) else {
             return false;
         };
+
+        // Only the entries of the window, and the one before it, can be compared.
         let differs = |theirs: EntryId| {
-            let own = self.entry(theirs.index).map_or(self.base(), |it| it.id);
+            let own = self
+                .entry(theirs.index)
+                .map_or(self.base(), |entry| entry.id);
             own.index == theirs.index && own.term != theirs.term
         };
         let entries = append.entries.iter(append.prev.index.next());
-        let ids = [append.prev].into_iter().chain(entries.map(|it| it.id));
+        let ids = [append.prev]
+            .into_iter()
+            .chain(entries.map(|entry| entry.id));
+        // Uncommitted entries may differ, so compare only those that both nodes have committed.
         let committed = append.commit.min(self.commit());
         ids.take_while(|id| id.index <= committed).any(differs)
     }
@@ -208,11 +219,11 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
     /// A non-voter has no election timer, so it does not notice by itself that its leader has
     /// stepped down and is asking for pre-votes in the same term.
     fn is_campaign(&self, frame: &[u8]) -> bool {
-        wire::decode(frame).is_ok_and(|it| matches!(it.body, Body::PreVote(_)))
+        wire::decode(frame).is_ok_and(|message| matches!(message.body, Body::PreVote(_)))
     }
 
     fn set_stickiness(&mut self, stickiness: Duration) {
-        // The driver asks again.
+        // A refusal is harmless, because the driver asks again.
         let _ = self.change_stickiness(stickiness);
     }
 }

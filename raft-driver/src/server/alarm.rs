@@ -10,7 +10,7 @@ use quorum::NodeId;
 #[non_exhaustive]
 pub enum Alarm {
     /// The state machine has been busy with one batch of commands and reads for several seconds.
-    /// The node is not ready, and a leader hands over to a voter that has got further.
+    /// The node is not ready, and a leader transfers leadership to a voter that is further ahead.
     ApplyStalled,
     /// The state exceeds [`state_bytes_max`](super::Settings::state_bytes_max), so this node
     /// refuses commands that do not free space.
@@ -31,6 +31,7 @@ impl Alarm {
         "window_too_small",
     ];
 
+    /// This alarm's label in the metric.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Alarm::ApplyStalled => Self::NAMES[0],

@@ -1,4 +1,9 @@
 //! The job that owns the state: it applies commands, serves reads, freezes and restores, in order.
+//!
+//! The replica collects operations in a [`Batch`], and hands it to the [`Applier`], which may run
+//! on another thread. One batch runs at a time, so every operation sees the state at a definite
+//! position of the log. To *freeze* the state is to take a view of it that stays fixed while
+//! further commands are applied.
 
 use std::any::Any;
 use std::io::{self, Write};
@@ -22,10 +27,10 @@ pub(crate) trait App: Send {
     /// The user's value, for reads.
     fn state(&self) -> &dyn Any;
 
-    /// For a state that is stored on its own: the last command that it contains.
+    /// For a state with its own storage: the index of the last command that it contains.
     fn applied_index(&self) -> Option<u64>;
 
-    /// For a state that is stored on its own: the cluster that it belongs to.
+    /// For a state with its own storage: the cluster that it belongs to.
     fn owner(&self) -> Option<GroupId> {
         None
     }
@@ -35,32 +40,38 @@ pub(crate) trait App: Send {
         Ok(())
     }
 
-    /// Applies and answers one run: the first entry, and any number of those after it.
+    /// Applies and answers one *run* of commands: the first entry, and any number of those after
+    /// it. It advances `entries` past the run.
     fn apply(&mut self, entries: &mut Entries<'_>) -> Result<(), Stop>;
 
-    /// Gives the first answer for this idempotency key, or says that the state is full.
+    /// Answers a retry with the original answer for its idempotency key. If the key is unknown, the
+    /// call fails because the state is full.
     fn repeat(&self, _key: &[u8], reply: &Reply) {
         reply.fail(Error::StateFull);
     }
 
+    /// The size of the state, if it reports one.
     fn size_bytes(&self) -> Option<u64> {
         None
     }
 
-    /// Freezes the state for a digest, if it has one.
+    /// Freezes the state in order to compute its digest. Returns `None` if digests are not
+    /// supported.
     fn digest(&self) -> Option<Hasher> {
         None
     }
 
+    /// Freezes the state for a snapshot or a backup.
     fn freeze(&mut self, content: Content) -> Result<Export, Stop>;
 
-    /// Takes the `value` of what [`Format::load`] has returned.
+    /// Replaces the state with the `value` of a snapshot that [`Format::load`] has read.
     fn restore(&mut self, value: Box<dyn Any + Send>) -> Result<(), Stop>;
 }
 
-/// What a snapshot file holds.
+/// The content of a snapshot file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Content {
+    /// The state and the node's own tables.
     Full,
     /// Only the node's own tables, because the state has made itself durable.
     Checkpoint,
@@ -75,12 +86,13 @@ pub(crate) type Hasher = Box<dyn FnOnce(&Storage) -> io::Result<u64> + Send>;
 
 /// A snapshot that was read.
 pub(crate) struct Loaded {
-    /// The last command in it, if the format says.
+    /// The last command in the snapshot, if the format records it.
     pub(crate) last: EntryId,
     pub(crate) roster: Roster,
-    /// Only in a salvaged backup.
+    /// The commands that the state does not contain yet. Only a salvaged backup has any.
     pub(crate) tail: Vec<Unapplied>,
     pub(crate) content: Content,
+    /// The decoded data, for [`App::restore`].
     pub(crate) value: Box<dyn Any + Send>,
 }
 
@@ -89,12 +101,14 @@ pub(crate) struct Loaded {
 pub(crate) struct Format {
     /// Whether entries are [envelopes](super::envelope), or bare commands as in commit a278bbd8.
     pub(crate) has_envelopes: bool,
+    /// The version of the user's state machine.
     pub(crate) version: u8,
     /// Whether the state defines its digest, so that a difference proves a divergence.
     pub(crate) has_exact_digest: bool,
     /// As [`State::checksum`](crate::State::checksum).
     pub(crate) checksum: fn(Option<u64>, &[u8]) -> u64,
-    /// The second argument is the name's checksum.
+    /// Reads a snapshot. The second argument is the checksum from the snapshot's descriptor, if
+    /// there is one.
     pub(crate) load: fn(SnapshotReader, Option<u32>, Extent) -> io::Result<Loaded>,
 }
 
@@ -102,7 +116,8 @@ pub(crate) struct Format {
 #[derive(Clone, Copy)]
 pub(crate) enum Extent {
     Header,
-    /// The state too, unless one with this [`App::applied_index`] has all of it.
+    /// The state too, unless the node's state, whose [`App::applied_index`] is `applied`, already
+    /// contains all commands of the snapshot.
     State {
         applied: Option<u64>,
     },
@@ -114,22 +129,27 @@ type Watch = Box<dyn FnMut(&dyn Any) + Send>;
 /// An operation that needs the state at one position of the log.
 pub(crate) enum Look {
     Read(Read),
-    /// It is repeated after each change of the state, until its call has ended.
+    /// A read that is repeated after each change of the state, until its call has ended.
     Watch(Watch),
     Backup(Box<Backup>),
-    /// The idempotency key of a command that a full state does not take.
+    /// The idempotency key of a command that is refused because the state is full. An earlier
+    /// attempt may have been applied, so the key is looked up.
     Key(Box<[u8]>),
 }
 
 /// A local read that has to wait.
 pub(crate) enum Deferred {
+    /// A read that waits until the state has reached this position.
     After(Position, Look),
-    /// With the watch's own call. That of the request ends when the watch begins.
+    /// A watch that waits until the node is ready, and the call that gets its result. The request
+    /// has a separate call, which ends when the watch begins.
     Watch(Look, Reply),
 }
 
+/// One operation of a [`Batch`].
 pub(super) enum Item {
-    /// Encoded entries with consecutive indexes, and their length in bytes.
+    /// Commands with consecutive indexes, and the length of their encoding in the batch's
+    /// `entries`.
     Commands(RangeInclusive<LogIndex>, usize),
     Look(Look, Reply),
     Freeze(Content),
@@ -144,9 +164,9 @@ pub(super) struct Batch {
     pub(super) items: Vec<Item>,
     /// The encoded entries of all items.
     entries: Vec<u8>,
-    /// The calls that wait for some of them, by index.
+    /// The calls that wait for some of these entries, in order of log index.
     pub(super) replies: Vec<(u64, Reply)>,
-    /// An item takes time in proportion to the state.
+    /// Whether any item takes time in proportion to the size of the state.
     pub(super) is_long: bool,
 }
 
@@ -159,13 +179,13 @@ impl Batch {
         self.items.push(item);
     }
 
+    /// Adds one command, and the call that waits for its answer, if any.
     pub(super) fn push_command(&mut self, entry: &Entry<'_>, reply: Option<Reply>) {
-        let (index, header) = (
-            entry.id.index,
-            command_header(entry.id.term, entry.payload.len()),
-        );
+        let index = entry.id.index;
+        let header = command_header(entry.id.term, entry.payload.len());
         self.push_entries(index, index, [&header, entry.payload]);
-        (self.replies).extend(reply.map(|reply| (index.value(), reply)));
+        self.replies
+            .extend(reply.map(|reply| (index.value(), reply)));
     }
 
     /// Adds the commands from `first` to `last`, whose encoding is in two parts.
@@ -173,16 +193,20 @@ impl Batch {
         let [head, tail] = parts;
         self.entries.extend_from_slice(head);
         self.entries.extend_from_slice(tail);
+
+        // Commands that directly follow the previous item join it, so that they can form one run.
         let added = head.len() + tail.len();
         match self.items.last_mut() {
             Some(Item::Commands(indexes, len)) if indexes.end().next() == first => {
-                (*indexes, *len) = (*indexes.start()..=last, *len + added);
+                *indexes = *indexes.start()..=last;
+                *len += added;
             }
             _ => self.items.push(Item::Commands(first..=last, added)),
         }
     }
 
-    /// Applies a batch that has only commands, without a job.
+    /// Applies a batch that has only commands, on the calling thread and without answering any
+    /// call.
     pub(super) fn replay(&self, app: &mut dyn App) -> Result<(), Stop> {
         let mut encoded = self.entries.as_slice();
         for item in &self.items {
@@ -201,6 +225,7 @@ impl Batch {
         Ok(())
     }
 
+    /// The memory that the batch's contents take, without the data that its items point to.
     pub(super) fn bytes(&self) -> usize {
         self.entries.len() + size_of_val(&*self.replies) + size_of_val(&*self.items)
     }
@@ -209,11 +234,12 @@ impl Batch {
 /// Commands with consecutive indexes, and the calls that wait for them.
 #[derive(Clone, Copy)]
 pub(crate) struct Entries<'a> {
+    /// The index of the first command.
     pub(super) index: LogIndex,
     pub(super) encoded: &'a [u8],
-    /// It may go on beyond these commands.
+    /// The waiting calls, in order of log index. The last ones may belong to later commands.
     pub(super) replies: &'a [(u64, Reply)],
-    /// How long a run may take more commands.
+    /// The time after which a run takes no more commands.
     pub(super) time_max: Option<Duration>,
 }
 
@@ -232,7 +258,8 @@ impl<'a> Entries<'a> {
             replies,
             ..*self
         };
-        let (id, kind) = (EntryId::new(self.index, term), EntryKind::Command);
+        let id = EntryId::new(self.index, term);
+        let kind = EntryKind::Command;
         Some((Entry { id, kind, payload }, reply, rest))
     }
 
@@ -249,20 +276,25 @@ pub(super) enum Output {
     Digest(Hasher, LogIndex),
 }
 
+/// The state, and the batch to run on it. It moves into a job, and returns to the replica when the
+/// batch is done.
 pub(crate) struct Applier {
     pub(super) app: Box<dyn App>,
     pub(super) batch: Batch,
+    /// The states that the batch has frozen, for the replica to write or hash.
     pub(super) outputs: Vec<Output>,
     /// The size that the state reported after the last batch.
     pub(super) size_bytes: Option<u64>,
     pub(super) watches: Vec<(Watch, Reply)>,
-    /// The last index of the latest run. Nothing is ordered by it.
+    /// The last index of the latest run, from which the replica sees that a long batch advances. It
+    /// synchronises no other data.
     pub(super) progress: Arc<AtomicU64>,
     /// `None` on virtual time, where runs must not depend on a real clock.
     pub(super) run_time_max: Option<Duration>,
 }
 
-fn show(app: &dyn App, watches: &mut Vec<(Watch, Reply)>) {
+/// Shows the state to each watch, and drops the watches that have ended.
+fn run_watches(app: &dyn App, watches: &mut Vec<(Watch, Reply)>) {
     watches.retain_mut(|(look, reply)| {
         look(app.state());
         !reply.is_done()
@@ -270,8 +302,10 @@ fn show(app: &dyn App, watches: &mut Vec<(Watch, Reply)>) {
 }
 
 impl Applier {
+    /// Executes the items of the batch in order, and empties it.
     pub(super) fn run(&mut self) -> Result<(), Stop> {
-        let (mut encoded, mut replies) = (&*self.batch.entries, &*self.batch.replies);
+        let mut encoded = &*self.batch.entries;
+        let mut replies = &*self.batch.replies;
         for item in self.batch.items.drain(..) {
             match item {
                 Item::Commands(indexes, len) => {
@@ -285,10 +319,11 @@ impl Applier {
                         self.app.apply(&mut entries)?;
                         let last = entries.index.value() - 1;
                         self.progress.store(last, Ordering::Relaxed);
-                        show(&*self.app, &mut self.watches);
+                        run_watches(&*self.app, &mut self.watches);
                     }
                     replies = entries.replies;
                 }
+                // The call has already ended, for example at its deadline.
                 Item::Look(_, reply) if reply.is_done() => {}
                 Item::Look(Look::Read(read), _) => read(self.app.state()),
                 Item::Look(Look::Key(key), reply) => self.app.repeat(&key, &reply),
@@ -306,15 +341,19 @@ impl Applier {
                 }
                 Item::Bind(cluster) => self.app.bind(cluster)?,
                 Item::Digest(index) => {
-                    let frozen = self.app.digest().map(|it| Output::Digest(it, index));
+                    let frozen = self
+                        .app
+                        .digest()
+                        .map(|hasher| Output::Digest(hasher, index));
                     self.outputs.extend(frozen);
                 }
                 Item::Restore(value) => {
                     self.app.restore(value)?;
-                    show(&*self.app, &mut self.watches);
+                    run_watches(&*self.app, &mut self.watches);
                 }
             }
         }
+
         self.size_bytes = self.app.size_bytes();
         self.batch.entries.clear();
         self.batch.replies.clear();

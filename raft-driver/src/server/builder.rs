@@ -1,4 +1,7 @@
-//! Starts a node.
+//! Configures and starts a node.
+//!
+//! Every way to start ends in `Builder::start`, which checks the settings, opens the data
+//! directory, replays the journal, and hands the node to the runtime.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -24,6 +27,7 @@ use crate::network::{
 use crate::protocol::Server;
 use crate::tcp::Options;
 
+/// The error for an invalid argument or setting.
 pub(super) fn wrong(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
@@ -38,13 +42,13 @@ pub(super) fn wrong(why: String) -> io::Error {
 /// | it is one of the first members of a cluster that begins with a backup | [`bootstrap_from`](Self::bootstrap_from) |
 /// | it begins a new cluster from a backup alone | [`restore`](Self::restore) |
 ///
-/// With a directory that has data each of these is a restart, so a node keeps its command line.
+/// If the directory has data, each of these is a restart, so a node can keep its command line.
 /// The directory stores how its cluster began, and a restart takes only addresses from the list.
 /// [`recover`](Self::recover) is for a cluster that has lost its majority.
 ///
 /// A restored or recovered cluster at its predecessor's addresses *replaces* that cluster: an old
-/// member that comes back stops, and stays stopped until [`resume`](crate::server::resume). At other
-/// addresses it is a copy, unless [`replacing`](Self::replacing) says otherwise.
+/// member that comes back stops, and stays stopped until [`resume`](crate::server::resume). At
+/// other addresses it is a copy, unless [`replacing`](Self::replacing) says otherwise.
 ///
 /// Starting blocks until the snapshot is loaded, and does not wait for a leader.
 #[must_use]
@@ -52,11 +56,13 @@ pub struct Builder<P> {
     name: String,
     pub(super) id: NodeId,
     pub(super) directory: PathBuf,
+    /// The address at which peers reach this node.
     pub(super) announce: Option<String>,
     options: Options,
     has_tls: bool,
     transport: Option<Box<dyn Transport>>,
     pub(super) settings: Settings,
+    /// The cluster that this one replaces, if any.
     pub(super) succession: Succession,
     protocol: PhantomData<fn() -> P>,
 }
@@ -64,8 +70,8 @@ pub struct Builder<P> {
 impl<P: Server> Builder<P> {
     /// A node with this id and data directory, which is created if it is missing.
     ///
-    /// The cluster's `name` has 1 to 24 ASCII letters, digits and inner hyphens. A directory or a peer
-    /// with another name is refused, so give production and staging different ones.
+    /// The cluster's `name` has 1 to 24 ASCII letters, digits and inner hyphens. A directory or a
+    /// peer with another name is refused, so give production and staging different ones.
     pub fn new(name: &str, id: u64, directory: impl AsRef<Path>) -> Self {
         Builder {
             name: name.to_owned(),
@@ -89,8 +95,8 @@ impl<P: Server> Builder<P> {
         self
     }
 
-    /// The `"host:port"` at which peers reach this node. By default it is the node's own entry in the
-    /// list of members, or else the listen address.
+    /// The `"host:port"` at which peers reach this node. By default it is the node's own entry in
+    /// the list of members, or else the listen address.
     #[doc(alias = "advertise")]
     pub fn announce(mut self, address: impl ToString) -> Self {
         self.announce = Some(address.to_string());
@@ -98,9 +104,9 @@ impl<P: Server> Builder<P> {
     }
 
     /// Uses mutual TLS, with three PEM files that are read again when they change: the node's
-    /// certificate, its private key, and the certificate of the cluster's own authority. That of node
-    /// 3 in the cluster `orders` has the DNS name `node-3.cluster-orders`, and with Paxos
-    /// `node-3.paxos-orders`. Feature `tls`.
+    /// certificate, its private key, and the certificate of the cluster's own authority. The
+    /// certificate of node 3 in the cluster `orders` has the DNS name `node-3.cluster-orders`, and
+    /// with Paxos `node-3.paxos-orders`. Feature `tls`.
     #[cfg(feature = "tls")]
     pub fn tls(
         mut self,
@@ -108,14 +114,16 @@ impl<P: Server> Builder<P> {
         key: impl Into<PathBuf>,
         authority: impl Into<PathBuf>,
     ) -> Self {
-        (self.options, self.has_tls) = (self.options.tls(certificate, key, authority), true);
+        self.options = self.options.tls(certificate, key, authority);
+        self.has_tls = true;
         self
     }
 
     /// Allows any listen address without TLS. Every process that reaches the port can then act as a
     /// member. This replaces an earlier call of `tls`.
     pub fn insecure(mut self) -> Self {
-        (self.options, self.has_tls) = (self.options.insecure(), false);
+        self.options = self.options.insecure();
+        self.has_tls = false;
         self
     }
 
@@ -132,8 +140,8 @@ impl<P: Server> Builder<P> {
     }
 
     /// Lets a restored or recovered cluster at new addresses stop the members of `predecessor`: it
-    /// dials their addresses, and each that answers stops. That choice is stored. The start fails if
-    /// the data is of another cluster. It has no effect with a custom transport.
+    /// dials their addresses, and each member that answers stops. That choice is stored. The start
+    /// fails if the data comes from another cluster. It has no effect with a custom transport.
     ///
     /// **Never use it for a drill or for staging.**
     pub const fn replacing(mut self, predecessor: GroupId) -> Self {
@@ -162,7 +170,7 @@ impl<P: Server> Builder<P> {
     /// Like [`bootstrap`](Self::bootstrap), for a cluster that begins with a
     /// [backup](Handle::backup). All members get the same file and the same list. The cluster
     /// acknowledges no command until all of them vote, and nodes with different files refuse each
-    /// other. Indexes, the cluster's clock and idempotency keys go on from the backup.
+    /// other. Indexes, the cluster's clock and idempotency keys continue from the backup.
     ///
     /// Stop the old members first: a node stops if a running cluster knows its address.
     ///
@@ -179,6 +187,7 @@ impl<P: Server> Builder<P> {
         self.start_listed(members, Begin::Restore(backup.as_ref().to_owned()), state)
     }
 
+    /// Starts a node that is itself in the list of members.
     fn start_listed<S: StateMachine>(
         mut self,
         members: &[(u64, impl ToString)],
@@ -205,6 +214,7 @@ impl<P: Server> Builder<P> {
         state: S,
     ) -> io::Result<Handle<S>> {
         let mut listed = self.list(members)?;
+        // The list may include this node. That entry only provides the default address.
         self.announce = self.announce.or(listed.remove(&self.id));
         if listed.is_empty() {
             return Err(wrong(
@@ -214,14 +224,15 @@ impl<P: Server> Builder<P> {
         self.start(listed, Begin::Seeds, state)
     }
 
-    /// Creates a new cluster from a [backup](Handle::backup), with this node as its only member. Let
-    /// the others [`join`](Self::join) with empty directories. Each call creates a cluster of
+    /// Creates a new cluster from a [backup](Handle::backup), with this node as its only member.
+    /// Let the others [`join`](Self::join) with empty directories. Each call creates a cluster of
     /// its own, so to restore at every node use [`bootstrap_from`](Self::bootstrap_from).
     ///
-    /// The same backup again is a restart. With an empty directory the node first listens for a
-    /// running cluster, and stops if one knows it: it may only have lost its disk. So stop the old
-    /// members first. Calls wait meanwhile: over TCP until members have had the time to dial, and
-    /// over another transport for four of the longest election timeouts, and at least 4 s.
+    /// A second call with the same backup is a restart. With an empty directory the node first
+    /// listens for a running cluster, and stops if one knows it, because the node may only have
+    /// lost its disk. So stop the old members first. Calls wait meanwhile: over TCP until members
+    /// have had the time to dial, and over another transport for four of the longest election
+    /// timeouts, and at least 4 s.
     ///
     /// # Errors
     ///
@@ -241,26 +252,29 @@ impl<P: Server> Builder<P> {
     }
 
     /// After a majority of the cluster `lost` is gone for good: creates a new cluster from this
-    /// node's directory, with this node as its only member. Let the others [`join`](Self::join) with
-    /// empty directories. A restart with the same call changes nothing more.
+    /// node's directory, with this node as its only member. Let the others [`join`](Self::join)
+    /// with empty directories. A restart with the same call changes nothing more.
     ///
     /// **Acknowledged commands that this node lacks are lost**, and commands that it holds and that
-    /// were never committed take effect. Stop all survivors, [`inspect`](crate::server::inspect) their directories for the id
-    /// of the cluster and for the best log, and recover that one only.
+    /// were never committed take effect. Stop all survivors, [`inspect`](crate::server::inspect)
+    /// their directories for the id of the cluster and for the best log, and recover that one only.
     ///
     /// # Errors
     ///
-    /// As [`bootstrap`](Self::bootstrap). Also if the directory is not of that cluster.
+    /// As [`bootstrap`](Self::bootstrap). Also if the directory does not belong to that cluster.
     #[doc(alias("force_new_cluster", "quorum_loss"))]
     pub fn recover<S: StateMachine>(self, lost: GroupId, state: S) -> io::Result<Handle<S>> {
         self.start(BTreeMap::new(), Begin::Recover(lost), state)
     }
 
+    /// Validates the members of one group: their ids, their addresses and their number.
     fn list(&self, members: &[(u64, impl ToString)]) -> io::Result<BTreeMap<NodeId, String>> {
         let listed = self.addresses(members)?;
         check_size(listed.len()).map(|()| listed)
     }
 
+    /// Validates a list of ids and addresses. A custom transport defines its own addresses, so
+    /// those are not checked.
     pub(super) fn addresses(
         &self,
         members: &[(u64, impl ToString)],
@@ -285,27 +299,33 @@ impl<P: Server> Builder<P> {
         Ok(listed)
     }
 
+    /// Validates the cluster's name, and prefixes it with the protocol's. The result identifies the
+    /// cluster to its directories and peers.
     pub(super) fn program_of(&self, prefix: &str) -> io::Result<String> {
         let name = &self.name;
         let is_plain = name
             .bytes()
-            .all(|it| it.is_ascii_alphanumeric() || it == b'-');
-        match is_plain && (1..=24).contains(&name.len()) && name.trim_matches('-') == name {
-            true => Ok(format!("{prefix}-{name}")),
-            false => Err(wrong(format!(
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        if is_plain && (1..=24).contains(&name.len()) && name.trim_matches('-') == name {
+            Ok(format!("{prefix}-{name}"))
+        } else {
+            Err(wrong(format!(
                 "the cluster's name {name:?} is not 1 to 24 ASCII letters, digits and inner hyphens"
-            ))),
+            )))
         }
     }
 
+    /// The address to give to peers. A wildcard such as `0.0.0.0` is refused, because peers cannot
+    /// dial it.
     pub(super) fn announced(&self) -> io::Result<String> {
         let address = self
             .announce
             .clone()
             .or_else(|| self.options.listen.clone());
-        let is_unspecified = |it: &str| {
-            it.parse()
-                .is_ok_and(|it: std::net::SocketAddr| it.ip().is_unspecified())
+        let is_unspecified = |address: &str| {
+            address
+                .parse()
+                .is_ok_and(|socket: std::net::SocketAddr| socket.ip().is_unspecified())
         };
         match address {
             address if self.transport.is_some() => Ok(address.unwrap_or_default()),
@@ -319,6 +339,7 @@ impl<P: Server> Builder<P> {
         }
     }
 
+    /// Collects the settings of the network, and takes the custom transport out of the builder.
     pub(super) fn network(
         &mut self,
         listed: &BTreeMap<NodeId, String>,
@@ -340,7 +361,7 @@ impl<P: Server> Builder<P> {
             announce,
             listed: listed
                 .iter()
-                .map(|(id, it)| (*id, [it.clone()].into()))
+                .map(|(id, address)| (*id, [address.clone()].into()))
                 .collect(),
             frame_bytes_max: FRAME_BYTES_LIMIT,
             timeout: self
@@ -357,24 +378,31 @@ impl<P: Server> Builder<P> {
         begin: Begin,
         state: S,
     ) -> io::Result<Handle<S>> {
-        let (id, program, announce) = (
-            self.id,
-            self.program_of(P::engine().prefix)?,
-            self.announced()?,
-        );
+        let id = self.id;
+        let program = self.program_of(P::engine().prefix)?;
+        let announce = self.announced()?;
         self.settings.check()?;
         if self.has_tls && self.transport.is_some() {
             return Err(wrong(
                 "a custom transport brings its own TLS; leave out `tls`".into(),
             ));
         }
+
+        // `restore` and `recover` have no list, because this node is the only member.
         if listed.is_empty() {
             listed.insert(id, announce.clone());
         }
-        let carried = self.transport.as_ref().map(|it| it.frame_bytes_max());
-        // The network refuses a transport that carries less, and says so.
-        let carried = carried.unwrap_or(usize::MAX).max(FRAME_BYTES_MIN) - TAG_BYTES;
+        let transport_bytes_max = self
+            .transport
+            .as_ref()
+            .map(|transport| transport.frame_bytes_max());
+        // A transport that carries less than the minimum is refused later, by the network.
+        let transport_bytes_max = transport_bytes_max
+            .unwrap_or(usize::MAX)
+            .max(FRAME_BYTES_MIN)
+            - TAG_BYTES;
         let setup = self.network(&listed, &program, announce)?;
+
         let mut data = Data::open(&self.directory, &program, id)?;
         let storage = Storage::new(data.folder.clone());
         let found = Found::read(P::engine(), &storage, &self.settings);
@@ -383,11 +411,12 @@ impl<P: Server> Builder<P> {
             Ok(found)
         });
         let found = found.map_err(|error| data.within(error))?;
+
         let parts = Parts {
             id,
             settings: self.settings.clone(),
             listed,
-            frame_bytes: self.settings.frame_bytes().min(carried),
+            frame_bytes: self.settings.frame_bytes().min(transport_bytes_max),
             begin,
             app: Box::new(Typed::new(state)),
             format: Typed::<S>::FORMAT,
@@ -399,20 +428,24 @@ impl<P: Server> Builder<P> {
     }
 }
 
+/// Refuses a list with more members than a cluster can have.
 pub(crate) fn check_size(members: usize) -> io::Result<()> {
-    match members <= MEMBERS_MAX {
-        true => Ok(()),
-        false => Err(wrong(format!(
+    if members <= MEMBERS_MAX {
+        Ok(())
+    } else {
+        Err(wrong(format!(
             "the list has {members} members, and a cluster has at most {MEMBERS_MAX}"
-        ))),
+        )))
     }
 }
 
-/// Readies the directory for a cluster id of its own. Each step can be repeated after a crash.
+/// If this start restores or recovers a cluster, prepares the directory for the new cluster id.
+/// Each step can be repeated after a crash.
 fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io::Result<()> {
     if !found.is_new_cluster(begin, &Storage::new(data.folder.clone()))? {
         return Ok(());
     }
+
     if let Begin::Recover(lost) = begin {
         data.forget_group()?;
         tracing::warn!(
@@ -421,8 +454,11 @@ fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io:
         );
     } else {
         data.note_group(None)?;
+        // Members of the old cluster may still know this address, and must not stop the node.
         claim_address(&mut data.folder, announce)?;
     }
+
+    // Whatever cluster claimed this node's id and address before, the new one does not wait for it.
     if data.was_displaced()? {
         data.forget_displaced()?;
     }

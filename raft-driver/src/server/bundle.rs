@@ -1,8 +1,9 @@
 //! Commands that travel together from their callers into the log, in one buffer.
 //!
-//! A command joins the bundle that still waits in the node's mailbox, so none waits for another. Each
-//! is already encoded as an entry of its own. A leader stamps a bundle in place and appends it with
-//! one copy, and the log is the same as after single proposals.
+//! A command joins the bundle that still waits in the node's mailbox, so batching adds no delay.
+//! Each command is already encoded as an entry of its own. A leader stamps a bundle in place with
+//! its term and clocks, and appends it with one copy, and the log is the same as after single
+//! proposals.
 
 use std::cell::Cell;
 use std::mem;
@@ -15,8 +16,9 @@ use super::prelude::*;
 
 /// A bundle takes no more commands at this length.
 const BYTES_MAX: usize = 64 << 10;
-/// A longer command begins a bundle, so that it is not copied.
+/// A command longer than this begins a new bundle, so that it is not copied.
 const COPIED_BYTES_MAX: usize = 4 << 10;
+/// The most empty bundles that are kept for reuse.
 const SPARES_MAX: usize = 4;
 
 std::thread_local! {
@@ -24,7 +26,7 @@ std::thread_local! {
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// One command while its caller encodes it.
+/// One command while its caller encodes it. The buffer begins with space for the entry's header.
 pub(crate) struct Draft(Vec<u8>);
 
 impl Draft {
@@ -36,7 +38,7 @@ impl Draft {
         Draft(bytes)
     }
 
-    /// The payload is to be appended to this.
+    /// The buffer to which the caller appends the payload.
     #[inline]
     pub(crate) const fn bytes(&mut self) -> &mut Vec<u8> {
         &mut self.0
@@ -52,30 +54,37 @@ impl Draft {
         self.0
     }
 
+    /// Fills in the header. The term stays zero until the leader stamps the bundle.
     #[inline]
     fn into_entry(mut self) -> Vec<u8> {
         let header = command_header(Term::ZERO, self.payload_len());
-        (self.0.first_chunk_mut().into_iter()).for_each(|place| *place = header);
+        if let Some(place) = self.0.first_chunk_mut() {
+            *place = header;
+        }
         self.0
     }
 }
 
+/// Encoded commands, and the calls that wait for them.
 pub(crate) struct Bundle {
     /// The encoded entries.
     pub(super) bytes: Vec<u8>,
-    /// The calls of the last entries. Those before them are decided.
+    /// The calls of the last `calls.len()` entries. Any entries before those are already decided.
     pub(super) calls: Vec<Reply>,
 }
 
 impl Bundle {
-    /// A bundle of one command, in the buffers of a `spare` if that takes it.
+    /// A bundle of one command. It reuses a spare's buffers, unless the command is too long to
+    /// copy.
     pub(super) fn new(draft: Draft, reply: Reply, spares: &mut Vec<Bundle>) -> Self {
         if let Some(mut spare) = spares.pop_if(|spare| spare.takes(&draft)) {
             spare.push(draft, reply);
             return spare;
         }
-        let (bytes, calls) = (draft.into_entry(), vec![reply]);
-        Bundle { bytes, calls }
+        Bundle {
+            bytes: draft.into_entry(),
+            calls: vec![reply],
+        }
     }
 
     /// Keeps the buffers of a bundle without calls, since growing new ones is slow.
@@ -86,6 +95,7 @@ impl Bundle {
         }
     }
 
+    /// Whether this command may be added to the bundle.
     #[inline]
     pub(super) const fn takes(&self, draft: &Draft) -> bool {
         self.bytes.len() < BYTES_MAX && draft.0.len() <= COPIED_BYTES_MAX
@@ -96,11 +106,13 @@ impl Bundle {
         let mut entry = draft.into_entry();
         self.bytes.extend_from_slice(&entry);
         self.calls.push(reply);
+
+        // Keep the buffer for this thread's next command. That fails only if the thread is ending.
         entry.clear();
-        // A thread that is ending keeps none.
         let _ = SPARE.try_with(|spare| spare.set(entry));
     }
 
+    /// Whether all calls of the bundle have ended.
     pub(super) fn is_over(&self) -> bool {
         self.calls.iter().all(|reply| reply.is_done())
     }
@@ -113,15 +125,18 @@ impl Bundle {
             && let Some((header, after)) = mem::take(&mut rest).split_first_chunk_mut()
             && let Some((payload, after)) = after.split_at_mut_checked(len)
         {
-            (*header, rest) = (command_header(term, len), after);
+            *header = command_header(term, len);
+            rest = after;
             stamp(payload);
         }
     }
 
     /// The payload and the call of each undecided command, from the last to the first.
     pub(super) fn split(mut self) -> impl Iterator<Item = (Vec<u8>, Reply)> {
-        let (mut payloads, mut rest) = (Vec::new(), self.bytes.as_slice());
+        let mut payloads = Vec::new();
+        let mut rest = self.bytes.as_slice();
         if let Some((_, _, [])) = split_command(rest) {
+            // A single command may be long, so it keeps the buffer.
             self.bytes.drain(..ENTRY_HEADER_BYTES);
             payloads.push(self.bytes);
         } else {
@@ -130,6 +145,7 @@ impl Bundle {
                 rest = after;
             }
         }
+        // Pairing from the end leaves out the decided commands, which have no call.
         payloads.into_iter().rev().zip(self.calls.into_iter().rev())
     }
 }

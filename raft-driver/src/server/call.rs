@@ -1,4 +1,8 @@
 //! The result of a call: a future for its caller, and a slot that the node fills exactly once.
+//!
+//! The caller's [`Call`] and the node's [`Reply`] share one [`Slot`]. The slot also records the
+//! call's [`Phase`], so that a call that is abandoned can tell its caller whether it may have had
+//! an effect.
 
 use std::any::Any;
 use std::future::Future;
@@ -26,9 +30,10 @@ impl<T> Call<T> {
     ///
     /// # Errors
     ///
-    /// As the method that made the call.
+    /// The errors of the method that made the call.
     #[inline]
     pub fn wait(self) -> Result<T, Error> {
+        // A finished call needs no waker.
         if self.is_finished()
             && let Receiver::Ready(result) = mem::take(&mut lock(&self.0.inner).receiver)
         {
@@ -37,7 +42,7 @@ impl<T> Call<T> {
         block_on(self)
     }
 
-    /// Whether it has ended, so that waiting for it returns at once.
+    /// Whether the call has ended, so that waiting for it returns at once.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.0.phase() == Phase::Done
@@ -67,6 +72,7 @@ impl<T> fmt::Debug for Call<T> {
     }
 }
 
+/// A waker that unparks a thread.
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -75,8 +81,10 @@ impl Wake for Unpark {
     }
 }
 
+/// Runs a future on this thread, which is parked while the future is pending.
 pub(super) fn block_on<F: Future>(future: F) -> F::Output {
-    let (mut future, waker) = (pin!(future), Arc::new(Unpark(thread::current())).into());
+    let mut future = pin!(future);
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
             Poll::Ready(output) => return output,
@@ -92,9 +100,9 @@ pub(super) fn block_on<F: Future>(future: F) -> F::Output {
 /// A call's progress, which decides the error that its caller gets if it is abandoned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Phase {
-    /// It has had no effect, and has none unless this node sends it.
+    /// The call has had no effect, and will have none unless this node sends it.
     Queued,
-    /// It is in the log, or on its way there.
+    /// The command is in the log, or on its way there.
     Sent,
     /// A change of members is committed, and not carried out yet.
     Recorded,
@@ -116,26 +124,31 @@ impl Drop for Charge {
 
 type Callback<T> = Box<dyn FnOnce(Result<T, Error>) + Send>;
 
+/// The receiver that waits for a call's result, or the result until the caller takes it.
 #[derive(Default)]
 enum Receiver<T> {
     #[default]
     None,
     Task(Waker),
     Callback(Callback<T>),
-    /// An error is boxed, because it is large, and each call would have to copy that much.
+    /// The result. An error is boxed, because it is large, and each call would have to copy that
+    /// much.
     Ready(Result<T, Box<Error>>),
 }
 
 struct Inner<T> {
     receiver: Receiver<T>,
+    /// Released when the call ends, even if its caller never takes the result.
     charge: Option<Charge>,
 }
 
+/// The state of one call, which its caller and the node share.
 pub(crate) struct Slot<T> {
-    /// A [`Phase`]. It becomes `Done` only under the lock, which is held until the result is stored.
+    /// A [`Phase`]. It becomes `Done` only under the lock, which is held until the result is
+    /// stored.
     phase: AtomicU64,
     inner: Mutex<Inner<T>>,
-    /// Its caller has asked for [detailed errors](super::Handle::with_detailed_errors).
+    /// Whether the caller has asked for [detailed errors](super::Handle::with_detailed_errors).
     has_details: bool,
 }
 
@@ -167,6 +180,7 @@ impl<T> Slot<T> {
         })
     }
 
+    /// Removes the details from an error, unless the caller has asked for them.
     fn for_caller(&self, error: Error) -> Error {
         if self.has_details {
             error
@@ -190,12 +204,13 @@ impl<T> Slot<T> {
         Call(Arc::clone(self))
     }
 
-    /// Only the first result counts.
+    /// Ends the call. Only the first result counts.
     #[inline]
     pub(crate) fn finish(&self, result: Result<T, Error>) {
         self.finish_with(|_| result);
     }
 
+    /// Ends the call with a result that depends on the phase that it had reached.
     #[inline]
     fn finish_with(&self, result: impl FnOnce(Phase) -> Result<T, Error>) {
         let mut inner = lock(&self.inner);
@@ -203,6 +218,7 @@ impl<T> Slot<T> {
         if phase == Phase::Done {
             return;
         }
+
         inner.charge = None;
         if let Receiver::None = inner.receiver {
             inner.receiver = Receiver::Ready(result(phase).map_err(Box::new));
@@ -230,26 +246,29 @@ impl<T> Slot<T> {
 
 /// A slot with the type of its result erased.
 pub(crate) trait Pending: Any + Send + Sync {
-    /// Says whether the call is still open. If it is not, its command must not be sent.
+    /// Moves the call to this phase, and returns whether it is still open. If it is not, its
+    /// command must not be sent.
     fn enter(&self, phase: Phase) -> bool;
 
     fn is_done(&self) -> bool;
 
+    /// Ends the call with this error, whatever its phase.
     fn fail(&self, error: Error);
 
-    /// Ends the call with this error if it has had no effect, and else says what is known of it.
+    /// Ends the call with this error if it has had no effect. Otherwise the error is `Unknown` or
+    /// `Incomplete`, according to the call's phase.
     fn give_up(&self, error: Error);
 }
 
+/// The node's end of a call.
 pub(crate) type Reply = Arc<dyn Pending>;
 
 impl<T: Send + 'static> Pending for Slot<T> {
     fn enter(&self, phase: Phase) -> bool {
-        let enter = |now| (now != Phase::Done as u64).then_some(phase as u64);
-        (self
-            .phase
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, enter))
-        .is_ok()
+        let enter = |current| (current != Phase::Done as u64).then_some(phase as u64);
+        self.phase
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, enter)
+            .is_ok()
     }
 
     fn is_done(&self) -> bool {
@@ -269,7 +288,7 @@ impl<T: Send + 'static> Pending for Slot<T> {
     }
 }
 
-/// A call that ends when its caller drops it.
+/// A call that ends when its caller drops it, such as a watch.
 impl<T: Send + 'static> Pending for Weak<Slot<T>> {
     fn enter(&self, phase: Phase) -> bool {
         self.upgrade().is_some_and(|slot| slot.enter(phase))
@@ -290,7 +309,8 @@ impl<T: Send + 'static> Pending for Weak<Slot<T>> {
     }
 }
 
-/// Gives a call its result. Requests are made with slots of the right type.
+/// Gives a call its result. Each request is made with a slot of the right type, so the downcast is
+/// not expected to fail.
 pub(crate) fn answer<T: Send + 'static>(reply: &Reply, value: T) {
     let slot: &dyn Any = &**reply;
     match slot.downcast_ref::<Slot<T>>() {
