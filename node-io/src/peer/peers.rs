@@ -1,5 +1,12 @@
 //! The state that all connections of one node share, and the rules for admitting a peer.
+//!
+//! Connections lock the `State` to check their peer's greeting, and to record what they learn from
+//! it. They never touch the disk: a background thread, the keeper, stores each change afterwards.
+//!
+//! The [parent module](super) explains start numbers, which detect a directory that was rolled
+//! back, and lineages, which tell a restored cluster from the one that it replaces.
 
+mod sightings;
 mod succession;
 #[cfg(test)]
 mod tests;
@@ -15,7 +22,7 @@ use quorum::NodeId;
 
 use super::greeting::is_plain;
 use super::speakers::Speakers;
-use super::{Closed, Greeting, History, Legacy, Lineage, Refusal, Settings, Sighting, Stop};
+use super::{Closed, Greeting, History, Legacy, Lineage, Refusal, Settings, Stop};
 use super::{lineage, lock, probe};
 use crate::identity::check_program;
 use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
@@ -27,7 +34,8 @@ const RENEWAL_TIME: Duration = Duration::from_secs(3600);
 /// The delay before a failed write of the history is retried.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 
-/// What a node knows of itself and its peers. Clones are the same node.
+/// A node's knowledge of itself and its peers, which all of its connections share. Clones refer to
+/// the same node.
 #[derive(Clone, Debug)]
 pub struct Peers(Arc<Shared>);
 
@@ -36,6 +44,7 @@ struct Shared {
     settings: Settings,
     complaints: Complaints,
     state: Arc<Mutex<State>>,
+    /// The thread that owns the directory, and stores the changes of `state`.
     keeper: Option<JoinHandle<()>>,
 }
 
@@ -43,11 +52,12 @@ struct Shared {
 pub(super) struct State {
     pub(super) identity: Identity,
     announce: String,
+    /// Differs between runs, so that peers can tell two processes with the same node id apart.
     process: u64,
-    /// The latest start number that is stored.
+    /// The latest start number that is stored. Only a stored number may be announced.
     pub(super) start: Option<u64>,
     history: History,
-    /// Tells the thread that stores the history of a change.
+    /// Notifies the keeper thread of a change. Dropping it ends that thread.
     changed: Option<SyncSender<()>>,
     pub(super) members: BTreeSet<NodeId>,
     /// Counts the changes of `members`.
@@ -56,26 +66,29 @@ pub(super) struct State {
     pub(super) upgraded: BTreeSet<NodeId>,
     pub(super) speakers: Speakers,
     pub(super) refusals: u64,
+    /// Why this node has to stop. The first reason is kept.
     stop: Option<Stop>,
-    /// The cluster from whose backup this node's was restored.
+    /// The cluster from whose backup this node's cluster was restored.
     predecessor: Option<ClusterId>,
     /// As [`Settings::backup`].
     backup: Option<u64>,
     lineage: Option<Lineage>,
-    /// How many probes each node of an earlier sibling has answered.
+    /// How many probes each node of an earlier successor of the same cluster has answered.
     rival_answers: BTreeMap<(ClusterId, NodeId), u8>,
     /// The lineage was set while the node ran, so earlier handshakes lack it.
     pub(super) is_lineage_late: bool,
 }
 
 impl Peers {
-    /// Begins a start of the node whose directory this is. A thread keeps the directory, and stores
-    /// the files `peers`, `lineage` and `replaced` there, until the last clone and the last connection are dropped.
+    /// Loads the state of the node that owns this directory, and records a new start. A thread
+    /// keeps the directory, and stores the files `peers`, `lineage` and `replaced` there, until the
+    /// last clone and the last connection are dropped.
     ///
     /// # Errors
     ///
     /// One of those files is damaged or cannot be read, or the settings are not valid. If `peers`
-    /// cannot be written, as on a full disk, the node warns and goes on with its previous start number.
+    /// cannot be written, as on a full disk, the node warns and goes on with its previous start
+    /// number.
     pub fn open(
         mut directory: impl Directory + Send + 'static,
         identity: Identity,
@@ -86,6 +99,7 @@ impl Peers {
             lineage: Lineage::load(&mut directory)?,
             stop: lineage::load_stop(&mut directory, identity.cluster)?,
         };
+
         let mut shared = Shared::new(identity, settings, history, random()?)?;
         let (changed, changes) = sync_channel(1);
         let state = Arc::clone(&shared.state);
@@ -95,25 +109,33 @@ impl Peers {
             state.lineage.clone_from(&succession.lineage);
             state.stop = succession.stop.or(state.stop);
         }
+
+        // The first start number is stored here, so that the first handshake can announce it.
         let mut prober = Some(shared.without_directory());
         let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
         let mut renewed = is_stored.then(Instant::now);
+
         let keep = move || {
             loop {
-                if let Some(peers) = prober.take_if(|it| it.state().has_rivals()) {
+                // The lineage may be learned later, so this is checked after every change.
+                if let Some(peers) = prober.take_if(|peers| peers.state().has_rivals()) {
                     let thread = thread::Builder::new().name("probes".into());
                     if let Err(error) = thread.spawn(move || probe::run(&peers)) {
                         tracing::warn!("this node cannot look for a second successor: {error}");
                     }
                 }
+
+                // Wait for a change, for the next renewal, or for the retry of a failed write.
                 let age = renewed.map_or(RENEWAL_TIME, |at| at.elapsed());
-                let wait = match is_stored {
-                    true => RENEWAL_TIME.saturating_sub(age),
-                    false => RETRY_TIME,
+                let wait = if is_stored {
+                    RENEWAL_TIME.saturating_sub(age)
+                } else {
+                    RETRY_TIME
                 };
                 if changes.recv_timeout(wait) == Err(RecvTimeoutError::Disconnected) {
                     return;
                 }
+
                 let is_due = renewed.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
                 let start = random().ok().filter(|_| is_due);
                 is_stored = store(|| lock(&state), &mut directory, start, is_stored);
@@ -147,7 +169,7 @@ impl Peers {
         Ok(Self(Arc::new(shared)))
     }
 
-    /// The settings.
+    /// The settings that the node was created with.
     pub fn settings(&self) -> &Settings {
         &self.0.settings
     }
@@ -157,14 +179,14 @@ impl Peers {
         self.state().identity.clone()
     }
 
-    /// A copy of its current history.
+    /// A copy of this node's current history.
     pub fn history(&self) -> History {
         self.state().history.clone()
     }
 
-    /// The node has created or joined a cluster. Call it before the first frame of that cluster is
-    /// sent. Until then the node talks to nodes of any cluster; from now on no frame of another
-    /// cluster is delivered. This stores nothing; see [`Identity::store`].
+    /// Reports that the node has created or joined a cluster. Call it before the first frame of
+    /// that cluster is sent. Until then the node talks to nodes of any cluster; from now on no
+    /// frame of another cluster is delivered. This stores nothing; see [`Identity::store`].
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.state().identity.cluster = Some(cluster);
     }
@@ -185,7 +207,8 @@ impl Peers {
     }
 
     /// Like [`settle`](Self::settle), but only against the cluster that the backup came from, and
-    /// only for this start. A cluster that was restored earlier at this address still stops the node.
+    /// only for this start. A cluster that was restored earlier at this address still stops the
+    /// node.
     pub fn set_predecessor(&self, cluster: ClusterId) {
         self.state().predecessor = Some(cluster);
     }
@@ -226,7 +249,7 @@ impl Peers {
         lock(&self.0.state)
     }
 
-    /// The legacy handshake, while it may be spoken.
+    /// The legacy handshake, until every member has been upgraded.
     pub(super) fn legacy(&self) -> Option<Arc<dyn Legacy>> {
         self.settings()
             .legacy
@@ -236,25 +259,32 @@ impl Peers {
 
     /// The refusal for bytes that are no handshake.
     pub(super) fn no_handshake(&self) -> Refusal {
-        match self.settings().legacy.is_some() && self.is_upgraded() {
-            true => Refusal::LegacyEnded,
-            false => Refusal::NotAPeer,
+        if self.settings().legacy.is_some() && self.is_upgraded() {
+            Refusal::LegacyEnded
+        } else {
+            Refusal::NotAPeer
         }
     }
 }
 
-/// Stores the history, with a new start number if one is given, and says whether that worked.
+/// Stores the history, with a new start number if one is given, and returns whether that worked. A
+/// failure is logged only if the previous write succeeded (`was_stored`).
 fn store<Guard: DerefMut<Target = State>>(
     lock: impl Fn() -> Guard,
     directory: &mut dyn Directory,
     start: Option<u64>,
     was_stored: bool,
 ) -> bool {
+    // A copy is written, so that connections do not wait for the disk.
     let mut history = lock().history.clone();
-    start.into_iter().for_each(|start| history.add_start(start));
+    if let Some(start) = start {
+        history.add_start(start);
+    }
+
     let stored = history.store(directory);
     match &stored {
         Ok(()) => {
+            // Only the starts are copied back, because the rest may have changed during the write.
             let mut state = lock();
             state.start = history.starts.last().copied();
             state.history.starts = history.starts;
@@ -287,7 +317,7 @@ impl Shared {
         })
     }
 
-    /// The same node for a thread that must not keep the directory locked.
+    /// Another handle to the same state, for a thread that must not keep the directory locked.
     fn without_directory(&self) -> Peers {
         Peers(Arc::new(Self {
             settings: self.settings.clone(),
@@ -300,7 +330,7 @@ impl Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // The thread stores a last change, and then gives the directory up.
+        // Once its channel is closed, the thread stores any last change and releases the directory.
         if let Some(keeper) = self.keeper.take() {
             lock(&self.state).changed = None;
             let _ = keeper.join();
@@ -310,8 +340,9 @@ impl Drop for Shared {
 
 impl State {
     fn new(identity: Identity, announce: &str, history: History, process: u64) -> Self {
+        // A stored rollback does not stop a new cluster that was recovered from this directory.
         let cluster = identity.cluster.map_or(0, ClusterId::value);
-        let rolled_back = history.rolled_back.filter(|(_, of)| *of == cluster);
+        let rolled_back = history.rolled_back.filter(|(_, then)| *then == cluster);
         Self {
             identity,
             announce: announce.to_owned(),
@@ -338,29 +369,7 @@ impl State {
         self.changed.is_some()
     }
 
-    /// This node's greeting for a peer. The peer's incarnation is known when answering a hello.
-    pub(super) fn greeting(
-        &self,
-        to: Option<NodeId>,
-        incarnation: Option<u64>,
-        application: &[u8],
-    ) -> Greeting {
-        let remembers = to.and_then(|to| self.history.sighting(to, incarnation));
-        Greeting {
-            identity: self.identity.clone(),
-            start: self.start,
-            process: Some(self.process),
-            address: self.announce.clone(),
-            to,
-            remembers: remembers.cloned(),
-            application: application.to_vec(),
-            takes_pieces: true,
-            backup: self.backup(),
-            lineage: self.lineage.clone(),
-        }
-    }
-
-    /// Checks a hello or an answer.
+    /// Checks a peer's hello or answer. An error refuses the peer, or stops this node.
     pub(super) fn judge(&mut self, peer: &Greeting) -> Result<(), Closed> {
         let own = &self.identity;
         if peer.identity.program != own.program {
@@ -368,6 +377,7 @@ impl State {
         }
         self.check(peer)?;
         self.check_backup(peer)?;
+
         let own = &self.identity;
         if let Some(wanted) = peer.to.filter(|to| *to != own.node) {
             let found = own.node;
@@ -376,6 +386,8 @@ impl State {
         if peer.node() == own.node {
             return Err(Refusal::OwnId.into());
         }
+
+        // A peer that has seen a start which is missing here proves that this directory is older.
         if let Some(seen) = &peer.remembers
             && seen.incarnation == own.incarnation
             && !self.history.starts.contains(&seen.start)
@@ -387,8 +399,9 @@ impl State {
             self.note_change();
             return Err(self.halt(Stop::RolledBack { peer: peer.node() }));
         }
+
         if peer.identity.cluster == own.cluster {
-            // This precedes the ping from which the peer concludes that it was met.
+            // This must precede the ping that tells the peer that this node has accepted it.
             self.share_lineage(peer, false);
         }
         Ok(())
@@ -402,24 +415,31 @@ impl State {
         if peer.is_legacy() && self.history.is_upgraded {
             return Err(Closed::Replaced);
         }
+
         let clusters = peer.identity.cluster.zip(self.identity.cluster);
         let Some((theirs, ours)) = clusters.filter(|(theirs, ours)| theirs != ours) else {
             return Ok(());
         };
-        // A foreign node that merely has a wrong address in its list has never met a node there.
+
+        // The peer is in another cluster. If it has met this id at this address, this node's
+        // directory was wiped or replaced, unless this cluster has a claim to the address. A
+        // foreign node that merely has a wrong address in its list has never met a node there.
         let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
         if peer.to == Some(self.identity.node)
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)
             && self.history.settled.as_ref() != Some(&self.announce)
             && self.predecessor != Some(theirs)
-            && !self.own_lineage().is_some_and(|it| it.replaces(theirs))
+            && !self.own_lineage().is_some_and(|own| own.replaces(theirs))
         {
-            let (peer, cluster) = (peer.node(), theirs);
-            return Err(self.halt(Stop::Displaced { peer, cluster }));
+            return Err(self.halt(Stop::Displaced {
+                peer: peer.node(),
+                cluster: theirs,
+            }));
         }
         Err(Refusal::Cluster { theirs, ours }.into())
     }
 
+    /// Stops this node, and returns the error that closes the calling connection.
     pub(super) fn halt(&mut self, stop: Stop) -> Closed {
         if self.stop.is_none() {
             tracing::error!("{stop}");
@@ -427,43 +447,7 @@ impl State {
         Closed::Stop(*self.stop.get_or_insert(stop))
     }
 
-    /// A peer has passed all checks. Its start number counts only once it has checked ours of it,
-    /// which a dialer does before it sends anything after the hello.
-    pub(super) fn meet(&mut self, peer: &Greeting, start: Option<u64>) {
-        if peer.identity.cluster.is_none() || peer.identity.cluster != self.identity.cluster {
-            return;
-        }
-        self.settle();
-        self.share_lineage(peer, start.is_some());
-        if let Some(own) = self
-            .start
-            .filter(|_| start.is_none() && self.members.contains(&peer.node()))
-            && self.history.told.insert(peer.node(), own) != Some(own)
-        {
-            self.history
-                .told
-                .retain(|node, _| self.members.contains(node));
-            self.note_change();
-        }
-        if let Some(start) = start {
-            let mut sighting = Sighting::new(peer.identity.incarnation, start);
-            sighting.address.clone_from(&peer.address);
-            let is_member = |node| self.members.contains(&node);
-            if self.history.meet(peer.node(), sighting, is_member) {
-                self.note_change();
-            }
-        }
-    }
-
-    /// Notes which protocol a node has just spoken.
-    pub(super) fn note_protocol(&mut self, peer: &Greeting) {
-        if peer.is_legacy() {
-            self.upgraded.remove(&peer.node());
-        } else if self.members.contains(&peer.node()) && self.upgraded.insert(peer.node()) {
-            self.check_upgraded();
-        }
-    }
-
+    /// Ends the legacy protocol for good once all other members have used the current one.
     fn check_upgraded(&mut self) {
         let own = self.identity.node;
         self.upgraded.retain(|node| self.members.contains(node));
@@ -478,13 +462,7 @@ impl State {
         }
     }
 
-    fn settle(&mut self) {
-        if self.history.settled.as_ref() != Some(&self.announce) {
-            self.history.settled = Some(self.announce.clone());
-            self.note_change();
-        }
-    }
-
+    /// Has the keeper thread store the state, without waiting for it.
     fn note_change(&self) {
         // If one notice is waiting, the thread will see this change too.
         let _ = self.changed.as_ref().map(|changed| changed.try_send(()));

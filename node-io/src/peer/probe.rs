@@ -1,9 +1,9 @@
-//! The thread with which a restored or recovered node looks for rivals at its predecessor's
-//! addresses.
+//! The thread with which a restored or recovered node looks for rivals: other clusters that have
+//! replaced the same predecessor, and run at its addresses.
 //!
 //! Two successors of one cluster have no members in common, so no ordinary connection would bring
-//! them together. A probe is one handshake that opens no connection. The thread has its own sockets,
-//! so that every transport has the same behaviour.
+//! them together. A probe is one handshake that opens no connection. The thread has its own
+//! sockets, so that every transport has the same behaviour.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
@@ -13,34 +13,40 @@ use std::time::{Duration, Instant};
 
 use super::{Closed, Connection, Peers};
 
+/// The pause between two rounds of probes.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after an answer from another program or an earlier release, which logs each probe.
 const FOREIGN_INTERVAL: Duration = Duration::from_secs(5);
+/// The timeout for each connect, read and write.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const PARALLEL_PROBES_MAX: usize = 16;
 
-/// Probes until the node has ended.
+/// Probes in rounds, until the node is dropped.
 pub(super) fn run(peers: &Peers) {
     let mut paused: BTreeMap<String, Instant> = BTreeMap::new();
     while peers.state().is_open() {
         paused.retain(|_, since| since.elapsed() < FOREIGN_INTERVAL);
         let mut addresses = peers.state().addresses_to_probe();
         addresses.retain(|address| !paused.contains_key(address));
+
         for addresses in addresses.chunks(PARALLEL_PROBES_MAX) {
             let foreign = find_foreign(peers, addresses);
-            paused.extend(foreign.into_iter().map(|it| (it, Instant::now())));
+            paused.extend(foreign.into_iter().map(|address| (address, Instant::now())));
         }
         thread::sleep(INTERVAL);
     }
 }
 
-/// Probes these addresses at the same time, and returns those at which the answer made no sense.
+/// Probes these addresses in parallel, and returns those whose answer was missing or refused, which
+/// indicates another program or an earlier release.
 fn find_foreign(peers: &Peers, addresses: &[String]) -> Vec<String> {
     let is_foreign = |address: &str| {
+        // A name may resolve to several addresses. The first without an I/O error decides.
         let mut remotes = address.to_socket_addrs().into_iter().flatten();
         let closed = remotes.find_map(|remote| probe(peers, remote).ok());
         matches!(closed, Some(Closed::Unanswered | Closed::Refused(_)))
     };
+
     thread::scope(|scope| {
         let spawn = |address: &'_ String| {
             let address = address.clone();
@@ -53,17 +59,22 @@ fn find_foreign(peers: &Peers, addresses: &[String]) -> Vec<String> {
     })
 }
 
+/// Runs one probe's handshake, and returns how it ended. The `Connection` itself acts on the
+/// answer, and stops this node if it has to.
 fn probe(peers: &Peers, remote: SocketAddr) -> io::Result<Closed> {
     let mut stream = TcpStream::connect_timeout(&remote, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
-    let (began, mut buffer) = (Instant::now(), [0; 4096]);
+
+    let began = Instant::now();
+    let mut buffer = [0; 4096];
     let mut connection = Connection::probe(began, peers, remote);
-    // A node that has ended must not stop another.
+    // A node that has been dropped must not stop another node.
     while peers.state().is_open() && began.elapsed() < 2 * TIMEOUT {
         if let Some(closed) = connection.closed() {
             return Ok(closed.clone());
         }
+
         let output = connection.poll_output();
         stream.write_all(output)?;
         connection.handle_sent(output.len());

@@ -1,4 +1,4 @@
-//! Connection settings.
+//! The settings of a node's connections: its address, authentication, timeout and frame limit.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ pub enum Security {
     Loopback,
     /// No authentication: the operator trusts the network. The node warns outside loopback.
     Insecure,
-    /// By mutual TLS. There is no fallback to plain connections.
+    /// Authentication by mutual TLS. There is no fallback to plain connections.
     #[cfg(feature = "tls")]
     Tls(crate::tls::Tls),
 }
@@ -34,7 +34,8 @@ impl Security {
         }
     }
 
-    /// With TLS, has the certificates read again now. It does not block, and the outcome is logged.
+    /// With TLS, asks for the certificates to be read again now. It does not block, and the outcome
+    /// is logged.
     pub fn reload_certificates(&self) {
         #[cfg(feature = "tls")]
         if let Self::Tls(tls) = self {
@@ -51,12 +52,15 @@ pub struct Settings {
     pub announce: String,
     /// How peers are authenticated.
     pub security: Security,
-    /// A connection that is silent for this long is closed. All other timers derive from it: an end
-    /// that sends no frames pings every eighth of it, a failed dial is repeated within a quarter, a
-    /// dial may take half, and a handshake twice as long. The default is 2 s, and the nodes of a
+    /// A connection that is silent for this long is closed. The default is 2 s, and the nodes of a
     /// cluster should agree.
+    ///
+    /// All other timers derive from this timeout. An end that sends no frames pings every eighth of
+    /// it, and a failed dial is repeated within a quarter of it. A dial may take half of the
+    /// timeout, and a handshake twice the timeout.
     pub timeout: Duration,
-    /// A longer frame ends its connection before memory is taken for it. The default is 1 MiB.
+    /// The longest frame that this node accepts. A longer frame ends its connection before memory
+    /// is allocated for it. The default is 1 MiB.
     pub frame_bytes_max: usize,
     /// The handshake of the program's earlier releases, for a rolling upgrade.
     pub legacy: Option<Arc<dyn Legacy>>,
@@ -109,11 +113,13 @@ impl Settings {
         Ok(())
     }
 
+    /// The period of a connection's timer.
     pub(super) fn tick(&self) -> Duration {
         let tick = self.timeout / TICKS_PER_TIMEOUT;
         tick.clamp(Duration::from_millis(1), Duration::from_secs(3600))
     }
 
+    /// How long a socket may take to connect: half of the timeout.
     #[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
     pub(super) fn dial_time_max(&self) -> Duration {
         self.tick() * (TICKS_PER_TIMEOUT / 2)

@@ -1,9 +1,9 @@
-//! Options of a TCP socket.
+//! The TCP socket options that the `mio` and tokio transports share. They apply only on Linux.
 
 use super::{Connection, Greeting, Settings};
 
-/// Keeps the bytes that are not yet sent out of the kernel, where nothing can overtake them. This does
-/// not limit the bytes in flight.
+/// Limits the unsent bytes that the kernel buffers, because urgent frames cannot overtake them
+/// there. This does not limit the bytes in flight.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn bound_unsent(socket: socket2::SockRef<'_>) {
     // If this fails, urgent frames only wait longer.
@@ -11,8 +11,10 @@ pub(super) fn bound_unsent(socket: socket2::SockRef<'_>) {
     let _ = socket.set_tcp_notsent_lowat(super::wire::PIECE_BYTES as u32);
 }
 
-/// A legacy connection has no pings. After a network cut the kernel retransmits ever more rarely, so
-/// the connection would stay dead long after the cut has healed. Linux can give it up instead.
+/// Has the kernel close a legacy connection whose data stays unacknowledged.
+///
+/// A legacy connection has no pings. After a network cut the kernel retransmits ever more rarely,
+/// so the connection would stay dead long after the cut has healed.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn bound_silence(
     socket: socket2::SockRef<'_>,

@@ -15,24 +15,32 @@ const NON_MEMBERS_MAX: usize = 32;
 /// The limit on processes that wait for one id.
 const CONTENDERS_MAX: usize = 8;
 
+/// The process that holds a node id, through its current connection to this node.
 #[derive(Debug)]
 struct Speaker {
+    /// Identifies the connection. Later connections have higher tickets.
     ticket: u64,
+    /// The process number from the greeting. A legacy handshake has none.
     process: Option<u64>,
+    /// The latest challenge. It is raised for each new contender, and travels in pings.
     challenge: u64,
+    /// The highest challenge that the process has echoed.
     answered: u64,
     /// Other processes with this id, each with the challenge that was raised for it.
     contenders: Vec<(u64, u64)>,
 }
 
+/// The current incoming connection of each node.
 #[derive(Debug, Default)]
 pub(super) struct Speakers {
     speakers: BTreeMap<NodeId, Speaker>,
+    /// The last ticket that was issued.
     tickets: u64,
 }
 
 impl Speakers {
-    /// Makes a connection the node's current one, replacing any older one, and returns its ticket.
+    /// Makes a connection the node's current one, and returns its ticket. It replaces an older
+    /// connection of the same process, and is refused while another process holds the id.
     pub(super) fn claim(
         &mut self,
         node: NodeId,
@@ -46,6 +54,7 @@ impl Speakers {
         {
             return Err(process.map_or(Refusal::Busy, |process| speaker.contend(process)));
         }
+
         self.tickets += 1;
         let speaker = Speaker {
             ticket: self.tickets,
@@ -55,7 +64,9 @@ impl Speakers {
             contenders: Vec::new(),
         };
         self.speakers.insert(node, speaker);
-        let non_members = self.speakers.iter().filter(|(it, _)| !members.contains(it));
+
+        // Any node may connect, so the number of non-members is bounded by evicting the oldest.
+        let non_members = self.speakers.iter().filter(|(id, _)| !members.contains(id));
         if non_members.clone().count() > NON_MEMBERS_MAX
             && let Some((&oldest, _)) = non_members.min_by_key(|(_, speaker)| speaker.ticket)
         {
@@ -75,20 +86,23 @@ impl Speakers {
         speaker.is_some_and(|speaker| speaker.process.is_some())
     }
 
-    /// The challenge that a connection has to pass on; `None` if it was replaced.
+    /// The challenge for a connection's next ping, or `None` if the connection was replaced.
     pub(super) fn challenge(&self, node: NodeId, ticket: u64) -> Option<u64> {
         let speaker = self.speakers.get(&node)?;
         (speaker.ticket == ticket).then_some(speaker.challenge)
     }
 
+    /// Records that a connection has echoed a challenge.
     pub(super) fn handle_answer(&mut self, node: NodeId, ticket: u64, challenge: u64) {
         if let Some(speaker) = self.speakers.get_mut(&node)
             && speaker.ticket == ticket
         {
+            // A challenge that was not issued yet cannot have been answered.
             speaker.answered = speaker.answered.max(challenge.min(speaker.challenge));
         }
     }
 
+    /// Frees the node's id, unless a newer connection has replaced the one with this ticket.
     pub(super) fn release(&mut self, node: NodeId, ticket: u64) {
         if self.challenge(node, ticket).is_some() {
             self.speakers.remove(&node);
@@ -97,8 +111,10 @@ impl Speakers {
 }
 
 impl Speaker {
+    /// The refusal for another process that claims this id: `Duplicate` once the holder has
+    /// answered the challenge that was raised for that process, and `Busy` until then.
     fn contend(&mut self, process: u64) -> Refusal {
-        match self.contenders.iter().find(|(it, _)| *it == process) {
+        match self.contenders.iter().find(|(other, _)| *other == process) {
             Some((_, challenge)) if self.answered >= *challenge => return Refusal::Duplicate,
             Some(_) => {}
             None => {

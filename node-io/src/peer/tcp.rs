@@ -23,9 +23,9 @@ use queues::Queues;
 pub use reactor::Reactor;
 pub use waker::Waker;
 
-/// Frames for a peer that has this much waiting are dropped.
+/// Further frames are dropped while this many bytes are queued for a peer.
 const QUEUE_BYTES_MAX: usize = 4 << 20;
-/// A peer that has this much waiting is busy.
+/// A peer counts as busy while this many bytes are queued for it.
 const BUSY_BYTES: usize = QUEUE_BYTES_MAX / 2;
 /// The limit on non-members for which frames are queued.
 const NON_MEMBERS_MAX: usize = 64;
@@ -60,14 +60,16 @@ impl Transport {
             waker: reactor.waker(),
             queues: Arc::default(),
         };
-        let (mut handler, queues) = (handler(sender.clone()), Arc::clone(&sender.queues));
+
+        let mut handler = handler(sender.clone());
+        let queues = Arc::clone(&sender.queues);
         let peers = peers.clone();
         let run = move || run(&peers, reactor, &queues, &mut handler);
         let thread = Some(thread::Builder::new().name("tcp".into()).spawn(run)?);
         Ok(Self { sender, thread })
     }
 
-    /// Where frames are queued.
+    /// The handle through which any thread queues frames.
     pub fn sender(&self) -> &Sender {
         &self.sender
     }
@@ -75,10 +77,10 @@ impl Transport {
 
 impl Drop for Transport {
     fn drop(&mut self) {
-        lock(&self.sender.queues).is_over = true;
+        lock(&self.sender.queues).is_closed = true;
         self.sender.waker.wake();
         if let Some(thread) = self.thread.take() {
-            // If it has panicked, that was reported where it happened.
+            // If the thread has panicked, that was reported where it happened.
             let _ = thread.join();
         }
     }
@@ -94,29 +96,37 @@ impl Sender {
         }
     }
 
-    /// The nodes whose queue is half full. Make no more frames for them for now.
+    /// The nodes whose queue is half full. For backpressure, send them no more frames for now.
     pub fn busy(&self) -> Vec<NodeId> {
         lock(&self.queues).busy()
     }
 }
 
+/// The transport's thread. It moves the senders' frames to the reactor and drives that, until the
+/// node stops or the transport is dropped.
 fn run(peers: &Peers, mut reactor: Reactor, queues: &Mutex<Queues>, handler: &mut dyn Handler) {
     let tick = peers.settings().tick();
     while !reactor.is_stopped() {
         let members = peers.state().members.len();
         let mut shared = lock(queues);
-        shared.visit(members, |node, frames| reactor.fetch(node, frames));
-        let is_over = shared.is_over;
+        shared.visit(members, |node, frames| reactor.take_queue(node, frames));
+        let is_closed = shared.is_closed;
         drop(shared);
+
+        // Frames that were queued just before the transport was dropped still get one write.
         reactor.flush();
-        if is_over {
+        if is_closed {
             return;
         }
+
         if let Err(error) = reactor.turn(tick, handler) {
             let text = format!("cannot wait for the peers' sockets: {error}");
             peers.complaints().report(Instant::now(), &text);
+            // The error may last, and must not make this loop spin.
             thread::sleep(tick);
         }
     }
-    lock(queues).is_over = true;
+
+    // The node has stopped, so nothing would take further frames from the queues.
+    lock(queues).is_closed = true;
 }

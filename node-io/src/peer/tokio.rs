@@ -1,7 +1,8 @@
 //! Peer connections over TCP, as futures for tokio.
 //!
-//! A [`Link`] is kept alive by the future that waits on it, so always wait on one of its methods. They
-//! are all safe to cancel. A link that was dialled only sends, and one that was accepted only receives.
+//! A [`Link`] has no task of its own. It reads, writes and pings only while one of its methods is
+//! awaited, so always await one. They are all safe to cancel. A link that was dialled only sends,
+//! and one that was accepted only receives.
 //!
 //! ```
 //! use node_io::peer::tokio::{Listener, dial};
@@ -63,6 +64,7 @@ use super::{Closed, Connection, Contact, Dialer, Greeting, Peers, Phase, Stop, s
 /// The first byte of a connection for [`Listener::divert`]. No handshake begins with it.
 pub const DIVERTED: u8 = 0xd1;
 
+/// The size of a link's read buffer. It grows to `READ_BYTES` when a dialer is accepted.
 const HANDSHAKE_READ_BYTES: usize = 2 << 10;
 const READ_BYTES: usize = 256 << 10;
 
@@ -71,17 +73,19 @@ const READ_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 ///
-/// Why there is no connection. Pass that, and the end of a link, to [`Dialer::handle_closed`] for the
-/// time to wait.
+/// Why there is no connection. Pass that, and the end of a link, to [`Dialer::handle_closed`] for
+/// the time to wait.
 pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Result<Link, Closed> {
     let peers = dialer.peers().clone();
     if let Some(stop) = peers.stop() {
         return Err(Closed::Stop(stop));
     }
+
     let found = lookup_host(address).await;
     let mut failure = Closed::Lost(io::ErrorKind::NotFound);
     let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
     for remote in found.map_err(unresolved)? {
+        // This repeats only to fall back to the legacy handshake.
         loop {
             let connected = timeout(peers.settings().dial_time_max(), TcpStream::connect(remote));
             let stream = match connected.await.map_err(io::Error::from).flatten() {
@@ -91,8 +95,9 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
                     break;
                 }
             };
+
             let mut link = Link::new(stream, dialer.connect(Instant::now(), remote, application));
-            match link.shake_hands().await {
+            match link.run_handshake().await {
                 Ok(()) => {
                     socket::bound_silence(
                         (&link.stream).into(),
@@ -104,6 +109,7 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
                     return Ok(link);
                 }
                 Err(Closed::Unanswered) if dialer.fall_back() => {}
+                // Another address of the same peer would not change these outcomes.
                 Err(closed @ (Closed::Stop(_) | Closed::Deferred)) => return Err(closed),
                 Err(closed) => {
                     failure = closed;
@@ -115,20 +121,22 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
     Err(failure)
 }
 
-/// The port at which peers connect.
+/// The port at which peers connect. It runs their handshakes concurrently, as tasks.
 #[derive(Debug)]
 pub struct Listener {
     listener: TcpListener,
     peers: Peers,
     handshakes: JoinSet<Result<Link, Closed>>,
+    /// The tasks of `handshakes` in the order of their start, so that the oldest can be evicted.
     oldest_first: VecDeque<AbortHandle>,
-    /// After a failed `accept`.
+    /// The delay before the next `accept`, after one has failed.
     pause: Option<Pin<Box<Sleep>>>,
+    /// Receives the connections that begin with `DIVERTED`, once `divert` has been called.
     diversion: Option<Sender<TcpStream>>,
 }
 
 impl Listener {
-    /// Takes a bound socket.
+    /// A listener that accepts peers on a bound socket.
     ///
     /// # Errors
     ///
@@ -169,63 +177,69 @@ impl Listener {
         if let Some(stop) = self.peers.stop() {
             return Poll::Ready(Err(stop));
         }
+
         while let Poll::Ready(Some(ended)) = self.handshakes.poll_join_next(context) {
             match ended {
                 Ok(Ok(link)) => return Poll::Ready(Ok(link)),
                 Ok(Err(Closed::Stop(stop))) => return Poll::Ready(Err(stop)),
+                // The handshake has failed, or its task was evicted.
                 Ok(Err(_)) | Err(_) => {}
             }
         }
+
         if let Some(pause) = &mut self.pause {
             std::task::ready!(pause.as_mut().poll(context));
             self.pause = None;
         }
         match std::task::ready!(self.listener.poll_accept(context)) {
-            Ok((stream, remote)) => self.begin(stream, remote),
+            Ok((stream, remote)) => self.spawn_handshake(stream, remote),
             Err(error) => {
+                // An error such as a lack of descriptors may last, so pause before the retry.
                 let text = format!("cannot accept a peer's connection: {error}");
                 self.peers.complaints().report(Instant::now(), &text);
                 self.pause = Some(Box::pin(sleep(self.peers.settings().tick() / 4)));
             }
         }
+
         // Yield, so that pending handshakes run before the next connection can evict one.
         context.waker().wake_by_ref();
         Poll::Pending
     }
 
-    fn begin(&mut self, stream: TcpStream, remote: SocketAddr) {
+    fn spawn_handshake(&mut self, stream: TcpStream, remote: SocketAddr) {
+        // Evict the oldest handshake, so that silent clients can neither use up the descriptors nor
+        // lock the peers out.
         self.oldest_first.retain(|task| !task.is_finished());
         if self.oldest_first.len() >= HANDSHAKES_MAX
             && let Some(oldest) = self.oldest_first.pop_front()
         {
             oldest.abort();
         }
+
         let mut link = Link::new(
             stream,
             Connection::incoming(Instant::now(), &self.peers, remote),
         );
-        let (diversion, wait) = (
-            self.diversion.clone(),
-            self.peers.settings().dial_time_max(),
-        );
+        let diversion = self.diversion.clone();
+        let wait = self.peers.settings().dial_time_max();
         let handshake = async move {
             if let Some(diversion) = diversion {
                 let mut first = [0];
-                // The handshake reports a dialer that is silent or gone.
+                // Errors are ignored here, because the handshake reports a silent or lost dialer.
                 let _ = timeout(wait, link.stream.peek(&mut first)).await;
                 if first == [DIVERTED] {
                     let _ = diversion.try_send(link.stream);
                     return Err(Closed::Replaced);
                 }
             }
-            link.shake_hands().await.map(|()| link)
+            link.run_handshake().await.map(|()| link)
         };
         self.oldest_first
             .push_back(self.handshakes.spawn(handshake));
     }
 }
 
-/// A connection with its socket.
+/// A connection to one peer, with its socket. It makes progress only while a method is awaited.
 #[derive(Debug)]
 pub struct Link {
     stream: TcpStream,
@@ -236,7 +250,8 @@ pub struct Link {
 
 impl Link {
     fn new(stream: TcpStream, connection: Connection) -> Self {
-        // Frames are already batched. If this fails, so does the next call.
+        // Frames are already batched, so Nagle's algorithm would only delay them. If this fails, so
+        // does the next call on the socket.
         let _ = stream.set_nodelay(true);
         Self {
             stream,
@@ -297,8 +312,8 @@ impl Link {
         Ok(len.map(|len| self.connection.take_frames(len)))
     }
 
-    /// Takes a [queue of frames](super::push_frame), which leave while a method is awaited. Queue
-    /// more only when the link [is flushed](Self::is_flushed).
+    /// Takes a [queue of frames](super::push_frame), which are sent while a method is awaited.
+    /// Queue more only when the link [is flushed](Self::is_flushed).
     pub fn queue(&mut self, frames: &mut Vec<u8>) {
         self.connection.send_bulk(Instant::now(), frames);
     }
@@ -318,7 +333,8 @@ impl Link {
         self.connection.backlog()
     }
 
-    /// Sends until the link has become flushed, or its backlog has changed, or there is a contact.
+    /// Sends until the link has become flushed, its backlog has changed, or the transfer has made
+    /// progress that counts as a [`Contact`].
     ///
     /// # Errors
     ///
@@ -326,6 +342,7 @@ impl Link {
     pub async fn advance(&mut self) -> Result<Option<Contact>, Closed> {
         let before = (self.is_flushed(), self.backlog());
         let change = |connection: &mut Connection, now| {
+            // An acceptor sends no frames, but this also handles its pings and receipts.
             connection.poll_frames(now);
             let contact = connection.poll_contact();
             let after = (connection.poll_output().is_empty(), connection.backlog());
@@ -358,12 +375,15 @@ impl Link {
         closed
     }
 
-    async fn shake_hands(&mut self) -> Result<(), Closed> {
-        let is_over = |it: &mut Connection, _| (it.phase() != Phase::Handshake).then_some(());
+    async fn run_handshake(&mut self) -> Result<(), Closed> {
+        let is_over =
+            |connection: &mut Connection, _| (connection.phase() != Phase::Handshake).then_some(());
         self.until(is_over).await
     }
 
-    /// Drives the connection until `goal` has a result.
+    /// Drives the connection until `goal` returns a result, or the connection ends.
+    ///
+    /// The future buffers no input or output of its own, which makes it safe to cancel.
     async fn until<T>(
         &mut self,
         mut goal: impl FnMut(&mut Connection, Instant) -> Option<T>,
@@ -371,12 +391,15 @@ impl Link {
         poll_fn(|context| {
             loop {
                 let now = Instant::now();
-                // A link that always has work must still look after its timer and its pings.
+
+                // A link that always has work must still run its timer and send its pings. It reads
+                // first, so that a peer whose pings wait in the socket does not count as silent.
                 if now >= self.connection.poll_timeout() {
                     self.read(context, now);
                     self.connection.handle_timeout(now);
                 }
                 self.write(context, now);
+
                 let reached = goal(&mut self.connection, now);
                 if let Some(closed) = self.connection.closed() {
                     return Poll::Ready(Err(closed.clone()));
@@ -384,6 +407,8 @@ impl Link {
                 if let Some(reached) = reached {
                     return Poll::Ready(Ok(reached));
                 }
+
+                // Sleep only when both the socket and the timer are pending, and so hold the waker.
                 if !self.read(context, now) && self.poll_timer(context, now).is_pending() {
                     return Poll::Pending;
                 }
@@ -392,12 +417,14 @@ impl Link {
         .await
     }
 
+    /// Polls the connection's timer, and handles its timeout if it has fired.
     fn poll_timer(&mut self, context: &mut Context<'_>, now: Instant) -> Poll<()> {
         let deadline = self.connection.poll_timeout().into();
         if self.timer.deadline() != deadline {
             self.timer.as_mut().reset(deadline);
         }
         std::task::ready!(self.timer.as_mut().poll(context));
+
         // The runtime's clock may be ahead of the system's, as when a test pauses it.
         self.connection.handle_timeout(now.max(deadline.into_std()));
         Poll::Ready(())
@@ -417,11 +444,13 @@ impl Link {
         }
     }
 
-    /// Says whether anything has happened.
+    /// Reads once. Returns `false` if no read was possible.
     fn read(&mut self, context: &mut Context<'_>, now: Instant) -> bool {
+        // The connection takes no input until the program has accepted or refused the dialer.
         if self.connection.phase() == Phase::Asked {
             return false;
         }
+
         let mut buffer = ReadBuf::new(&mut self.buffer);
         match Pin::new(&mut self.stream).poll_read(context, &mut buffer) {
             Poll::Ready(Ok(())) if buffer.filled().is_empty() => {

@@ -1,4 +1,5 @@
-//! Peer connections over UDP: the same handshake and checks as over TCP, and one frame per datagram.
+//! Peer connections over UDP: the same handshake and checks as over TCP, and one frame per
+//! datagram.
 //!
 //! ```text
 //! datagram: sender's id u64 | ff "nio" | kind u8 | session u64 | bytes of the connection
@@ -6,9 +7,9 @@
 //! ```
 //!
 //! A dialer draws a session number and repeats its hello until it is answered. Each frame travels
-//! with a ping, which makes 54 bytes beside the frame. Frames may be lost, duplicated and reordered.
-//! There is no TLS. If the settings have a [legacy](super::Legacy) handshake, its methods are not used:
-//! a node that does not answer the hello is sent legacy datagrams.
+//! with a ping, which makes 54 bytes beside the frame. Frames may be lost, duplicated and
+//! reordered. There is no TLS. If the settings have a [legacy](super::Legacy) handshake, its
+//! methods are not used: a node that does not answer the hello is sent legacy datagrams.
 
 mod sessions;
 
@@ -36,7 +37,8 @@ pub struct Sender(Arc<Mutex<Option<Sessions>>>);
 
 impl Transport {
     /// Starts the thread on a bound socket. `handler` is given the sender, so that it can answer.
-    /// Names are resolved on that thread, and each attempt takes the next of their addresses.
+    /// Host names are resolved on that thread, and each attempt to dial takes a name's next
+    /// address.
     ///
     /// # Errors
     ///
@@ -55,17 +57,22 @@ impl Transport {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
         }
         peers.settings().check_listen(socket.local_addr()?)?;
+
+        // The thread runs the timers between two reads, so a read must not block for long.
         socket.set_read_timeout(Some(peers.settings().tick() / 4))?;
         let socket = Arc::new(socket);
         let sessions = Sessions::new(peers, Arc::clone(&socket), crate::random()?);
         let sender = Sender(Arc::new(Mutex::new(Some(sessions))));
-        let (mut handler, shared, peers) = (handler(sender.clone()), sender.clone(), peers.clone());
+
+        let mut handler = handler(sender.clone());
+        let shared = sender.clone();
+        let peers = peers.clone();
         let run = move || run(&peers, &socket, &shared, &mut handler).unwrap_or(());
         let thread = Some(thread::Builder::new().name("udp".into()).spawn(run)?);
         Ok(Self { sender, thread })
     }
 
-    /// Where frames are sent.
+    /// The handle through which any thread sends frames.
     pub fn sender(&self) -> &Sender {
         &self.sender
     }
@@ -77,7 +84,7 @@ impl Drop for Transport {
             sessions.close();
         }
         if let Some(thread) = self.thread.take() {
-            // If it has panicked, that was reported where it happened.
+            // If the thread has panicked, that was reported where it happened.
             let _ = thread.join();
         }
     }
@@ -89,13 +96,14 @@ impl Sender {
         self.with(|sessions| sessions.send(Instant::now(), to, frame));
     }
 
-    /// `None` once the transport is dropped.
+    /// Calls `act` with the sessions locked. Returns `None` once the transport is dropped.
     fn with<T>(&self, act: impl FnOnce(&mut Sessions) -> T) -> Option<T> {
         lock(&self.0).as_mut().map(act)
     }
 }
 
-/// Makes the thread return from its wait. If the datagram is lost, the wait times out.
+/// Ends the thread's wait, by sending an empty datagram to its own socket. If that is lost, the
+/// wait times out.
 fn wake(socket: &UdpSocket) {
     if let Ok(mut own) = socket.local_addr() {
         if own.ip().is_unspecified() {
@@ -108,36 +116,43 @@ fn wake(socket: &UdpSocket) {
     }
 }
 
-/// The handler is called without the lock, so that it can send.
+/// The transport's thread. It returns when the node stops or the transport is dropped.
+///
+/// The handler is called without the lock on the sessions, so that it can send.
 fn run(
     peers: &Peers,
     socket: &UdpSocket,
     shared: &Sender,
     handler: &mut dyn Handler,
 ) -> Option<()> {
-    let (mut buffer, mut arrived) = (vec![0; 1 << 16], Vec::new());
+    let mut buffer = vec![0; 1 << 16];
+    let mut arrived = Vec::new();
     let is_ipv4 = socket.local_addr().ok()?.is_ipv4();
     loop {
         for node in shared.with(|sessions| sessions.handle_timeout(Instant::now()))? {
             let found = handler
                 .address(node)
                 .and_then(|name| name.to_socket_addrs().ok());
+            // An IPv4 socket cannot send to an IPv6 address.
             let usable = found
                 .into_iter()
                 .flatten()
-                .filter(|it| it.is_ipv4() || !is_ipv4);
+                .filter(|address| address.is_ipv4() || !is_ipv4);
             let addresses: Vec<SocketAddr> = usable.collect();
             shared.with(|sessions| sessions.dial(Instant::now(), node, &addresses))?;
         }
+
         if let Some(stop) = peers.stop() {
             handler.handle_stop(stop);
             return None;
         }
+
         // An error is a timeout, or the report of an earlier datagram that could not be delivered.
         let Ok((len, remote)) = socket.recv_from(&mut buffer) else {
             continue;
         };
-        let (now, datagram) = (Instant::now(), &buffer[..len]);
+        let now = Instant::now();
+        let datagram = &buffer[..len];
         match shared
             .with(|sessions| sessions.handle_datagram(now, remote, datagram, &mut arrived))?
         {
@@ -146,8 +161,11 @@ fn run(
                 let verdict = handler.handle_hello(&peer, remote);
                 shared.with(|sessions| sessions.answer(now, session, verdict))?;
             }
-            Arrived::Frames(from) => frames(&arrived).for_each(|it| handler.handle_frame(from, it)),
+            Arrived::Frames(from) => {
+                frames(&arrived).for_each(|frame| handler.handle_frame(from, frame))
+            }
             Arrived::Legacy(peer, frame) => {
+                // A legacy peer has no handshake, so the program admits each datagram by itself.
                 if handler.handle_hello(&peer, remote).is_ok() {
                     handler.handle_frame(peer.node(), frame);
                 }

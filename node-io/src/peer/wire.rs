@@ -1,4 +1,8 @@
-//! The bytes of the protocol. Numbers are little endian, and zero stands for "none".
+//! The wire format of peer connections. Numbers are little endian, and zero stands for "none".
+//!
+//! Each end begins with one handshake message. After that, pings keep the connection alive, and the
+//! dialer sends frames. It may split a long frame into *pieces*, which urgent frames overtake, and
+//! the acceptor then acknowledges the received bytes with *receipts*.
 //!
 //! ```text
 //! handshake: "node-io\n" | version u8 | ff ff ff | length u32 | kind u8 | greeting or text
@@ -12,15 +16,15 @@
 //! receipt:   length u32 with the top two bits set | bytes of the connection that have arrived u64
 //! ```
 //!
-//! Bit 0 of `features` says that the sender takes pieces; commit 14c6d6c0 ends its greeting before
-//! that byte. Whole frames may come between the pieces of another. A dialer's first piece is empty,
-//! and asks for receipts.
+//! Bit 0 of `features` says that the sender accepts pieces. The release at commit 14c6d6c0 ends its
+//! greeting before that byte. Whole frames may come between the pieces of another. A dialer's first
+//! piece is empty, and asks for receipts.
 //!
-//! Only restored and recovered clusters send the part in brackets, and probes. Commit 639d299d
-//! ignores the former, and hangs up on the latter.
+//! Only restored and recovered clusters send the part in brackets, and only they send probes. The
+//! release at commit 639d299d ignores that part, and hangs up on a probe.
 //!
-//! A text has a length of one byte. A later release may append to a greeting or a ping. The earlier
-//! handshakes of our programs all hang up on the first twelve bytes.
+//! A text follows its length, which takes one byte. A later release may append to a greeting or a
+//! ping. The earlier handshakes of our programs all hang up on the first twelve bytes.
 
 use quorum::NodeId;
 
@@ -37,14 +41,16 @@ const FILLER: [u8; 3] = [0xff; 3];
 pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 pub(super) const APPLICATION_BYTES_MAX: usize = 8 << 10;
 pub(super) const LENGTH_BYTES: usize = 4;
+/// Set in the length of every message that is not a frame.
 const PING_FLAG: u32 = 1 << 31;
 pub(super) const PING_BYTES_MAX: usize = 256;
-/// Beside [`PING_FLAG`]: a piece from the dialer, or a receipt from the acceptor.
+/// Set together with [`PING_FLAG`] for a piece from the dialer, or a receipt from the acceptor.
 const PIECE_FLAG: u32 = 1 << 30;
 pub(super) const PIECE_BYTES: usize = 64 << 10;
+/// Bit 0 of a greeting's `features`.
 const TAKES_PIECES: u8 = 1;
 
-/// What follows a length on an open connection.
+/// The kind of a message on an open connection, as the top bits of its length give it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
     Frame,
@@ -52,7 +58,7 @@ pub(super) enum Kind {
     PieceOrReceipt,
 }
 
-/// The kind and the length of a message.
+/// Splits the first four bytes of a message into its kind and the length of its body.
 pub(super) fn read_head(head: [u8; LENGTH_BYTES]) -> (Kind, usize) {
     match u32::from_le_bytes(head) {
         head if head & PING_FLAG == 0 => (Kind::Frame, head as usize),
@@ -69,10 +75,12 @@ pub(super) fn piece_head(len: usize) -> [u8; LENGTH_BYTES] {
     (PING_FLAG | PIECE_FLAG | len as u32).to_le_bytes()
 }
 
-/// Appends one frame, which consists of these parts, to a queue of frames.
+/// Appends one frame, which consists of these parts, to a queue of frames. In a queue, each frame
+/// follows its length, which is a little-endian `u32`.
 pub fn push_frame(frames: &mut Vec<u8>, parts: &[&[u8]]) {
     let len: usize = parts.iter().map(|part| part.len()).sum();
-    // No receiver takes a frame of this length, so a longer one ends the connection.
+    // The length must not run into the flag bits. No receiver takes a frame of the clamped length,
+    // so a longer frame ends the connection.
     let len = len.min(PING_FLAG as usize - 1) as u32;
     frames.extend(len.to_le_bytes());
     parts.iter().for_each(|part| frames.extend_from_slice(part));
@@ -86,12 +94,16 @@ pub fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
+/// A message of the handshake.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Message {
+    /// The dialer's hello, or the answer that accepts it.
     Greeting(Greeting),
+    /// The acceptor refuses the dialer, for this reason.
     Refused(String),
+    /// An earlier process with the dialer's id is still connected. The dialer may try again.
     Busy,
-    /// The dialer's id is in use at this node.
+    /// Another running process with the dialer's id is connected to this acceptor.
     Duplicate(NodeId),
     /// A hello that only asks for the acceptor's greeting.
     Probe(Greeting),
@@ -121,31 +133,39 @@ impl Message {
                 put_greeting(&mut body, greeting);
             }
         }
+
         let len = (body.len() as u32).to_le_bytes();
         [MAGIC, &[VERSION], &FILLER, &len, &body].concat()
     }
 
+    /// Parses the message at the front of `bytes`.
     pub(super) fn read(bytes: &[u8]) -> Parsed<Self> {
+        // Even a partial magic is compared, so that another protocol is recognised at once.
         if !MAGIC.starts_with(&bytes[..bytes.len().min(MAGIC.len())]) {
             return Parsed::Invalid;
         }
+
         let mut rest = bytes.get(MAGIC.len()..).unwrap_or_default();
         let Some([version, _, _, _, len @ ..]) = take::<8>(&mut rest) else {
             return Parsed::Incomplete;
         };
-        let (head, len) = (bytes.len() - rest.len(), u32::from_le_bytes(len) as usize);
+        let head = bytes.len() - rest.len();
+        let len = u32::from_le_bytes(len) as usize;
+
+        // The version is checked first, because another version may have another layout.
         if version != VERSION {
             return Parsed::Done(Self::Version(version), head);
         }
         if len > HANDSHAKE_BYTES_MAX - head {
             return Parsed::Invalid;
         }
+
         let message = match rest.get(..len) {
             None => return Parsed::Incomplete,
             Some([0, body @ ..]) => take_greeting(body).map(Self::Greeting),
             Some([1, why @ ..]) => Some(Self::Refused(String::from_utf8_lossy(why).into_owned())),
             Some([2, ..]) => Some(Self::Busy),
-            Some([3, node @ ..]) => word(&mut &*node).map(NodeId::new).map(Self::Duplicate),
+            Some([3, node @ ..]) => take_u64(&mut &*node).map(NodeId::new).map(Self::Duplicate),
             Some([4, body @ ..]) => take_greeting(body).map(Self::Probe),
             Some(_) => None,
         };
@@ -158,7 +178,7 @@ impl Message {
 pub(super) struct Ping {
     pub(super) cluster: Option<ClusterId>,
     pub(super) start: Option<u64>,
-    /// The acceptor raises it to ask whether the dialer still runs. The dialer repeats it.
+    /// The acceptor raises this number to ask whether the dialer still runs. The dialer echoes it.
     pub(super) challenge: u64,
 }
 
@@ -174,8 +194,8 @@ impl Ping {
     pub(super) fn decode(mut body: &[u8]) -> Option<Self> {
         Some(Self {
             cluster: take_option(&mut body)?.map(ClusterId::new),
-            start: Some(word(&mut body)?).filter(|start| *start != 0),
-            challenge: word(&mut body)?,
+            start: Some(take_u64(&mut body)?).filter(|start| *start != 0),
+            challenge: take_u64(&mut body)?,
         })
     }
 }
@@ -184,17 +204,20 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     let identity = &greeting.identity;
     put_text(out, &identity.program);
     put_option(out, identity.cluster.map(ClusterId::value));
-    let (start, process) = (greeting.start.unwrap_or(0), greeting.process.unwrap_or(0));
-    for word in [identity.node.value(), identity.incarnation, start, process] {
-        out.extend(word.to_le_bytes());
+    let start = greeting.start.unwrap_or(0);
+    let process = greeting.process.unwrap_or(0);
+    for number in [identity.node.value(), identity.incarnation, start, process] {
+        out.extend(number.to_le_bytes());
     }
     put_text(out, &greeting.address);
     put_option(out, greeting.to.map(NodeId::value));
+
     let none = Sighting::new(0, 0);
     let sighting = greeting.remembers.as_ref().unwrap_or(&none);
     out.extend(sighting.incarnation.to_le_bytes());
     out.extend(sighting.start.to_le_bytes());
     put_text(out, &sighting.address);
+
     out.extend((greeting.application.len() as u16).to_le_bytes());
     out.extend(&greeting.application);
     out.push(u8::from(greeting.takes_pieces) * TAKES_PIECES);
@@ -211,20 +234,29 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     let rest = &mut body;
     let program = take_text(rest).filter(|name| check_program(name).is_ok())?;
     let cluster = take_option(rest)?.map(ClusterId::new);
-    let mut greeting = Greeting::new(&program, cluster, NodeId::new(word(rest)?), word(rest)?);
-    greeting.start = Some(word(rest)?).filter(|start| *start != 0);
-    greeting.process = Some(word(rest)?);
+    let mut greeting = Greeting::new(
+        &program,
+        cluster,
+        NodeId::new(take_u64(rest)?),
+        take_u64(rest)?,
+    );
+    greeting.start = Some(take_u64(rest)?).filter(|start| *start != 0);
+    greeting.process = Some(take_u64(rest)?);
     greeting.address = take_text(rest)?;
     greeting.to = take_option(rest)?.map(NodeId::new);
+
     let sighting = Sighting {
-        incarnation: word(rest)?,
-        start: word(rest)?,
+        incarnation: take_u64(rest)?,
+        start: take_u64(rest)?,
         address: take_text(rest)?,
     };
     greeting.remembers = (sighting.start != 0).then_some(sighting);
+
     let len = u16::from_le_bytes(take(rest)?);
     greeting.application = rest.split_off(..len.into())?.to_vec();
-    greeting.takes_pieces = take(rest).is_some_and(|[it]| it & TAKES_PIECES != 0);
+
+    // The remaining fields are optional, because earlier releases do not send them.
+    greeting.takes_pieces = take(rest).is_some_and(|[features]| features & TAKES_PIECES != 0);
     if let (Some(backup), Some(len)) = (take_option(rest), take(rest)) {
         let lineage = rest.split_off(..u16::from_le_bytes(len).into());
         greeting.backup = backup;
@@ -233,7 +265,7 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     Some(greeting)
 }
 
-fn word(rest: &mut &[u8]) -> Option<u64> {
+fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     take(rest).map(u64::from_le_bytes)
 }
 
@@ -242,12 +274,15 @@ fn put_option(out: &mut Vec<u8>, value: Option<u64>) {
     out.extend(value.unwrap_or(0).to_le_bytes());
 }
 
+/// Reads an optional number. The outer `None` means that the input is too short.
 fn take_option(rest: &mut &[u8]) -> Option<Option<u64>> {
-    let ([is_some], value) = (take(rest)?, word(rest)?);
+    let [is_some] = take(rest)?;
+    let value = take_u64(rest)?;
     Some((is_some != 0).then_some(value))
 }
 
-/// The text was checked to be [plain](is_plain) where it entered.
+/// Writes a text after its length. The text was checked to be [plain](is_plain) where it entered,
+/// so the length fits in one byte.
 fn put_text(out: &mut Vec<u8>, text: &str) {
     out.push(text.len() as u8);
     out.extend(text.as_bytes());

@@ -1,5 +1,9 @@
-//! The rules of the handshake for restored and recovered clusters. The [module](crate::peer) states
+//! The handshake's rules for restored and recovered clusters. The [module](crate::peer) states
 //! them.
+//!
+//! Such a cluster is a *successor* of the one that it replaces. Two successors of the same cluster
+//! are *siblings*, or rivals, and only one of them may go on. A cluster has *grown* once a second
+//! node has joined it. A *drill* is a trial restore, which must not stop the real cluster.
 
 use quorum::NodeId;
 
@@ -14,15 +18,15 @@ const RIVAL_ANSWERS_MIN: u8 = 6;
 /// How a greeting has reached this node.
 #[derive(Clone, Copy)]
 pub(in crate::peer) enum Source {
-    /// The peer has dialled.
+    /// The peer has dialled this node.
     Hello,
-    /// It has answered at the address of a current member.
+    /// The peer has answered a dial to the address of a current member.
     Member,
-    /// It has answered a probe.
+    /// The peer has answered a probe.
     Probe,
 }
 
-/// What the files `lineage` and `replaced` hold, or are to hold.
+/// The contents of the files `lineage` and `replaced`, kept so that only changes are written.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Stored {
     pub(super) lineage: Option<Lineage>,
@@ -40,13 +44,14 @@ impl Stored {
             let state = crate::peer::lock(state);
             (state.identity.cluster, state.lineage.clone(), state.stop)
         };
+
         if let (Some(own), Some(Stop::Replaced { peer, cluster })) = (own, stop)
             && stop != self.stop
         {
             lineage::store_stop(directory, own, (peer, cluster))?;
             self.stop = stop;
         }
-        if let Some(lineage) = lineage.filter(|it| Some(it) != self.lineage.as_ref()) {
+        if let Some(lineage) = lineage.filter(|current| Some(current) != self.lineage.as_ref()) {
             lineage.overwrite(directory)?;
             self.lineage = Some(lineage);
         }
@@ -55,10 +60,11 @@ impl Stored {
 }
 
 impl Greeting {
-    /// The lineage of the sender's cluster.
+    /// The lineage in this greeting, if it belongs to the sender's current cluster.
     fn own_lineage(&self) -> Option<&Lineage> {
-        let lineage = self.lineage.as_ref();
-        lineage.filter(|it| Some(it.cluster) == self.identity.cluster)
+        self.lineage
+            .as_ref()
+            .filter(|lineage| Some(lineage.cluster) == self.identity.cluster)
     }
 }
 
@@ -66,13 +72,14 @@ impl State {
     /// The lineage of this node's cluster. The stored one may be for a cluster that is not created
     /// yet, or that an interrupted start did not create.
     pub(in crate::peer) fn own_lineage(&self) -> Option<&Lineage> {
-        let lineage = self.lineage.as_ref();
-        lineage.filter(|it| Some(it.cluster) == self.identity.cluster)
+        self.lineage
+            .as_ref()
+            .filter(|lineage| Some(lineage.cluster) == self.identity.cluster)
     }
 
     /// The backup that this node's cluster has begun with, or is to begin with.
     pub(super) fn backup(&self) -> Option<u64> {
-        self.own_lineage().map_or(self.backup, |it| it.backup)
+        self.own_lineage().map_or(self.backup, |own| own.backup)
     }
 
     /// Stops this node if the peer's cluster has replaced its own. Unless the operator has asked
@@ -85,10 +92,13 @@ impl State {
         let (Some(own), Some(theirs)) = (self.identity.cluster, peer.own_lineage()) else {
             return Ok(());
         };
+        // A successor at an address that the replaced cluster never had is a copy, and stops no
+        // node unless the operator has asked for that.
         let is_other = theirs.cluster != own && peer.identity.program == self.identity.program;
         if !(is_other && theirs.is_active_at(&peer.address)) {
             return Ok(());
         }
+
         let is_superseded = theirs.supersedes(own, self.own_lineage());
         let must_stop = match source {
             _ if theirs.is_explicit => is_superseded,
@@ -99,6 +109,7 @@ impl State {
         if !must_stop {
             return Ok(());
         }
+
         let closed = self.halt(Stop::Replaced {
             peer: peer.node(),
             cluster: theirs.cluster,
@@ -107,8 +118,10 @@ impl State {
         Err(closed)
     }
 
+    /// Whether this node has to stop for the cluster of `node`, which has answered a probe.
+    ///
     /// A probe reaches addresses that this cluster has given up, where a drill may run by now. So
-    /// of two grown clusters the later one yields here.
+    /// of two grown clusters the later one yields here, although it has the higher rank.
     fn yields_to_probed(&mut self, node: NodeId, theirs: &Lineage) -> bool {
         let Some(own) = self.own_lineage().filter(|own| own.is_sibling_of(theirs)) else {
             return false;
@@ -116,17 +129,21 @@ impl State {
         if own.is_explicit || !own.has_grown {
             return own.rank() < theirs.rank();
         }
+
+        // This cluster has grown, so it yields neither to a single node nor to a later cluster.
         if !theirs.has_grown || own.rank() < theirs.rank() {
             return false;
         }
-        // If this cluster has taken a member's address of the earlier one, that one stops meanwhile.
+
+        // Wait before yielding. If this cluster has taken the address of a member of the earlier
+        // cluster, it is a correction, and the earlier cluster stops in the meantime.
         let rival = (theirs.cluster, node);
         let answers = self.rival_answers.entry(rival).or_default();
         *answers = answers.saturating_add(1);
         *answers >= RIVAL_ANSWERS_MIN
     }
 
-    /// Refuses a dialer whose cluster this node's has replaced. The answer tells it so.
+    /// Refuses a dialer whose cluster was replaced by this node's. The answer tells the dialer so.
     pub(in crate::peer) fn check_predecessor(&self, peer: &Greeting) -> Result<(), Refusal> {
         let (Some(theirs), Some(own)) = (peer.identity.cluster, self.own_lineage()) else {
             return Ok(());
@@ -143,9 +160,12 @@ impl State {
         if self.backup() == peer.backup {
             return Ok(());
         }
+
         let is_restoring = self.identity.cluster.is_none() && self.backup.is_some();
         let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
-        // Otherwise a drill at the address of a member that is down would stop that cluster.
+
+        // A running cluster knows this address, so the restore must not go ahead. Otherwise a drill
+        // at the address of a member that is down would stop that cluster.
         if let Some(cluster) = peer.identity.cluster
             && is_restoring
             && remembered == Some(&self.announce)
@@ -153,19 +173,23 @@ impl State {
             let peer = peer.node();
             return Err(self.halt(Stop::StillRunning { peer, cluster }));
         }
+
         if is_restoring || (peer.identity.cluster.is_none() && peer.backup.is_some()) {
             return Err(Refusal::Backup.into());
         }
         Ok(())
     }
 
-    /// Takes the lineage of a member of the same cluster, which has thereby grown.
+    /// Marks the cluster as grown, because this node has met another member. A node without a
+    /// lineage adopts that member's.
     ///
-    /// A new member must not count the cluster as grown before the founder does. Otherwise a rival
-    /// could stop the founder, and be stopped by that member.
+    /// A new member must not count the cluster as grown before the bootstrap node does. Otherwise a
+    /// rival could stop the bootstrap node, and be stopped by the new member.
     pub(super) fn share_lineage(&mut self, member: &Greeting, has_met_this_node: bool) {
         let theirs = member.own_lineage();
-        let known = (self.own_lineage()).or(theirs.filter(|it| it.has_grown || has_met_this_node));
+        let known = self
+            .own_lineage()
+            .or(theirs.filter(|theirs| theirs.has_grown || has_met_this_node));
         if let Some(known) = known
             && !self.own_lineage().is_some_and(|own| own.has_grown)
         {
@@ -178,28 +202,32 @@ impl State {
 
     /// Whether this node may have to probe, now or once it has created its cluster.
     pub(super) fn has_rivals(&self) -> bool {
-        let lineage = self.lineage.as_ref();
-        lineage.is_some_and(|it| it.is_active_at(&self.announce))
+        self.lineage
+            .as_ref()
+            .is_some_and(|lineage| lineage.is_active_at(&self.announce))
     }
 
     /// The replaced clusters' addresses at which another cluster may run.
     pub(in crate::peer) fn addresses_to_probe(&self) -> Vec<String> {
         let lineage = self.own_lineage().filter(|_| self.stop.is_none());
-        let Some(lineage) = lineage.filter(|it| it.is_active_at(&self.announce)) else {
+        let Some(lineage) = lineage.filter(|own| own.is_active_at(&self.announce)) else {
             return Vec::new();
         };
-        // A recovered directory also remembers members of the old cluster, under the same ids.
+
+        // Only connected members are skipped, because a recovered directory also remembers members
+        // of the old cluster, under the same ids.
         let is_connected_member = |address: &String| {
             let mut connected = self
                 .members
                 .iter()
-                .filter(|it| self.speakers.contains(**it));
+                .filter(|member| self.speakers.contains(**member));
             connected.any(|member| {
                 let seen = self.history.sighting(*member, None);
                 seen.is_some_and(|seen| seen.address == *address)
             })
         };
-        let is_foreign = |it: &&String| **it != self.announce && !is_connected_member(it);
+        let is_foreign =
+            |address: &&String| **address != self.announce && !is_connected_member(address);
         lineage
             .addresses
             .iter()

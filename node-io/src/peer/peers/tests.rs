@@ -1,4 +1,4 @@
-//! The state that connections share with the thread that stores it, under loom.
+//! Checks, under loom, the state that connections share with the thread that stores it.
 
 use super::*;
 use crate::testing::SimulatedDirectory;
@@ -11,7 +11,10 @@ fn a_start_is_stored_before_it_is_announced_and_no_sighting_is_lost_in_any_inter
         let state = State::new(own.identity, "host:1", History::default(), 1);
         let state = loom::sync::Arc::new(loom::sync::Mutex::new(state));
         let mut directory = SimulatedDirectory::new();
-        let (shared, mut stored) = (state.clone(), directory.clone());
+
+        // The keeper stores start number 7, while a connection records the peer's start number 9.
+        let shared = state.clone();
+        let mut stored = directory.clone();
         let keep = move || store(|| shared.lock().unwrap(), &mut stored, Some(7), true);
         let keeper = loom::thread::spawn(keep);
         state.lock().unwrap().meet(&peer, Some(9));
@@ -21,10 +24,11 @@ fn a_start_is_stored_before_it_is_announced_and_no_sighting_is_lost_in_any_inter
                 [start]
             );
         }
+
         assert!(keeper.join().unwrap());
         let greeting = state.lock().unwrap().greeting(Some(peer.node()), None, &[]);
         assert_eq!(
-            (greeting.start, greeting.remembers.map(|it| it.start)),
+            (greeting.start, greeting.remembers.map(|seen| seen.start)),
             (Some(7), Some(9))
         );
     });

@@ -1,4 +1,7 @@
-//! The outgoing connection to one peer: name resolution, dialling each address, sending and redial.
+//! The outgoing connection to one peer: name resolution, dialling, sending and redial.
+//!
+//! An *attempt* resolves the peer's name, and dials its addresses one after the other. When all
+//! have failed, or an open connection ends, the queued frames are dropped and a backoff begins.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -14,27 +17,33 @@ use super::socket::Socket;
 use super::{BUSY_BYTES, QUEUE_BYTES_MAX};
 use crate::peer::{Closed, Connection, Contact, Dialer, Handler, Peers, Phase, push_frame, socket};
 
+/// How far the current attempt to connect has come.
 enum Step {
+    /// There is no socket. The next dial is due at the deadline.
     Waiting,
     /// A thread resolves the name, because that may take seconds.
     Resolving(Receiver<Result<Vec<SocketAddr>, String>>),
+    /// The TCP handshake is in progress.
     Connecting(Socket, SocketAddr),
+    /// The socket is connected. The peers' own handshake may still be in progress.
     Connected(Socket, Box<Connection>),
 }
 
+/// The connection to one peer, with the frames that wait for it.
 pub(super) struct Outgoing {
     node: NodeId,
     dialer: Dialer,
     step: Step,
     /// When the step ends, unless it is `Connected`.
     deadline: Instant,
-    /// The addresses of this attempt that are still to be tried, the next one last.
+    /// The addresses that this attempt has not given up yet. The last one is dialled first.
     addresses: Vec<SocketAddr>,
-    /// The frames that the connection has not taken yet.
+    /// The ordinary frames that the connection has not taken yet.
     frames: Vec<u8>,
+    /// The frames that overtake those in `frames`.
     urgent: Vec<u8>,
     pub(super) is_member: bool,
-    /// Since when it has not been needed.
+    /// Since when no frame has been queued. A non-member's connection is dropped after a while.
     unused_since: Option<Instant>,
 }
 
@@ -67,8 +76,8 @@ impl Outgoing {
         }
     }
 
-    /// The peer has dialled this node, so it is up.
-    pub(super) fn hurry(&mut self, now: Instant) {
+    /// Dials at once. The peer has dialled this node, so it is up.
+    pub(super) fn skip_backoff(&mut self, now: Instant) {
         if matches!(self.step, Step::Waiting) {
             self.deadline = now;
         }
@@ -102,8 +111,8 @@ impl Outgoing {
         }
     }
 
-    /// Takes a queue of frames, if all earlier ones have been sent.
-    pub(super) fn fetch(&mut self, queued: &mut Vec<u8>) {
+    /// Takes the frames out of `queued`, if the connection has taken all earlier ones.
+    pub(super) fn take_queue(&mut self, queued: &mut Vec<u8>) {
         self.unused_since = None;
         if self.frames.is_empty() {
             std::mem::swap(&mut self.frames, queued);
@@ -114,6 +123,7 @@ impl Outgoing {
         self.frames.len() >= BUSY_BYTES
     }
 
+    /// How long no frame has been queued for the peer. Always zero for a member.
     pub(super) fn unused_time(&mut self, now: Instant) -> Duration {
         if self.is_member {
             self.unused_since = None;
@@ -130,49 +140,59 @@ impl Outgoing {
         }
     }
 
+    /// Handles the socket's readiness and the timers, and then writes.
     pub(super) fn serve(&mut self, now: Instant, context: &mut Context, handler: &mut dyn Handler) {
         let advanced = self.advance(now, context, handler);
         if let Err(closed) = advanced.and_then(|()| self.write(now, context)) {
+            // The peer may still answer at another address, so only the last one decides.
             if self.addresses.len() <= 1 && self.dialer.is_peer_down() {
                 handler.handle_peer_down(self.node);
-                context.has_news = true;
+                context.must_return = true;
             }
             self.fail(now, &closed, context);
         }
     }
 
-    /// Writes the connection's output, and gives it the queued frames once all of that has left.
+    /// Writes the connection's output, and gives it the queued frames once that output is empty.
     fn write(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
         let was_busy = self.is_busy();
         let Step::Connected(socket, connection) = &mut self.step else {
             return Ok(());
         };
+
+        // Urgent frames do not wait for the output to drain, unless it is very long.
         let is_open = connection.phase() == Phase::Open;
         let mut is_idle = connection.poll_output().is_empty();
         if is_open && !self.urgent.is_empty() && connection.poll_output().len() < BUSY_BYTES {
             connection.send(now, &mut self.urgent);
         }
-        // An idle connection takes both queues with one write.
+
+        // A busy connection has to drain its output first. An idle one takes both queues with one
+        // write.
         if !is_idle {
             socket.write(now, connection);
             is_idle = connection.poll_output().is_empty();
         }
         if is_open && is_idle && !self.frames.is_empty() {
             connection.send_bulk(now, &mut self.frames);
+            // The emptied buffer must not keep the memory of one very long frame.
             self.frames.shrink_to(2 * QUEUE_BYTES_MAX);
-            context.has_news |= was_busy;
+            // The caller may be waiting for room in the queue.
+            context.must_return |= was_busy;
         }
+
         socket.write(now, connection);
         connection.closed().cloned().map_or(Ok(()), Err)
     }
 
+    /// Takes the next step of the attempt, or reads from the connection.
     fn advance(
         &mut self,
         now: Instant,
         context: &mut Context,
         handler: &mut dyn Handler,
     ) -> Result<(), Closed> {
-        let unknown = Closed::Lost(ErrorKind::NotFound);
+        let unresolved = Closed::Lost(ErrorKind::NotFound);
         match &mut self.step {
             Step::Waiting if now < self.deadline => Ok(()),
             Step::Waiting if self.addresses.is_empty() => self.resolve(now, context, handler),
@@ -185,29 +205,36 @@ impl Outgoing {
                 }
                 Ok(Err(text)) => {
                     context.peers.complaints().report(now, &text);
-                    Err(unknown)
+                    Err(unresolved)
                 }
                 Err(TryRecvError::Empty) => {
+                    // The resolving thread interrupts the wait, so this is only a fallback.
                     self.deadline = now + context.peers.settings().tick();
                     Ok(())
                 }
-                Err(TryRecvError::Disconnected) => Err(unknown),
+                Err(TryRecvError::Disconnected) => Err(unresolved),
             },
-            Step::Connecting(socket, remote) if !socket.is_writable => match now < self.deadline {
-                true => Ok(()),
-                false => Err((self.dialer).unreachable(now, remote, &ErrorKind::TimedOut.into())),
-            },
+            Step::Connecting(socket, remote) if !socket.is_writable => {
+                if now < self.deadline {
+                    Ok(())
+                } else {
+                    let timed_out = ErrorKind::TimedOut.into();
+                    Err(self.dialer.unreachable(now, remote, &timed_out))
+                }
+            }
             Step::Connecting(socket, remote) => {
+                // A socket becomes writable both when its connect succeeds and when it fails.
                 let connected = match socket.stream.take_error() {
                     Ok(None) => socket.stream.peer_addr(),
                     Ok(Some(error)) | Err(error) => Err(error),
                 };
                 match connected {
                     Ok(_) => {
-                        self.greet(now);
+                        self.begin_handshake(now);
                         self.advance(now, context, handler)
                     }
                     Err(error) if error.kind() == ErrorKind::NotConnected => {
+                        // The event was spurious, and the connect is still in progress.
                         socket.is_writable = false;
                         Ok(())
                     }
@@ -216,9 +243,11 @@ impl Outgoing {
             }
             Step::Connected(socket, connection) => {
                 socket.read(now, connection, &mut context.buffer);
-                context.is_unfinished |= socket.is_readable;
+                context.has_unread_input |= socket.is_readable;
+                // An acceptor sends no frames, but this also handles its pings and receipts.
                 connection.poll_frames(now);
-                // The addresses are kept until the handshake has succeeded.
+
+                // The addresses are kept until the handshake has succeeded, so this runs once.
                 if connection.phase() == Phase::Open && !self.addresses.is_empty() {
                     self.addresses.clear();
                     self.dialer.handle_open();
@@ -226,8 +255,9 @@ impl Outgoing {
                     socket::bound_silence((&socket.stream).into(), connection, settings);
                     socket::bound_unsent((&socket.stream).into());
                 }
-                // Linux reports room only once a third of the send buffer is free. A slow peer may
-                // need so long for that that it would count as stalled.
+
+                // Try a write at each tick. Linux reports room only once a third of the send buffer
+                // is free, which may take so long with a slow peer that it would count as stalled.
                 socket.is_writable |= now >= connection.poll_timeout();
                 connection.handle_timeout(now);
                 Ok(())
@@ -235,6 +265,7 @@ impl Outgoing {
         }
     }
 
+    /// Begins an attempt. A numeric address is dialled at once, and a name is resolved first.
     fn resolve(
         &mut self,
         now: Instant,
@@ -247,7 +278,9 @@ impl Outgoing {
             self.addresses = vec![address];
             return self.connect(now, context);
         }
-        let ((found, result), waker) = (channel(), context.waker.clone());
+
+        let (found, result) = channel();
+        let waker = context.waker.clone();
         let resolve = move || {
             let addresses = name.to_socket_addrs().map(Iterator::collect);
             let explain = |error| format!("cannot resolve {name:?}: {error}; check that address");
@@ -255,6 +288,7 @@ impl Outgoing {
                 waker.interrupt();
             }
         };
+
         let spawned = thread::Builder::new().name("resolve".into()).spawn(resolve);
         if let Err(error) = spawned {
             let text = format!("cannot start a thread to resolve a peer's name: {error}");
@@ -277,23 +311,30 @@ impl Outgoing {
         Ok(())
     }
 
-    fn greet(&mut self, now: Instant) {
+    fn begin_handshake(&mut self, now: Instant) {
         if let Step::Connecting(socket, remote) = std::mem::replace(&mut self.step, Step::Waiting) {
             self.step = Step::Connected(socket, Box::new(self.dialer.connect(now, remote, &[])));
         }
     }
 
+    /// Closes the socket and schedules the next dial.
     fn fail(&mut self, now: Instant, closed: &Closed, context: &mut Context) {
-        (self.step, self.deadline) = (Step::Waiting, now);
+        self.step = Step::Waiting;
+        self.deadline = now;
+
+        // The peer may run an earlier release: dial the same address with the legacy handshake.
         if *closed == Closed::Unanswered && self.dialer.fall_back() {
             return;
         }
+
+        // The next address is dialled at once. Only the end of an attempt causes a backoff.
         self.addresses.pop();
         if self.addresses.is_empty() {
             self.deadline += self.dialer.handle_closed(closed);
-            context.has_news |= self.is_busy();
+            context.must_return |= self.is_busy();
             // Drop the queued frames, which would be stale by the next connection.
-            (self.frames, self.urgent) = (Vec::new(), Vec::new());
+            self.frames = Vec::new();
+            self.urgent = Vec::new();
         }
     }
 }

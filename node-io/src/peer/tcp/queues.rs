@@ -1,4 +1,6 @@
-//! The frames that other threads have queued, and when they have to wake the transport's thread.
+//! The frames that other threads have queued for the transport's thread.
+//!
+//! Only the first sender since the thread last visited the queues has to wake it.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +11,24 @@ use crate::peer::push_frame;
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
+    /// The queue for each node. Each frame follows its length.
     frames: BTreeMap<NodeId, Vec<u8>>,
+    /// The number of members at the last visit, which bounds the number of queues.
     members: usize,
     /// The thread was woken, and has not looked at the frames since.
     is_woken: bool,
-    pub(super) is_over: bool,
+    /// The transport was dropped or the node has stopped, so frames are no longer taken.
+    pub(super) is_closed: bool,
 }
 
 impl Queues {
-    /// Queues a frame if there is room. Says whether the caller has to wake the thread.
+    /// Queues a frame if there is room. Returns whether the caller has to wake the thread.
     pub(super) fn push(&mut self, to: NodeId, frame: &[u8]) -> bool {
         let has_room = self.frames.len() < self.members + NON_MEMBERS_MAX;
-        if self.is_over || !(has_room || self.frames.contains_key(&to)) {
+        if self.is_closed || !(has_room || self.frames.contains_key(&to)) {
             return false;
         }
+
         let queue = self.frames.entry(to).or_default();
         if queue.len() < QUEUE_BYTES_MAX {
             push_frame(queue, &[frame]);
@@ -30,20 +36,24 @@ impl Queues {
         !std::mem::replace(&mut self.is_woken, true)
     }
 
-    /// Shows the thread each queue, and notes the number of members. A queue for which `visit`
+    /// Passes each queue to `visit`, and records the number of members. A queue for which `visit`
     /// returns false is removed.
     pub(super) fn visit(
         &mut self,
         members: usize,
         mut visit: impl FnMut(NodeId, &mut Vec<u8>) -> bool,
     ) {
-        (self.is_woken, self.members) = (false, members);
+        self.is_woken = false;
+        self.members = members;
         self.frames.retain(|node, frames| visit(*node, frames));
     }
 
     pub(super) fn busy(&self) -> Vec<NodeId> {
-        let busy = self.frames.iter().filter(|(_, it)| it.len() >= BUSY_BYTES);
-        busy.map(|(node, _)| *node).collect()
+        self.frames
+            .iter()
+            .filter(|(_, queue)| queue.len() >= BUSY_BYTES)
+            .map(|(node, _)| *node)
+            .collect()
     }
 }
 
@@ -73,7 +83,10 @@ mod tests {
                     }
                 });
             }
-            let ((queues, is_signalled, waker), mut taken) = (&*shared, Vec::new());
+
+            // Two frames of one byte arrive, each with a length of four bytes.
+            let (queues, is_signalled, waker) = &*shared;
+            let mut taken = Vec::new();
             while taken.len() < 10 {
                 let mut signal = is_signalled.lock().unwrap();
                 while !std::mem::take(&mut *signal) {

@@ -1,4 +1,8 @@
-//! The event loop over all sockets of a node, one turn at a time.
+//! The event loop over all sockets of a node.
+//!
+//! Each *turn* waits once for the sockets or the next timer, accepts new connections, reads from
+//! the incoming ones, and then serves the outgoing ones. Its work for each socket is bounded, so
+//! that one peer cannot starve the others.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -17,9 +21,9 @@ use crate::peer::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
 use crate::peer::{Connection, Greeting, Handler, Peers, Phase, frames};
 
 const READ_BYTES: usize = 256 << 10;
-/// Reads from one connection before the others get their turn.
+/// The limit on reads from one connection in a turn.
 const READS_MAX: usize = 8;
-/// Connections that are accepted before the others get their turn.
+/// The limit on connections that are accepted in a turn.
 const ACCEPTS_MAX: usize = 16;
 const WAKER: Token = Token(0);
 pub(super) const LISTENER: Token = Token(1);
@@ -45,17 +49,19 @@ pub struct Reactor {
     _not_sync: PhantomData<Cell<()>>,
 }
 
-/// What every socket of the reactor needs.
+/// The part of the reactor that is passed to each of its sockets.
 pub(super) struct Context {
     pub(super) poll: Poll,
     pub(super) peers: Peers,
     pub(super) waker: Waker,
-    pub(super) tokens: usize,
+    /// The `mio` token of the newest socket.
+    pub(super) last_token: usize,
+    /// The read buffer, which all sockets share.
     pub(super) buffer: Vec<u8>,
-    /// A socket has more to read at once.
-    pub(super) is_unfinished: bool,
-    /// Something has happened that `poll` has to return for.
-    pub(super) has_news: bool,
+    /// A socket may have more to read, so the next wait must not block.
+    pub(super) has_unread_input: bool,
+    /// Something has happened that the caller of `poll` has to see.
+    pub(super) must_return: bool,
 }
 
 impl Reactor {
@@ -63,23 +69,26 @@ impl Reactor {
     ///
     /// # Errors
     ///
-    /// The [settings](crate::peer::Settings::check_listen) do not allow the socket's address, or the
-    /// system gives no descriptor.
+    /// The [settings](crate::peer::Settings::check_listen) do not allow the socket's address, or
+    /// the system gives no descriptor.
     pub fn new(peers: &Peers, listener: TcpListener) -> io::Result<Self> {
         peers.settings().check_listen(listener.local_addr()?)?;
         listener.set_nonblocking(true)?;
-        let (poll, mut listener) = (Poll::new()?, mio::net::TcpListener::from_std(listener));
+
+        let poll = Poll::new()?;
+        let mut listener = mio::net::TcpListener::from_std(listener);
         let registry = poll.registry();
         registry.register(&mut listener, LISTENER, Interest::READABLE)?;
+
         Ok(Self {
             context: Context {
                 waker: Waker::new(registry, WAKER)?,
                 poll,
                 peers: peers.clone(),
-                tokens: LISTENER.0,
+                last_token: LISTENER.0,
                 buffer: vec![0; READ_BYTES],
-                is_unfinished: false,
-                has_news: false,
+                has_unread_input: false,
+                must_return: false,
             },
             events: Events::with_capacity(256),
             listener,
@@ -97,8 +106,8 @@ impl Reactor {
         self.context.waker.clone()
     }
 
-    /// Queues a frame. It is lost if the next attempt to connect fails, if the connection ends, or if
-    /// 4 MiB already wait for that node. A node that is not busy takes a frame of any length.
+    /// Queues a frame. It is lost if the next attempt to connect fails, if the connection ends, or
+    /// if 4 MiB already wait for that node. A node that is not busy takes a frame of any length.
     pub fn send(&mut self, to: NodeId, frame: &[u8]) {
         if let Some(outgoing) = self.outgoing(to) {
             outgoing.push(frame);
@@ -119,7 +128,7 @@ impl Reactor {
         self.outgoing.get(&to).map_or(0, Outgoing::backlog)
     }
 
-    /// Whether a node's queue is half full. Make no more frames for it for now.
+    /// Whether a node's queue is half full. For backpressure, send it no more frames for now.
     pub fn is_busy(&self, to: NodeId) -> bool {
         self.outgoing.get(&to).is_some_and(Outgoing::is_busy)
     }
@@ -133,16 +142,17 @@ impl Reactor {
     }
 
     /// Flushes, and serves all connections until the timeout has passed. It returns early after it
-    /// has given `handler` frames, a peer that is down or a stop, when it is [woken](Waker), and when
-    /// a busy node has room again. One call delivers at most 2 MiB from each peer, plus the frame that
-    /// those complete.
+    /// has given `handler` frames, a peer that is down or a stop, when it is [woken](Waker), and
+    /// when a busy node has room again. One call delivers at most 2 MiB from each peer, plus the
+    /// frame that those complete.
     ///
     /// # Errors
     ///
     /// The system cannot wait for the sockets. The failure of a connection is not an error.
     pub fn poll(&mut self, timeout: Duration, handler: &mut dyn Handler) -> io::Result<()> {
         self.flush();
-        let (began, mut left) = (Instant::now(), timeout);
+        let began = Instant::now();
+        let mut left = timeout;
         while !self.turn(left, handler)? {
             left = timeout.saturating_sub(began.elapsed());
             if left.is_zero() {
@@ -152,13 +162,16 @@ impl Reactor {
         Ok(())
     }
 
-    /// Takes a whole queue of frames if none waits for that node. Says whether the node is dialled.
-    pub(super) fn fetch(&mut self, to: NodeId, frames: &mut Vec<u8>) -> bool {
+    /// Takes a whole queue of frames, unless earlier frames still wait for that node. Returns
+    /// whether the reactor keeps a connection to the node.
+    pub(super) fn take_queue(&mut self, to: NodeId, frames: &mut Vec<u8>) -> bool {
         if frames.is_empty() {
             return self.outgoing.contains_key(&to);
         }
         let outgoing = self.outgoing(to);
-        outgoing.map(|outgoing| outgoing.fetch(frames)).is_some()
+        outgoing
+            .map(|outgoing| outgoing.take_queue(frames))
+            .is_some()
     }
 
     /// Whether the handler was told to stop.
@@ -174,15 +187,18 @@ impl Reactor {
     ) -> io::Result<bool> {
         self.follow_members();
         self.wait(timeout)?;
+
         let now = Instant::now();
         self.accept(now);
         self.serve_incoming(now, handler);
         self.serve_outgoing(now, handler);
+
         if let (false, Some(stop)) = (self.is_stopped, self.context.peers.stop()) {
-            (self.is_stopped, self.context.has_news) = (true, true);
+            self.is_stopped = true;
+            self.context.must_return = true;
             handler.handle_stop(stop);
         }
-        Ok(std::mem::take(&mut self.context.has_news))
+        Ok(std::mem::take(&mut self.context.must_return))
     }
 
     /// The connection to a node, which is added if there is room.
@@ -199,16 +215,20 @@ impl Reactor {
         self.outgoing.get_mut(&to)
     }
 
+    /// Adds an outgoing connection for each new member. That of a former member is only marked, and
+    /// is dropped once it has been unused for long enough.
     fn follow_members(&mut self) {
-        let (peers, state) = (&self.context.peers, self.context.peers.state());
+        let peers = &self.context.peers;
+        let state = peers.state();
         if self.members_version == state.members_version {
             return;
         }
         self.members_version = state.members_version;
+
         for &node in state
             .members
             .iter()
-            .filter(|it| **it != state.identity.node)
+            .filter(|member| **member != state.identity.node)
         {
             let add = || Outgoing::new(Instant::now(), peers, node);
             self.outgoing.entry(node).or_insert_with(add);
@@ -218,25 +238,34 @@ impl Reactor {
         }
     }
 
+    /// Waits for a socket, the earliest timer or the waker, and records which sockets are ready.
     fn wait(&mut self, timeout: Duration) -> io::Result<()> {
         let context = &mut self.context;
-        let incoming = self.incoming.iter().map(|(_, it)| it.poll_timeout());
+        let incoming = self
+            .incoming
+            .iter()
+            .map(|(_, connection)| connection.poll_timeout());
         let outgoing = self.outgoing.values().map(Outgoing::poll_timeout);
         let first = incoming.chain(outgoing).chain(self.next_accept).min();
         let until_first = first.map(|at| at.saturating_duration_since(Instant::now()));
-        // Another thread may change the members.
+
+        // Wake at least once a tick, because another thread may change the members.
         let timeout = timeout.min(context.peers.settings().tick());
-        context.has_news |= context.waker.begin_wait();
-        let timeout = match std::mem::take(&mut context.is_unfinished) || context.has_news {
-            true => Duration::ZERO,
-            false => until_first.map_or(timeout, |it| it.min(timeout)),
+        context.must_return |= context.waker.begin_wait();
+        // `mio` does not report input a second time, so unread input must not wait for an event.
+        let timeout = if std::mem::take(&mut context.has_unread_input) || context.must_return {
+            Duration::ZERO
+        } else {
+            until_first.map_or(timeout, |until_first| until_first.min(timeout))
         };
+
         let waited = context.poll.poll(&mut self.events, Some(timeout));
-        context.has_news |= context.waker.end_wait();
+        context.must_return |= context.waker.end_wait();
         match waited {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
             waited => waited?,
         }
+
         for event in &self.events {
             if event.token() == LISTENER {
                 self.next_accept.get_or_insert_with(Instant::now);
@@ -244,7 +273,7 @@ impl Reactor {
             let incoming = self.incoming.iter_mut().map(|(socket, _)| socket);
             let outgoing = self.outgoing.values_mut().filter_map(Outgoing::socket);
             let sockets = incoming.chain(outgoing);
-            sockets.for_each(|socket| socket.note(event));
+            sockets.for_each(|socket| socket.handle_event(event));
         }
         Ok(())
     }
@@ -254,15 +283,24 @@ impl Reactor {
             if self.next_accept.is_none_or(|at| at > now) {
                 return;
             }
+
             let accepted = self.listener.accept().and_then(|(stream, remote)| {
                 Socket::new(stream, &mut self.context).map(|socket| (socket, remote))
             });
             let peers = &self.context.peers;
             match accepted {
                 Ok((socket, remote)) => {
-                    let is_unproven = |(_, it): &(_, Connection)| it.phase() == Phase::Handshake;
-                    if self.incoming.iter().filter(|it| is_unproven(it)).count() >= HANDSHAKES_MAX
-                        && let Some(oldest) = self.incoming.iter().position(is_unproven)
+                    // Close the oldest handshake, so that silent clients can neither use up the
+                    // descriptors nor lock the peers out.
+                    let is_in_handshake =
+                        |(_, connection): &(_, Connection)| connection.phase() == Phase::Handshake;
+                    let handshakes = self
+                        .incoming
+                        .iter()
+                        .filter(|entry| is_in_handshake(entry))
+                        .count();
+                    if handshakes >= HANDSHAKES_MAX
+                        && let Some(oldest) = self.incoming.iter().position(is_in_handshake)
                     {
                         self.incoming.remove(oldest);
                     }
@@ -271,6 +309,7 @@ impl Reactor {
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.next_accept = None,
                 Err(error) => {
+                    // An error such as a lack of descriptors may last, so pause before the retry.
                     let text = format!("cannot accept a peer's connection: {error}");
                     peers.complaints().report(now, &text);
                     self.next_accept = Some(now + peers.settings().tick() / 4);
@@ -279,6 +318,7 @@ impl Reactor {
         }
     }
 
+    /// Reads from the accepted connections, delivers their frames, and drops the closed ones.
     fn serve_incoming(&mut self, now: Instant, handler: &mut dyn Handler) {
         let context = &mut self.context;
         self.incoming.retain_mut(|(socket, connection)| {
@@ -286,38 +326,47 @@ impl Reactor {
                 if !socket.read(now, connection, &mut context.buffer) {
                     break;
                 }
+
                 if let Some(node) = answer_hello(now, connection, handler)
                     && let Some(outgoing) = self.outgoing.get_mut(&node)
                 {
-                    outgoing.hurry(now);
+                    outgoing.skip_backoff(now);
                 }
+
                 if let Some(from) = connection.peer().map(Greeting::node) {
                     while let Some(arrived) = connection.poll_frames(now) {
                         frames(arrived).for_each(|frame| handler.handle_frame(from, frame));
-                        context.has_news = true;
+                        context.must_return = true;
                     }
                     if let Some(contact) = connection.poll_contact() {
                         handler.handle_contact(from, contact);
                     }
                 }
             }
+
+            // A closed connection is written to once more, so that a refused dialer learns why.
             connection.handle_timeout(now);
             socket.write(now, connection);
             let is_kept = connection.phase() != Phase::Closed;
-            context.is_unfinished |= is_kept && socket.is_readable;
+            context.has_unread_input |= is_kept && socket.is_readable;
             is_kept
         });
     }
 
+    /// Drives the dialled connections, and drops those of non-members that are no longer used.
     fn serve_outgoing(&mut self, now: Instant, handler: &mut dyn Handler) {
         let timeout = self.context.peers.settings().timeout;
         let unused_time_max = timeout.saturating_mul(UNUSED_TIMEOUTS);
         self.outgoing.retain(|node, outgoing| {
             outgoing.serve(now, &mut self.context, handler);
-            let is_its = |(_, it): &(_, Connection)| it.peer().map(Greeting::node) == Some(*node);
-            // A peer that can only receive is of no use to a leader.
+
+            // Contact is reported only if the peer is also connected to this node, because a peer
+            // that can only receive is of no use to a leader.
+            let is_from_node = |(_, connection): &(_, Connection)| {
+                connection.peer().map(Greeting::node) == Some(*node)
+            };
             if let Some(contact) = outgoing.poll_contact()
-                && self.incoming.iter().any(is_its)
+                && self.incoming.iter().any(is_from_node)
             {
                 handler.handle_contact(*node, contact);
             }

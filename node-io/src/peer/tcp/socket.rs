@@ -1,4 +1,4 @@
-//! A non-blocking socket, which moves the bytes of a connection.
+//! A non-blocking socket, which moves bytes between the kernel and a `Connection`.
 
 #![allow(unexpected_cfgs, reason = "one of them is `mio`'s")]
 
@@ -12,10 +12,13 @@ use mio::{Interest, Token};
 use super::reactor::{Context, LISTENER};
 use crate::peer::{Connection, Phase};
 
+/// The size of one read until the handshake has identified the peer.
 const HANDSHAKE_READ_BYTES: usize = 4 << 10;
-/// epoll and kqueue report each arrival, so a read that does not fill its buffer has drained the
-/// socket; see epoll(7). On Windows and with poll(2), `mio` watches a socket again only after a call
-/// would have blocked. tokio's `PollEvented` makes the same distinction.
+/// Whether a read that does not fill its buffer has drained the socket, which saves a second read.
+///
+/// That holds with epoll and kqueue, which report each arrival; see epoll(7). On Windows and with
+/// poll(2), `mio` watches a socket again only after a call would have blocked. tokio's
+/// `PollEvented` makes the same distinction.
 const SHORT_READ_DRAINS: bool = cfg!(all(
     not(mio_unsupported_force_poll_poll),
     any(
@@ -26,28 +29,31 @@ const SHORT_READ_DRAINS: bool = cfg!(all(
     )
 ));
 
-/// `mio` reports only changes, so a socket counts as ready until a call shows that it is not.
+/// A TCP stream and its readiness. `mio` reports only changes, so a socket counts as ready until a
+/// call shows that it is not.
 pub(super) struct Socket {
     pub(super) stream: TcpStream,
     token: Token,
     pub(super) is_readable: bool,
-    /// Its end was reported, perhaps together with data, and will not be reported again.
+    /// The end of the stream was reported, perhaps together with data, and will not be reported
+    /// again. So reading goes on until it finds that end.
     is_ending: bool,
     pub(super) is_writable: bool,
 }
 
 impl Socket {
     pub(super) fn new(mut stream: TcpStream, context: &mut Context) -> io::Result<Self> {
-        context.tokens = context.tokens.checked_add(1).unwrap_or(LISTENER.0 + 1);
-        let (token, interest) = (
-            Token(context.tokens),
-            Interest::READABLE | Interest::WRITABLE,
-        );
+        // On overflow, skip the tokens of the waker and the listener.
+        context.last_token = context.last_token.checked_add(1).unwrap_or(LISTENER.0 + 1);
+        let token = Token(context.last_token);
+        let interest = Interest::READABLE | Interest::WRITABLE;
         context
             .poll
             .registry()
             .register(&mut stream, token, interest)?;
-        // Frames are already batched. If this fails, so does the next call.
+
+        // Frames are already batched, so Nagle's algorithm would only delay them. If this fails, so
+        // does the next call on the socket.
         let _ = stream.set_nodelay(true);
         Ok(Self {
             stream,
@@ -58,7 +64,8 @@ impl Socket {
         })
     }
 
-    pub(super) fn note(&mut self, event: &Event) {
+    /// Records the readiness in `event`, if the event is for this socket.
+    pub(super) fn handle_event(&mut self, event: &Event) {
         if event.token() == self.token {
             self.is_ending |= event.is_read_closed() || event.is_error();
             self.is_readable |= event.is_readable() || self.is_ending;
@@ -66,7 +73,7 @@ impl Socket {
         }
     }
 
-    /// Reads once if there may be something to read, and says whether it did.
+    /// Reads once if the socket may have input, and returns whether it tried.
     pub(super) fn read(
         &mut self,
         now: Instant,
@@ -79,6 +86,7 @@ impl Socket {
             Phase::Open => buffer,
             Phase::Handshake | Phase::Asked => &mut buffer[..HANDSHAKE_READ_BYTES],
         };
+
         match self.stream.read(buffer) {
             Ok(0) => connection.handle_lost(now, ErrorKind::UnexpectedEof),
             Ok(len) => {
@@ -92,6 +100,7 @@ impl Socket {
         true
     }
 
+    /// Writes the connection's output until it is empty or the socket would block.
     pub(super) fn write(&mut self, now: Instant, connection: &mut Connection) {
         while self.is_writable && !connection.poll_output().is_empty() {
             match self.stream.write(connection.poll_output()) {

@@ -1,4 +1,7 @@
 //! Ends a reactor's wait from another thread.
+//!
+//! An atomic state says whether the reactor is waiting, so that waking a busy reactor needs no
+//! system call.
 
 use std::io;
 use std::sync::Arc;
@@ -6,19 +9,23 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use mio::{Registry, Token};
 
+/// The reactor is not waiting, and no wake-up is pending.
 const RUNNING: u8 = 0;
+/// The reactor is waiting for its sockets, or is about to.
 const WAITING: u8 = 1;
+/// A wake-up is pending.
 const WOKEN: u8 = 2;
 
-/// Makes the current or the next [`poll`](super::Reactor::poll) of a reactor return. It does nothing
-/// once the reactor is dropped.
+/// Makes the current or the next [`poll`](super::Reactor::poll) of a reactor return. It does
+/// nothing once the reactor is dropped.
 #[derive(Clone, Debug)]
 pub struct Waker(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     waker: mio::Waker,
-    /// It is only ever swapped, so the reactor sees all that a thread did before it called `wake`.
+    /// `RUNNING`, `WAITING` or `WOKEN`. It is only ever swapped, so the reactor sees all that a
+    /// thread did before it called `wake`.
     state: AtomicU8,
 }
 
@@ -37,18 +44,18 @@ impl Waker {
         }
     }
 
-    /// Makes the reactor look at its connections, without a return to its caller.
+    /// Makes the reactor serve its connections, without making `poll` return.
     pub(super) fn interrupt(&self) {
         // If this fails, the reactor wakes at its next tick.
         let _ = self.0.waker.wake();
     }
 
-    /// Says whether the reactor was woken since its last wait.
+    /// Marks the reactor as waiting. Returns whether it was woken since its last wait.
     pub(super) fn begin_wait(&self) -> bool {
         self.0.state.swap(WAITING, Ordering::AcqRel) == WOKEN
     }
 
-    /// Says whether the reactor was woken during the wait.
+    /// Marks the reactor as running. Returns whether it was woken during the wait.
     pub(super) fn end_wait(&self) -> bool {
         self.0.state.swap(RUNNING, Ordering::AcqRel) == WOKEN
     }

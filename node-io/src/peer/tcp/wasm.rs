@@ -1,5 +1,6 @@
-//! WebAssembly has no sockets to wait on. There the transport compiles and fails to start, as the
-//! sockets of `std` do, so that a crate that only simulates its network still builds.
+//! A stub of the TCP transport for WebAssembly, which has no sockets to wait on. It compiles and
+//! fails to start, as the sockets of `std` do, so that a crate that only simulates its network
+//! still builds.
 
 use std::cell::Cell;
 use std::io;
@@ -11,7 +12,7 @@ use quorum::NodeId;
 
 use super::{Handler, Peers};
 
-/// A running transport, of which there is none on this target.
+/// A running transport. None can be created on this target.
 #[derive(Debug)]
 pub struct Transport(Sender);
 
@@ -20,7 +21,7 @@ pub struct Transport(Sender);
 pub struct Sender(std::convert::Infallible);
 
 impl Transport {
-    /// Starts nothing.
+    /// Fails, because this target has no sockets.
     ///
     /// # Errors
     ///
@@ -33,7 +34,7 @@ impl Transport {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Where frames are queued.
+    /// The handle through which any thread queues frames.
     pub fn sender(&self) -> &Sender {
         &self.0
     }
@@ -51,7 +52,7 @@ impl Sender {
     }
 }
 
-/// A transport without a thread, of which there is none on this target.
+/// A transport without a thread. None can be created on this target.
 #[derive(Debug)]
 pub struct Reactor(Waker, PhantomData<Cell<()>>);
 
@@ -60,7 +61,7 @@ pub struct Reactor(Waker, PhantomData<Cell<()>>);
 pub struct Waker(std::convert::Infallible);
 
 impl Reactor {
-    /// Makes nothing.
+    /// Fails, because this target has no sockets.
     ///
     /// # Errors
     ///

@@ -1,4 +1,7 @@
-//! The connections that share one UDP socket, each under its session number.
+//! The connections that share one UDP socket.
+//!
+//! A *session* stands in for a TCP connection. The dialer picks its number, and each datagram
+//! carries it. Only the hello and its answer are repeated when they are lost.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -12,8 +15,10 @@ use crate::file::take;
 use crate::peer::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
 use crate::peer::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
 
-/// Earlier releases take it for a frame of an unknown version, and drop it.
+/// Follows the sender's id in each datagram of a session. Earlier releases take it for a frame of
+/// an unknown version, and drop it.
 const MARKER: &[u8] = b"\xffnio";
+/// The limit on frames that wait for the handshake with one node.
 const WAITING_FRAMES_MAX: usize = 16;
 
 /// The kinds that a dialer sends: its hello, later data, and the end of its session.
@@ -28,12 +33,15 @@ const UNKNOWN: u8 = 5;
 /// What a received datagram means for the program.
 pub(super) enum Arrived<'a> {
     Nothing,
+    /// The dialer of this session waits for the program to accept or refuse it.
     Hello(u64, Box<Greeting>),
-    /// The frames are in the caller's buffer.
+    /// Any frames from this node are in the caller's buffer.
     Frames(NodeId),
+    /// One frame from a node of an earlier release, with a greeting that was made up for it.
     Legacy(Box<Greeting>, &'a [u8]),
 }
 
+/// The sending side of the socket, which puts this node's id before each datagram.
 #[derive(Debug)]
 struct Port {
     socket: Arc<UdpSocket>,
@@ -41,17 +49,18 @@ struct Port {
 }
 
 impl Port {
-    fn post(&self, remote: SocketAddr, parts: &[&[u8]]) {
+    fn send_datagram(&self, remote: SocketAddr, parts: &[&[u8]]) {
         let datagram = [&self.own.value().to_le_bytes()[..], &parts.concat()].concat();
         // A failed send counts as packet loss.
         let _ = self.socket.send_to(&datagram, remote);
     }
 
-    fn post_in(&self, remote: SocketAddr, kind: u8, number: u64, bytes: &[u8]) {
-        self.post(remote, &[MARKER, &[kind], &number.to_le_bytes(), bytes]);
+    fn send_in_session(&self, remote: SocketAddr, kind: u8, number: u64, bytes: &[u8]) {
+        self.send_datagram(remote, &[MARKER, &[kind], &number.to_le_bytes(), bytes]);
     }
 }
 
+/// One end of one session.
 #[derive(Debug)]
 struct Session {
     number: u64,
@@ -61,68 +70,80 @@ struct Session {
 }
 
 impl Session {
-    fn greet(&mut self, port: &Port, kind: u8) {
+    /// Sends the hello or the answer. The first call takes it from the connection, and later calls
+    /// repeat it.
+    fn send_greeting(&mut self, port: &Port, kind: u8) {
         if self.greeting.is_empty() {
             self.greeting = self.connection.poll_output().to_vec();
             self.connection.handle_sent(self.greeting.len());
         }
         if !self.greeting.is_empty() {
-            port.post_in(self.connection.remote(), kind, self.number, &self.greeting);
+            port.send_in_session(self.connection.remote(), kind, self.number, &self.greeting);
         }
     }
 
+    /// Sends the connection's output as one datagram.
     fn flush(&mut self, port: &Port, kind: u8) {
         let output = self.connection.poll_output();
         if !output.is_empty() {
-            port.post_in(self.connection.remote(), kind, self.number, output);
+            port.send_in_session(self.connection.remote(), kind, self.number, output);
             self.connection.handle_sent(output.len());
         }
     }
 
-    /// A datagram holds whole messages. After one that does not, the connection cannot go on.
+    /// Passes a datagram's bytes to the connection, and appends the resulting frames to `frames`.
     fn receive(&mut self, now: Instant, bytes: &[u8], frames: &mut Vec<u8>) {
         self.connection.handle_input(now, bytes);
         while let Some(arrived) = self.connection.poll_frames(now) {
             frames.extend_from_slice(arrived);
         }
+
+        // A datagram holds whole messages. After one that does not, the connection cannot go on.
         if self.connection.has_partial_input() {
             self.connection.handle_lost(now, ErrorKind::InvalidData);
         }
     }
 }
 
+/// The state for sending to one node, across its successive sessions.
 #[derive(Debug)]
 struct Outgoing {
     dialer: Dialer,
     session: Option<Session>,
     next_dial: Instant,
+    /// Selects the address of the next dial, among those that the node's name resolves to.
     attempts: usize,
+    /// The frames that wait for the handshake.
     waiting: Vec<Vec<u8>>,
-    /// Where legacy datagrams go, since a hello was not answered within a tick.
+    /// The address for legacy datagrams. It is set when a hello is not answered within a tick.
     legacy: Option<SocketAddr>,
+    /// When a frame was last sent to the node, or it was last seen among the members.
     used: Instant,
 }
 
 impl Outgoing {
+    /// Sends a frame in the open session or as a legacy datagram, or else queues it.
     fn send(&mut self, now: Instant, port: &Port, frame: &[u8]) {
         let peers = self.dialer.peers();
         match (&mut self.session, self.legacy) {
             (Some(session), _) if session.connection.phase() == Phase::Open => {
                 let mut frames = Vec::new();
                 push_frame(&mut frames, &[frame]);
+                // Any earlier datagram may have been lost, so each frame travels with a ping.
                 session.connection.forget_ping();
                 session.connection.send(now, &mut frames);
                 session.flush(port, FRAMES);
             }
             (_, Some(remote)) if peers.legacy().is_some() && peers.stop().is_none() => {
-                port.post(remote, &[frame]);
+                port.send_datagram(remote, &[frame]);
             }
             _ if self.waiting.len() < WAITING_FRAMES_MAX => self.waiting.push(frame.to_vec()),
             _ => {}
         }
     }
 
-    /// Reacts to the session's current phase.
+    /// Sends the session's output and the waiting frames. If the session has closed, schedules the
+    /// next dial instead, and drops those frames.
     fn advance(&mut self, now: Instant, port: &Port) {
         if let Some(session) = &mut self.session {
             session.flush(port, FRAMES);
@@ -138,12 +159,17 @@ impl Outgoing {
     }
 }
 
+/// All sessions of a node, in both directions.
 #[derive(Debug)]
 pub(super) struct Sessions {
     peers: Peers,
     port: Port,
+    /// The number of the last dialled session. It begins at a random value, so that the sessions of
+    /// different processes do not collide.
     last_number: u64,
+    /// When the sessions' timers are checked next.
     next_sweep: Instant,
+    /// The accepted sessions, by their number.
     incoming: BTreeMap<u64, Session>,
     outgoing: BTreeMap<NodeId, Outgoing>,
 }
@@ -161,11 +187,16 @@ impl Sessions {
         }
     }
 
-    /// Tells the peers, so that they need not wait before they accept this node's next process.
+    /// Ends the dialled sessions, and wakes the thread. The peers are told, so that they need not
+    /// wait before they accept this node's next process.
     pub(super) fn close(self) {
-        for session in self.outgoing.values().filter_map(|it| it.session.as_ref()) {
+        for session in self
+            .outgoing
+            .values()
+            .filter_map(|outgoing| outgoing.session.as_ref())
+        {
             let remote = session.connection.remote();
-            self.port.post_in(remote, BYE, session.number, &[]);
+            self.port.send_in_session(remote, BYE, session.number, &[]);
         }
         super::wake(&self.port.socket);
     }
@@ -175,7 +206,8 @@ impl Sessions {
             if self.outgoing.len() >= self.peers.state().members.len() + HANDSHAKES_MAX {
                 return;
             }
-            self.want(now, to);
+            // Only the transport's thread can ask the handler for the address, so it is woken.
+            self.keep_outgoing(now, to);
             self.next_sweep = now;
             super::wake(&self.port.socket);
         }
@@ -185,7 +217,8 @@ impl Sessions {
         }
     }
 
-    fn want(&mut self, now: Instant, node: NodeId) {
+    /// Adds a node to those that are dialled, or marks it as still in use.
+    fn keep_outgoing(&mut self, now: Instant, node: NodeId) {
         if node != self.port.own {
             let outgoing = self.outgoing.entry(node).or_insert_with(|| Outgoing {
                 dialer: Dialer::new(&self.peers, Some(node)),
@@ -200,19 +233,25 @@ impl Sessions {
         }
     }
 
-    /// Does what is due, and returns the nodes that are to be dialled.
+    /// Runs the timers of all sessions, and returns the nodes that are to be dialled.
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<NodeId> {
         if now < self.next_sweep {
             return Vec::new();
         }
         self.next_sweep = now + self.peers.settings().tick() / 8;
+
+        // Members are dialled even while there are no frames for them.
         let members = self.peers.state().members.clone();
-        members.into_iter().for_each(|node| self.want(now, node));
+        members
+            .into_iter()
+            .for_each(|node| self.keep_outgoing(now, node));
+
         self.incoming.retain(|_, session| {
             session.connection.handle_timeout(now);
             session.flush(&self.port, PINGS);
             session.connection.phase() != Phase::Closed
         });
+
         let unused_time_max = self
             .peers
             .settings()
@@ -224,21 +263,23 @@ impl Sessions {
             {
                 session.connection.handle_timeout(now);
                 if session.connection.phase() == Phase::Handshake {
-                    session.greet(&self.port, HELLO);
+                    // The hello or its answer was lost, or the peer runs an earlier release.
+                    session.send_greeting(&self.port, HELLO);
                     outgoing.legacy.get_or_insert(session.connection.remote());
                 }
             }
             outgoing.advance(now, &self.port);
             now.saturating_duration_since(outgoing.used) < unused_time_max
         });
-        let is_due = |it: &Outgoing| it.session.is_none() && now >= it.next_dial;
-        let due = self
-            .outgoing
+
+        self.outgoing
             .iter()
-            .filter(|(_, outgoing)| is_due(outgoing));
-        due.map(|(node, _)| *node).collect()
+            .filter(|(_, outgoing)| outgoing.session.is_none() && now >= outgoing.next_dial)
+            .map(|(node, _)| *node)
+            .collect()
     }
 
+    /// Begins a session with `node` at the next of its addresses, or backs off if it has none.
     pub(super) fn dial(&mut self, now: Instant, node: NodeId, addresses: &[SocketAddr]) {
         let Some(outgoing) = self.outgoing.get_mut(&node) else {
             return;
@@ -251,6 +292,7 @@ impl Sessions {
             outgoing.next_dial = now + outgoing.dialer.pause(&Closed::Lost(ErrorKind::NotFound));
             return outgoing.waiting.clear();
         };
+
         outgoing.attempts = outgoing.attempts.wrapping_add(1);
         self.last_number = self.last_number.wrapping_add(1);
         let session = outgoing.session.insert(Session {
@@ -258,9 +300,10 @@ impl Sessions {
             connection: outgoing.dialer.connect(now, *remote, &[]),
             greeting: Vec::new(),
         });
-        session.greet(&self.port, HELLO);
+        session.send_greeting(&self.port, HELLO);
     }
 
+    /// Handles a received datagram. The frames that it carries replace the contents of `frames`.
     pub(super) fn handle_datagram<'a>(
         &mut self,
         now: Instant,
@@ -279,10 +322,13 @@ impl Sessions {
             return Arrived::Nothing;
         };
         let number = u64::from_le_bytes(number);
+
         match (kind, self.incoming.get_mut(&number)) {
             (HELLO, None) => return self.handle_hello(now, remote, number, rest),
-            (HELLO, Some(session)) => session.greet(&self.port, ANSWER),
-            (FRAMES, None) => self.port.post_in(remote, UNKNOWN, number, &[]),
+            // The dialer repeats its hello because it has not received the answer.
+            (HELLO, Some(session)) => session.send_greeting(&self.port, ANSWER),
+            // This node has restarted, or has dropped the session. The dialer has to begin again.
+            (FRAMES, None) => self.port.send_in_session(remote, UNKNOWN, number, &[]),
             (FRAMES, Some(session)) => {
                 session.receive(now, rest, frames);
                 let peer = session.connection.peer().map(Greeting::node);
@@ -304,6 +350,7 @@ impl Sessions {
         if !bytes.starts_with(crate::peer::wire::MAGIC) {
             return Arrived::Nothing;
         }
+
         let mut session = Session {
             number,
             connection: Connection::incoming(now, &self.peers, remote),
@@ -312,10 +359,12 @@ impl Sessions {
         session.receive(now, bytes, &mut Vec::new());
         let (Phase::Asked, Some(peer)) = (session.connection.phase(), session.connection.peer())
         else {
-            session.greet(&self.port, ANSWER);
+            // The hello has failed a check. The answer, if there is one, says why.
+            session.send_greeting(&self.port, ANSWER);
             return Arrived::Nothing;
         };
         let peer = Box::new(peer.clone());
+
         // Drop replaced sessions. This leaves one per node, and only a few for non-members.
         self.incoming
             .retain(|_, other| !other.connection.is_replaced());
@@ -323,6 +372,7 @@ impl Sessions {
         Arrived::Hello(number, peer)
     }
 
+    /// Accepts or refuses the dialer of a session, as the program has decided.
     pub(super) fn answer(&mut self, now: Instant, number: u64, verdict: Result<(), String>) {
         let Some(session) = self.incoming.get_mut(&number) else {
             return;
@@ -331,23 +381,32 @@ impl Sessions {
             Ok(()) => session.connection.accept(now, &[]),
             Err(reason) => session.connection.refuse(now, &reason),
         }
-        session.greet(&self.port, ANSWER);
-        // The peer is up, so it is dialled at once. Two nodes that refuse each other must not do that.
+        session.send_greeting(&self.port, ANSWER);
+
+        // The peer is up, so it is dialled at once. That is not done for a refused peer, because
+        // two nodes that refuse each other would then redial without backoff.
         if let (Phase::Open, Some(peer)) = (session.connection.phase(), session.connection.peer())
             && let Some(outgoing) = self.outgoing.get_mut(&peer.node())
         {
-            (outgoing.next_dial, outgoing.legacy, self.next_sweep) = (now, None, now);
+            outgoing.next_dial = now;
+            outgoing.legacy = None;
+            self.next_sweep = now;
             if let Some(session) = &mut outgoing.session
                 && session.connection.phase() == Phase::Handshake
             {
-                session.greet(&self.port, HELLO);
+                session.send_greeting(&self.port, HELLO);
             }
         }
     }
 
+    /// Handles an acceptor's datagram for a session that this node has dialled.
     fn handle_reply(&mut self, now: Instant, kind: u8, number: u64, bytes: &[u8]) {
         for outgoing in self.outgoing.values_mut() {
-            let Some(session) = outgoing.session.as_mut().filter(|it| it.number == number) else {
+            let Some(session) = outgoing
+                .session
+                .as_mut()
+                .filter(|session| session.number == number)
+            else {
                 continue;
             };
             match (kind, session.connection.phase()) {
@@ -356,6 +415,7 @@ impl Sessions {
                     outgoing.legacy = None;
                     if session.connection.phase() == Phase::Open {
                         outgoing.dialer.handle_open();
+                        // This address works, so the next dial begins with it.
                         outgoing.attempts = outgoing.attempts.wrapping_sub(1);
                     }
                 }
@@ -369,6 +429,7 @@ impl Sessions {
         }
     }
 
+    /// Handles a datagram without the marker, which is a bare frame from an earlier release.
     fn handle_legacy<'a>(
         &mut self,
         now: Instant,
@@ -376,27 +437,32 @@ impl Sessions {
         from: NodeId,
         frame: &'a [u8],
     ) -> Arrived<'a> {
-        let (is_spoken, no_handshake) = (self.peers.legacy().is_some(), self.peers.no_handshake());
+        let accepts_legacy = self.peers.legacy().is_some();
+        let no_handshake = self.peers.no_handshake();
         let mut state = self.peers.state();
-        if !is_spoken {
+        if !accepts_legacy {
             state.refusals += 1;
             self.peers
                 .complaints()
                 .warn(now, remote.ip(), &no_handshake.to_string());
             return Arrived::Nothing;
         }
+
+        // A legacy datagram names only its sender. It is dropped while a process with the same id
+        // is connected through the current protocol.
         let mut peer = Greeting::new(&state.identity.program, None, from, 0);
         peer.address = remote.to_string();
         if state.speakers.has_process(from) || state.judge(&peer).is_err() {
             return Arrived::Nothing;
         }
         state.note_protocol(&peer);
-        // A legacy peer listens at only one address of its name, and does not answer a hello to
-        // show which.
+
+        // Reply to the address that the datagram came from. A legacy peer listens at only one
+        // address of its name, and does not answer a hello to show which.
         if let Some(legacy) = self
             .outgoing
             .get_mut(&from)
-            .and_then(|it| it.legacy.as_mut())
+            .and_then(|outgoing| outgoing.legacy.as_mut())
         {
             *legacy = remote;
         }

@@ -1,0 +1,87 @@
+//! Builds this node's greeting, and records the peers that it has met.
+//!
+//! A *sighting* is a peer's start number and address, as this node last saw them. Each greeting
+//! carries the sighting of its receiver, which can thus tell that its directory was rolled back.
+
+use quorum::NodeId;
+
+use super::State;
+use crate::peer::{Greeting, Sighting};
+
+impl State {
+    /// This node's greeting for a peer. The peer's incarnation is known when answering a hello.
+    pub(in crate::peer) fn greeting(
+        &self,
+        to: Option<NodeId>,
+        incarnation: Option<u64>,
+        application: &[u8],
+    ) -> Greeting {
+        let remembers = to.and_then(|to| self.history.sighting(to, incarnation));
+        Greeting {
+            identity: self.identity.clone(),
+            start: self.start,
+            process: Some(self.process),
+            address: self.announce.clone(),
+            to,
+            remembers: remembers.cloned(),
+            application: application.to_vec(),
+            takes_pieces: true,
+            backup: self.backup(),
+            lineage: self.lineage.clone(),
+        }
+    }
+
+    /// Records a peer that has passed all checks, if it is in this node's cluster.
+    ///
+    /// Only an acceptor passes the peer's `start`. That number may replace this node's sighting of
+    /// the peer only once the peer has checked the sighting, or a rollback would go unnoticed. A
+    /// dialer makes that check before it sends anything after the hello.
+    pub(in crate::peer) fn meet(&mut self, peer: &Greeting, start: Option<u64>) {
+        if peer.identity.cluster.is_none() || peer.identity.cluster != self.identity.cluster {
+            return;
+        }
+
+        self.settle();
+        self.share_lineage(peer, start.is_some());
+
+        // A dialer notes which of its own starts this member has seen. That number is kept however
+        // many starts follow, so that a member that was away for long reports no false rollback.
+        if let Some(own) = self
+            .start
+            .filter(|_| start.is_none() && self.members.contains(&peer.node()))
+            && self.history.told.insert(peer.node(), own) != Some(own)
+        {
+            self.history
+                .told
+                .retain(|node, _| self.members.contains(node));
+            self.note_change();
+        }
+
+        if let Some(start) = start {
+            let mut sighting = Sighting::new(peer.identity.incarnation, start);
+            sighting.address.clone_from(&peer.address);
+            let is_member = |node| self.members.contains(&node);
+            if self.history.meet(peer.node(), sighting, is_member) {
+                self.note_change();
+            }
+        }
+    }
+
+    /// Records whether a node has just used the legacy protocol or the current one.
+    pub(in crate::peer) fn note_protocol(&mut self, peer: &Greeting) {
+        if peer.is_legacy() {
+            self.upgraded.remove(&peer.node());
+        } else if self.members.contains(&peer.node()) && self.upgraded.insert(peer.node()) {
+            self.check_upgraded();
+        }
+    }
+
+    /// Records that the announced address is this node's own, so that a foreign cluster's memory of
+    /// that address no longer stops the node.
+    pub(super) fn settle(&mut self) {
+        if self.history.settled.as_ref() != Some(&self.announce) {
+            self.history.settled = Some(self.announce.clone());
+            self.note_change();
+        }
+    }
+}
