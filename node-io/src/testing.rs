@@ -1,5 +1,8 @@
 //! An in-memory directory for tests, with power loss, I/O errors, a full disk and corruption.
 //!
+//! Like a real file system, it keeps the contents and names that reads see apart from those that
+//! are durable. A sync copies the former to the latter, and a power cut loses or tears the rest.
+//!
 //! ```
 //! use node_io::file;
 //! use node_io::testing::{Fault, SimulatedDirectory};
@@ -28,7 +31,7 @@ use crate::background::Zeroing;
 
 const BLOCK: usize = crate::journal::BLOCK_BYTES as usize;
 
-/// What happens at an operation that changes the directory.
+/// A failure that can be injected into an operation that changes the directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Fault {
@@ -45,23 +48,31 @@ pub enum Fault {
 
 #[derive(Clone, Default, Debug)]
 struct File {
-    seen: Vec<u8>,
+    /// The contents that reads return, as from the page cache.
+    visible: Vec<u8>,
+    /// The contents on the disk.
     durable: Vec<u8>,
+    /// The blocks that were written since the last sync.
     dirty_blocks: BTreeSet<usize>,
 }
 
-/// A name is removed, another is given to a file, or both in one step.
+/// One atomic change of the directory: the name that is removed, and the name that is given to a
+/// file id. A rename has both.
 type NameChange = (Option<String>, Option<(String, usize)>);
 
 #[derive(Clone, Default, Debug)]
 struct State {
+    /// The files by their id, which is like an inode number.
     files: BTreeMap<usize, File>,
+    /// The number of files created so far, and so the id of the newest.
     created: usize,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
     unsynced_names: Vec<NameChange>,
     operations: u64,
+    /// The injected fault, and the number of the operation that it strikes.
     fault: Option<(u64, Fault)>,
+    /// The power is cut, so every operation fails.
     is_off: bool,
     capacity: Option<u64>,
     zeroing: Option<Zeroing>,
@@ -77,7 +88,7 @@ impl SimulatedDirectory {
         Self::default()
     }
 
-    /// An independent copy, with all that is not synced.
+    /// An independent copy, including the changes that are not synced.
     pub fn fork(&self) -> Self {
         Self(Arc::new(Mutex::new(self.state().clone())))
     }
@@ -102,19 +113,24 @@ impl SimulatedDirectory {
     /// of a [`Folder`](crate::Folder) would. Without this call, that work never begins.
     pub fn step_background(&self) {
         let zeroing = self.state().zeroing.take();
-        let rest = zeroing.and_then(|it| it.step(&mut self.clone()));
+        let rest = zeroing.and_then(|zeroing| zeroing.step(&mut self.clone()));
         self.state().zeroing = rest;
     }
 
-    /// The process was killed: faults end, and what was not synced stays visible and not durable.
+    /// Simulates a restart of the process. Faults end, and unsynced changes stay visible without
+    /// becoming durable.
     pub fn restart(&self) {
         let mut state = self.state();
-        (state.fault, state.is_off, state.zeroing) = (None, false, None);
+        state.fault = None;
+        state.is_off = false;
+        state.zeroing = None;
     }
 
-    /// The machine lost power. The seed decides for each unsynced block whether it is old, new,
-    /// zeros or garbage from some byte on, and for each unsynced name whether it has changed.
+    /// Simulates a power loss and a reboot. The seed decides for each unsynced block whether it is
+    /// old, new, zeros or garbage from some byte on, and for each unsynced name whether it has
+    /// changed.
     pub fn power_cycle(&self, mut seed: u64) {
+        // A small deterministic generator of numbers in `0..below`.
         let mut draw = |below: usize| {
             seed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
             let mixed = (seed ^ (seed >> 31)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -122,27 +138,33 @@ impl SimulatedDirectory {
         };
         self.restart();
         let state = &mut *self.state();
+
         for file in state.files.values_mut() {
+            // The new length may reach the disk without the data, or not at all.
             if draw(2) == 0 {
-                set_len(&mut file.durable, file.seen.len());
+                set_len(&mut file.durable, file.visible.len());
             }
-            let len = file.seen.len().min(file.durable.len());
+            let len = file.visible.len().min(file.durable.len());
             for block in std::mem::take(&mut file.dirty_blocks) {
                 let range = (block * BLOCK).min(len)..((block + 1) * BLOCK).min(len);
-                let (new, stored) = (&file.seen[range.clone()], &mut file.durable[range]);
+                let new = &file.visible[range.clone()];
+                let stored = &mut file.durable[range];
                 match draw(8) {
                     0 | 1 => {}
                     2 => stored.fill(0),
                     3 => {
                         stored.copy_from_slice(new);
+                        // The shift favours tears near the start of the block.
                         let torn = stored.iter_mut().skip(draw(BLOCK) >> draw(8));
                         torn.for_each(|byte| *byte = draw(256) as u8);
                     }
                     _ => stored.copy_from_slice(new),
                 }
             }
-            file.seen = file.durable.clone();
+            file.visible = file.durable.clone();
         }
+
+        // Each change of a name survives or is lost independently of the others.
         for change in std::mem::take(&mut state.unsynced_names) {
             if draw(2) == 0 {
                 apply(&mut state.durable_names, change);
@@ -154,7 +176,7 @@ impl SimulatedDirectory {
     /// The visible contents of all files.
     pub fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let state = self.state();
-        let contents = |(name, id): (&String, _)| (name.clone(), state.files[id].seen.clone());
+        let contents = |(name, id): (&String, _)| (name.clone(), state.files[id].visible.clone());
         state.names.iter().map(contents).collect()
     }
 
@@ -164,7 +186,8 @@ impl SimulatedDirectory {
         let id = state.open(name);
         state.durable_names.insert(name.to_owned(), id);
         let file = state.files.entry(id).or_default();
-        (file.seen, file.durable) = (bytes.to_vec(), bytes.to_vec());
+        file.visible = bytes.to_vec();
+        file.durable = bytes.to_vec();
         file.dirty_blocks.clear();
     }
 
@@ -172,11 +195,13 @@ impl SimulatedDirectory {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Locks the state, or fails if the power is cut.
     fn powered(&self) -> Result<MutexGuard<'_, State>> {
         let state = self.state();
-        match state.is_off {
-            true => Err(injected()),
-            false => Ok(state),
+        if state.is_off {
+            Err(injected())
+        } else {
+            Ok(state)
         }
     }
 }
@@ -204,7 +229,8 @@ fn apply(names: &mut BTreeMap<String, usize>, (removed, added): NameChange) {
 }
 
 impl State {
-    fn begin(&mut self) -> Option<Fault> {
+    /// Counts an operation that changes the directory, and returns the fault that strikes it.
+    fn begin_operation(&mut self) -> Option<Fault> {
         let fault = self.fault.take_if(|(at, _)| *at == self.operations);
         self.operations += 1;
         self.is_off = matches!(fault, Some((_, Fault::PowerCut)));
@@ -220,6 +246,7 @@ impl State {
         Ok(*self.names.get(name).ok_or(ErrorKind::NotFound)?)
     }
 
+    /// The id of the file with this name, which is created if it is missing.
     fn open(&mut self, name: &str) -> usize {
         self.find(name).unwrap_or_else(|_| {
             self.created += 1;
@@ -238,12 +265,14 @@ impl Directory for SimulatedDirectory {
     fn len(&mut self, name: &str) -> Result<Option<u64>> {
         let state = self.powered()?;
         let id = state.names.get(name);
-        Ok(id.map(|id| state.files[id].seen.len() as u64))
+        Ok(id.map(|id| state.files[id].visible.len() as u64))
     }
 
     fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()> {
         let state = self.powered()?;
-        let rest = state.files[&state.find(name)?].seen.get(offset as usize..);
+        let rest = state.files[&state.find(name)?]
+            .visible
+            .get(offset as usize..);
         let part = rest.and_then(|rest| rest.get(..into.len()));
         into.copy_from_slice(part.ok_or(ErrorKind::UnexpectedEof)?);
         Ok(())
@@ -251,51 +280,60 @@ impl Directory for SimulatedDirectory {
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
         let state = &mut *self.powered()?;
-        let fault = state.begin();
+        let fault = state.begin_operation();
         let id = state.open(name);
         let others = state.names.values().filter(|other| **other != id);
-        let others: usize = others.map(|other| state.files[other].seen.len()).sum();
+        let others: usize = others.map(|other| state.files[other].visible.len()).sum();
         let file = state.files.entry(id).or_default();
+        // As `Directory::write` specifies, a write at offset zero empties the file first.
         if offset == 0 {
-            file.seen.clear();
+            file.visible.clear();
         }
-        let (start, end) = (offset as usize, offset as usize + bytes.len());
-        if end > file.seen.len() {
+
+        let start = offset as usize;
+        let end = start + bytes.len();
+        if end > file.visible.len() {
             if state
                 .capacity
                 .is_some_and(|max| (others + end) as u64 > max)
             {
                 return Err(ErrorKind::StorageFull.into());
             }
-            set_len(&mut file.seen, end);
+            set_len(&mut file.visible, end);
         }
-        file.seen[start..end].copy_from_slice(bytes);
+
+        // A write that reports an injected fault has still changed the file.
+        file.visible[start..end].copy_from_slice(bytes);
         file.dirty_blocks.extend(start / BLOCK..end.div_ceil(BLOCK));
         fault.map_or(Ok(()), |_| Err(injected()))
     }
 
     fn sync(&mut self, name: &str) -> Result<()> {
         let mut state = self.powered()?;
-        let (fault, id) = (state.begin(), state.find(name)?);
+        let fault = state.begin_operation();
+        let id = state.find(name)?;
         let file = state.files.entry(id).or_default();
+        // As on Linux, a failed sync marks the blocks as clean, so that no later sync stores them.
         if matches!(fault, Some(Fault::Error | Fault::ErrorLosingNames)) {
             file.dirty_blocks.clear();
         }
         if fault.is_some() {
             return Err(injected());
         }
-        let len = file.seen.len();
+        let len = file.visible.len();
         set_len(&mut file.durable, len);
         for block in std::mem::take(&mut file.dirty_blocks) {
             let range = (block * BLOCK).min(len)..((block + 1) * BLOCK).min(len);
-            file.durable[range.clone()].copy_from_slice(&file.seen[range]);
+            file.durable[range.clone()].copy_from_slice(&file.visible[range]);
         }
         Ok(())
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<()> {
         let mut state = self.powered()?;
-        state.begin().map_or(Ok(()), |_| Err(injected()))?;
+        state
+            .begin_operation()
+            .map_or(Ok(()), |_| Err(injected()))?;
         let id = state.find(from)?;
         state.change((Some(from.to_owned()), Some((to.to_owned(), id))));
         Ok(())
@@ -303,7 +341,9 @@ impl Directory for SimulatedDirectory {
 
     fn remove(&mut self, name: &str) -> Result<()> {
         let mut state = self.powered()?;
-        state.begin().map_or(Ok(()), |_| Err(injected()))?;
+        state
+            .begin_operation()
+            .map_or(Ok(()), |_| Err(injected()))?;
         state.find(name)?;
         state.change((Some(name.to_owned()), None));
         Ok(())
@@ -311,7 +351,7 @@ impl Directory for SimulatedDirectory {
 
     fn sync_names(&mut self) -> Result<()> {
         let state = &mut *self.powered()?;
-        let fault = state.begin();
+        let fault = state.begin_operation();
         if fault == Some(Fault::ErrorLosingNames) {
             state.unsynced_names.clear();
         }
@@ -319,6 +359,8 @@ impl Directory for SimulatedDirectory {
         for change in std::mem::take(&mut state.unsynced_names) {
             apply(&mut state.durable_names, change);
         }
+
+        // Free the files that have neither a visible nor a durable name.
         let names = state.names.values().chain(state.durable_names.values());
         let named: BTreeSet<usize> = names.copied().collect();
         state.files.retain(|id, _| named.contains(id));

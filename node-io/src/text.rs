@@ -1,4 +1,6 @@
-//! Text files that an operator provides, such as passwords and certificates, as editors save them.
+//! Reads the text files that an operator provides, such as passwords and certificates.
+//!
+//! Editors add byte order marks, CRLF and trailing blanks, which must not change a file's meaning.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read as _, Result};
@@ -12,7 +14,7 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 ///
 /// # Errors
 ///
-/// It cannot be read, is longer than 4 MiB, or is UTF-16 or UTF-32. The text names the file.
+/// The file cannot be read, is longer than 4 MiB, or is UTF-16 or UTF-32. The error names the file.
 pub fn read(path: &Path) -> Result<Vec<u8>> {
     Ok(clean(&read_unchanged(path)?))
 }
@@ -28,15 +30,18 @@ pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
         let why = "a PEM text was given in place of a file's name; save it, and name that file";
         return Err(Error::new(ErrorKind::InvalidInput, why));
     }
+
     let refuse =
         |kind, why: &str| Error::new(kind, format!("cannot read {}: {why}", path.display()));
     let mut bytes = Vec::new();
+    // One extra byte shows that the file is too long, without reading an endless one to its end.
     File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
         .map_err(|error| refuse(error.kind(), &error.to_string()))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(refuse(ErrorKind::InvalidData, "it is longer than 4 MiB"));
     }
+
     let encoding = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",
@@ -48,7 +53,7 @@ pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
     Err(refuse(ErrorKind::InvalidData, &why))
 }
 
-/// Removes what [`read`] removes.
+/// Removes a UTF-8 byte order mark and the blanks at the ends of lines, as [`read`] does.
 pub fn clean(bytes: &[u8]) -> Vec<u8> {
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let lines = bytes.split(|byte| *byte == b'\n');

@@ -5,15 +5,15 @@
 //! alternative names, both when it dials and when it is dialled. So the authority can create any
 //! node, and should sign nothing else.
 //!
-//! Nodes speak TLS 1.3. A key is ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits. There
-//! are no revocation lists: a stolen certificate is good until it expires.
+//! Nodes speak TLS 1.3. A key is ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits.
+//! There are no revocation lists: a stolen certificate is good until it expires.
 //!
 //! # Renewal
 //!
 //! Replace the files, in any order. A thread reads them every second, and new connections use them
-//! once they have stopped changing and pass the checks of [`Tls::load`]. Until then the old ones stay
-//! in use, with a warning. Open connections are kept. From 14 days before the [expiry](Tls::expiry)
-//! there is a warning every day, and in the last day every hour.
+//! once they have stopped changing and pass the checks of [`Tls::load`]. Until then the old ones
+//! stay in use, with a warning. Open connections are kept. From 14 days before the
+//! [expiry](Tls::expiry) there is a warning every day, and in the last day every hour.
 //!
 //! To replace the authority, add the new one to every node's file of authorities, then renew the
 //! certificates, then remove the old one.
@@ -42,19 +42,19 @@ pub use server::ServerCertificate;
 pub(crate) use session::Session;
 pub use session::explain;
 
-/// Where a node's certificates are, in PEM.
+/// The paths of a node's certificates and key, which are PEM files.
 #[derive(Clone, Copy, Debug)]
 pub struct Files<'a> {
-    /// The node's certificate, then any between it and the authority's.
+    /// The node's certificate, followed by any intermediate certificates.
     pub certificate: &'a Path,
-    /// Its private key, not encrypted.
+    /// The certificate's private key, not encrypted.
     pub key: &'a Path,
     /// The certificate of the cluster's authority.
     pub authority: &'a Path,
 }
 
-/// What a node needs to prove its id and to check those of its peers. It follows
-/// [renewals](self#renewal) of its files, and so do its clones.
+/// The credentials with which a node proves its id and checks those of its peers. They follow
+/// [renewals](self#renewal) of their files, in all clones.
 #[derive(Clone)]
 pub struct Tls {
     shared: Arc<Shared>,
@@ -68,8 +68,9 @@ impl std::fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Reads the files of a node, checks that its peers will accept them, and starts the thread that
-    /// watches them. That ends when the last clone and the last configuration for clients are dropped.
+    /// Reads the files of a node, checks that its peers will accept them, and starts the thread
+    /// that watches them. The thread ends when the last clone and the last configuration for
+    /// clients are dropped.
     ///
     /// # Errors
     ///
@@ -78,6 +79,8 @@ impl Tls {
         Self::watch(files, program, Some(node))
     }
 
+    /// Loads the files and starts the watcher. Without a `node`, the certificate is not checked as
+    /// a peer would check it.
     fn watch(files: Files<'_>, program: &str, node: Option<NodeId>) -> Result<Self> {
         let source = Source {
             certificate: files.certificate.to_owned(),
@@ -87,6 +90,7 @@ impl Tls {
             node,
         };
         let loaded = Loaded::new(&source, source.read()?)?;
+
         let (wake, woken) = mpsc::sync_channel(1);
         let shared = Arc::new(Shared {
             source,
@@ -94,6 +98,9 @@ impl Tls {
             wake,
         });
         watcher::start(&shared, woken)?;
+
+        // `Shared` resolves the certificate at each handshake, so this configuration follows
+        // renewals.
         let clients = ServerConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()
             .map_err(Error::other)?
@@ -103,21 +110,21 @@ impl Tls {
         Ok(Self { shared, clients })
     }
 
-    /// Has the files read again now, for a program that handles SIGHUP. It does not block, and the
-    /// outcome is logged.
+    /// Asks for the files to be read again now, for a program that handles SIGHUP. It does not
+    /// block, and the outcome is logged.
     pub fn reload(&self) {
         // If the channel is full, a reload is already pending.
         let _ = self.shared.wake.try_send(());
     }
 
-    /// When the first of the certificates in use expires: the node's, one between it and the
-    /// authority, or the authority's. Nodes ignore the last date, but most clients do not.
+    /// When the first of the certificates in use expires: the node's, an intermediate one, or the
+    /// authority's. Nodes ignore the authority's expiry, but most clients do not.
     pub fn expiry(&self) -> SystemTime {
         self.shared.loaded().expiry()
     }
 
-    /// The configuration for a port of clients: it shows the node's current certificate, asks for
-    /// none, and also speaks TLS 1.2.
+    /// The configuration for a port that serves clients. It presents the node's current
+    /// certificate, asks for no client certificate, and also speaks TLS 1.2.
     pub fn for_clients(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.clients)
     }
@@ -153,10 +160,12 @@ impl Source {
     }
 }
 
+/// The state that all clones of a `Tls` share with the watcher thread.
 struct Shared {
     source: Source,
-    /// Only the watcher replaces it.
+    /// The version of the files that is in use. Only the watcher replaces it.
     loaded: RwLock<Arc<Loaded>>,
+    /// Asks the watcher to reload the files at once.
     wake: mpsc::SyncSender<()>,
 }
 
@@ -200,6 +209,7 @@ pub fn identity(
     Ok((chain, Pem::read(key)?.private_key()?))
 }
 
+/// A trust store with these certificates. `path` names their file in an error.
 fn roots(certificates: &[CertificateDer<'_>], path: &Path) -> Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates {

@@ -19,12 +19,13 @@ use rustls::{
 use super::pem::Pem;
 use super::{Source, invalid, name, provider, roots};
 
+/// The supported algorithms, for error messages.
 const KEYS: &str = "ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
 const SIGNATURES: &str = "an authority has to sign with ECDSA P-256 or P-384 and SHA-256 or \
                           SHA-384, with Ed25519, or with RSA of 2048 to 8192 bits and SHA-256, \
                           SHA-384 or SHA-512";
 
-/// What the files of a node contain.
+/// The contents of a node's three files.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Contents {
     pub(super) certificate: Pem,
@@ -32,16 +33,17 @@ pub(super) struct Contents {
     pub(super) authority: Pem,
 }
 
+/// One validated version of the files, and the TLS configurations that use it.
 pub(super) struct Loaded {
     pub(super) contents: Contents,
     pub(super) certified: Arc<CertifiedKey>,
     pub(super) acceptor: Arc<ServerConfig>,
     pub(super) dialer: Arc<ClientConfig>,
-    /// For a node whose id is known only from its answer.
+    /// The configuration for dialling a node whose id is known only from its answer.
     pub(super) joiner: Arc<ClientConfig>,
-    /// The first expiry in the node's own file.
+    /// The earliest expiry in the node's certificate chain.
     pub(super) chain_expiry: SystemTime,
-    /// The last expiry among the authorities that have signed it.
+    /// The latest expiry among the authorities that have signed the chain.
     pub(super) authority_expiry: Option<SystemTime>,
 }
 
@@ -51,8 +53,10 @@ impl Loaded {
         let authorities = contents.authority.certificates()?;
         let roots = Arc::new(roots(&authorities, &source.authority)?);
         let chain = contents.certificate.certificates()?;
-        let (shown, key_shown) = (source.certificate.display(), source.key.display());
-        let key = (provider.key_provider)
+        let shown = source.certificate.display();
+        let key_shown = source.key.display();
+        let key = provider
+            .key_provider
             .load_private_key(contents.key.private_key()?)
             .map_err(|_| {
                 invalid(format!(
@@ -61,23 +65,28 @@ impl Loaded {
                 ))
             })?;
 
-        let as_client =
+        let client_verifier =
             WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let as_server =
+        let server_verifier =
             WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let as_client = as_client.build().map_err(Error::other)?;
-        let as_server = as_server.build().map_err(Error::other)?;
+        let client_verifier = client_verifier.build().map_err(Error::other)?;
+        let server_verifier = server_verifier.build().map_err(Error::other)?;
         let now = UnixTime::now();
+        // Verify the node's own certificate as its peers will, in both roles. A mistake is then
+        // reported here, with the file's name, and not by failing handshakes.
         if let Some(node) = source.node {
             let name = name(&source.program, node)?;
-            (as_server.verify_server_cert(&chain[0], &chain[1..], &name, &[], now))
-                .and_then(|_| as_client.verify_client_cert(&chain[0], &chain[1..], now))
+            server_verifier
+                .verify_server_cert(&chain[0], &chain[1..], &name, &[], now)
+                .and_then(|_| client_verifier.verify_client_cert(&chain[0], &chain[1..], now))
                 .map_err(|error| unusable(source, node, &error))?;
         }
 
         let chain_expiry = chain.iter().filter_map(expiry).min();
         let chain_expiry =
             chain_expiry.ok_or_else(|| invalid(format!("{shown} has no readable expiry")))?;
+        // While the authority is being replaced, its file has several certificates. Only those that
+        // have signed this chain count.
         let signers = authorities.iter().filter(|&authority| {
             let mut alone = RootCertStore::empty();
             alone.add(authority.clone()).is_ok()
@@ -86,25 +95,30 @@ impl Loaded {
         let authority_expiry = signers.filter_map(expiry).max();
 
         let certified = Arc::new(CertifiedKey::new(chain, key));
-        (certified.keys_match())
+        certified
+            .keys_match()
             .map_err(|_| invalid(format!("{key_shown} is not the key of {shown}")))?;
+
         let own = Arc::new(SingleCertAndKey::from(certified.clone()));
         let mut acceptor = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])
             .map_err(Error::other)?
-            .with_client_cert_verifier(as_client)
+            .with_client_cert_verifier(client_verifier)
             .with_cert_resolver(own.clone());
         // A resumed connection would not show its certificate again.
         acceptor.send_tls13_tickets = 0;
+
         let mut dialer = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .map_err(Error::other)?
-            .with_webpki_verifier(as_server.clone())
+            .with_webpki_verifier(server_verifier.clone())
             .with_client_cert_resolver(own);
         dialer.resumption = Resumption::disabled();
+
         let mut joiner = dialer.clone();
-        let any_node = Arc::new(AnyNode(roots, as_server));
+        let any_node = Arc::new(AnyNode(roots, server_verifier));
         joiner.dangerous().set_certificate_verifier(any_node);
+
         Ok(Self {
             contents,
             certified,
@@ -117,7 +131,8 @@ impl Loaded {
     }
 
     pub(super) fn expiry(&self) -> SystemTime {
-        (self.authority_expiry).map_or(self.chain_expiry, |it| it.min(self.chain_expiry))
+        self.authority_expiry
+            .map_or(self.chain_expiry, |expiry| expiry.min(self.chain_expiry))
     }
 }
 
@@ -158,17 +173,19 @@ fn unusable(source: &Source, node: NodeId, error: &rustls::Error) -> Error {
 /// Checks that one of `roots` has signed a chain, whatever name it carries.
 fn verify(
     own: &CertificateDer<'_>,
-    between: &[CertificateDer<'_>],
+    intermediates: &[CertificateDer<'_>],
     roots: &RootCertStore,
     now: UnixTime,
 ) -> Verified<()> {
     let own = ParsedCertificate::try_from(own)?;
     let algorithms = provider().signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&own, roots, between, now, algorithms)
+    verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, algorithms)
 }
 
-/// When a certificate expires. rustls has no accessor for that, but checks the date before all else
-/// and reports it in its error, so no second X.509 parser is needed. It does not read version 1.
+/// When a certificate expires, or `None` if it is unreadable, as an X.509 version 1 certificate is.
+///
+/// rustls has no accessor for the date, but checks it before all else and reports it in its error.
+/// So verifying at the end of time reveals the date, and no second X.509 parser is needed.
 fn expiry(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
     let end_of_time = UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX));
     match verify(certificate, &[], &RootCertStore::empty(), end_of_time) {
@@ -191,12 +208,12 @@ impl ServerCertVerifier for AnyNode {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Verified<ServerCertVerified> {
-        verify(own, between, &self.0, now)?;
+        verify(own, intermediates, &self.0, now)?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -1,4 +1,4 @@
-//! PEM files as people save them, and errors that never quote them.
+//! Reads PEM files, tolerating the damage that editors and `cat` do. Errors never quote a file.
 //!
 //! Any of these files may hold a private key, if only by mistake. The parser's own errors contain
 //! its input, so they are replaced, and none is passed on.
@@ -19,6 +19,7 @@ const END: &str = "-----END ";
 /// a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {
+    /// The file's path, for error messages.
     shown: String,
     text: String,
 }
@@ -41,23 +42,26 @@ impl Pem {
         Ok(Self { shown, text })
     }
 
-    /// At least one.
+    /// The certificates in the file. It is an error if there is none.
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>> {
         let found = self.parse(|text| CertificateDer::pem_slice_iter(text).collect())?;
-        match Vec::is_empty(&found) {
-            true => Err(invalid(format!(
+        if Vec::is_empty(&found) {
+            Err(invalid(format!(
                 "there is no certificate in {}; it has to be in PEM, and begin with \
                  {BEGIN}CERTIFICATE-----",
                 self.shown
-            ))),
-            false => Ok(found),
+            )))
+        } else {
+            Ok(found)
         }
     }
 
+    /// The first private key in the file.
     pub(super) fn private_key(&self) -> Result<PrivateKeyDer<'static>> {
         let shown = &self.shown;
         match self.parse(|text| PrivateKeyDer::pem_slice_iter(text).next().transpose()) {
             Ok(Some(key)) => Ok(key),
+            // These are the markers of an encrypted key in PKCS #8 and in OpenSSL's older format.
             _ if self.text.contains("BEGIN ENCRYPTED") || self.text.contains("4,ENCRYPTED") => {
                 Err(invalid(format!(
                     "the private key in {shown} is encrypted; decrypt it with `openssl pkey`"
@@ -71,8 +75,10 @@ impl Pem {
         }
     }
 
+    /// Runs `parser` on the text, and replaces its error by one that does not quote the file.
     fn parse<T>(&self, parser: impl Fn(&[u8]) -> std::result::Result<T, Error>) -> Result<T> {
-        // The parser would skip such a line in silence if another section follows.
+        // A section may have lost all its line breaks. The parser would silently skip that line if
+        // another section follows.
         let is_whole_section =
             |line: &str| !line.starts_with('#') && line.contains(BEGIN) && line.contains(END);
         let cause = match parser(self.text.as_bytes()) {

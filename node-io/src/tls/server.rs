@@ -12,8 +12,8 @@ use rustls::server::ParsedCertificate;
 
 use super::{Files, Tls};
 
-/// The certificate that a port shows to clients: one of any authority, or that of a node's [`Tls`].
-/// It follows [renewals](super#renewal) of its files.
+/// The certificate that a port presents to clients. It comes from any authority, or is that of a
+/// node's [`Tls`]. It follows [renewals](super#renewal) of its files.
 #[derive(Clone, Debug)]
 pub struct ServerCertificate(Tls);
 
@@ -25,7 +25,7 @@ impl From<Tls> for ServerCertificate {
 
 impl ServerCertificate {
     /// Reads a chain and its key, and watches both files. Only clients verify the chain and its
-    /// names, and one that has expired causes a warning.
+    /// names. An expired chain is loaded, with a warning.
     ///
     /// # Errors
     ///
@@ -58,8 +58,12 @@ impl ServerCertificate {
     /// Whether the certificate in use has this host name, or a wildcard that matches it.
     pub fn has_name(&self, host: &str) -> bool {
         let loaded = self.0.shared.loaded();
-        let own = (loaded.certified.end_entity_cert()).and_then(ParsedCertificate::try_from);
-        (own.ok().zip(ServerName::try_from(host).ok()))
+        let own = loaded
+            .certified
+            .end_entity_cert()
+            .and_then(ParsedCertificate::try_from);
+        own.ok()
+            .zip(ServerName::try_from(host).ok())
             .is_some_and(|(own, name)| verify_server_name(&own, &name).is_ok())
     }
 }

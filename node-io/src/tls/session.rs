@@ -13,26 +13,31 @@ use rustls::{
 
 use super::{Tls, name};
 
+/// Encrypts and decrypts the bytes of one connection. It does no I/O.
 #[derive(Debug)]
 pub(crate) struct Session {
     connection: Connection,
+    /// The program's name, which is part of each node's name in its certificate.
     program: String,
 }
 
 impl Tls {
+    /// The session for a connection that this node has accepted.
     pub(crate) fn accept(&self) -> Result<Session, String> {
         let connection = ServerConnection::new(self.shared.loaded().acceptor.clone());
         Ok(self.session(connection.map_err(|error| explain(&error))?.into()))
     }
 
+    /// The session for a connection to node `to`, or to a node whose id is not known yet.
     pub(crate) fn dial(&self, to: Option<NodeId>) -> Result<Session, String> {
         let loaded = self.shared.loaded();
         let (config, name) = match to {
             Some(to) => (
                 &loaded.dialer,
-                name(&self.shared.source.program, to).map_err(|it| it.to_string())?,
+                name(&self.shared.source.program, to).map_err(|error| error.to_string())?,
             ),
-            // An address is not sent, and the joiner's verifier ignores it.
+            // rustls needs some name. An IP address is not sent to the server, and the joiner's
+            // verifier ignores it.
             None => (&loaded.joiner, ServerName::from(Ipv4Addr::UNSPECIFIED)),
         };
         let connection = ClientConnection::new(config.clone(), name);
@@ -40,7 +45,7 @@ impl Tls {
     }
 
     fn session(&self, mut connection: Connection) -> Session {
-        // The caller sends more only when its output is empty.
+        // No limit is needed, because the caller sends more only when its output is empty.
         connection.set_buffer_limit(None);
         let program = self.shared.source.program.clone();
         Session {
@@ -67,18 +72,20 @@ impl Session {
             && self
                 .connection
                 .read_tls(&mut bytes)
-                .map_err(|it| it.to_string())?
+                .map_err(|error| error.to_string())?
                 > 0
         {
+            // Flush before the error is returned, so that the peer receives the alert.
             let processed = self.connection.process_new_packets();
             self.flush(output);
             processed.map_err(|error| explain(&error))?;
-            // It ends with `WouldBlock` when it has given all that there is.
+            // This ends with `WouldBlock` once it has read all plaintext.
             let _ = self.connection.reader().read_to_end(input);
         }
         Ok(())
     }
 
+    /// Encrypts `bytes` into `output`.
     pub(crate) fn send(&mut self, bytes: &[u8], output: &mut Vec<u8>) {
         // The buffer has no limit, so this takes everything.
         let _ = self.connection.writer().write_all(bytes);
@@ -89,10 +96,11 @@ impl Session {
         while self.connection.wants_write() && self.connection.write_tls(output).is_ok() {}
     }
 
-    /// Checks that the peer's certificate, whose signature is verified, names this node.
+    /// Checks that the peer's certificate names `node`. The TLS handshake has already verified its
+    /// signature.
     pub(crate) fn prove(&self, node: NodeId) -> Result<(), String> {
-        let shown = self.connection.peer_certificates().and_then(<[_]>::first);
-        let parsed = shown.and_then(|shown| ParsedCertificate::try_from(shown).ok());
+        let presented = self.connection.peer_certificates().and_then(<[_]>::first);
+        let parsed = presented.and_then(|presented| ParsedCertificate::try_from(presented).ok());
         match (parsed, name(&self.program, node)) {
             (Some(parsed), Ok(name)) if verify_server_name(&parsed, &name).is_ok() => Ok(()),
             _ => Err(format!(
@@ -127,6 +135,7 @@ pub fn explain(error: &Error) -> String {
         Error::InvalidMessage(_) => "it does not speak TLS, and needs a certificate: ",
         _ => "",
     };
-    // The names in a certificate are untrusted input.
+
+    // The names in a certificate are untrusted input, and must not forge lines in the log.
     format!("{meaning}{error}").replace(char::is_control, " ")
 }

@@ -16,12 +16,16 @@ use super::loaded::{Contents, Loaded};
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
-/// Tools renew a 90-day certificate when 30 days are left, so by now renewal has long been failing.
+/// How long before the expiry the warnings begin. Tools renew a 90-day certificate when 30 days are
+/// left, so by then renewal has long been failing.
 const WARNING_TIME: Duration = Duration::from_hours(14 * 24);
 
+/// Starts the thread. A message on `woken` makes it reload the files at once.
 pub(super) fn start(shared: &Arc<Shared>, woken: Receiver<()>) -> Result<()> {
     let mut watcher = Watcher::default();
     watcher.warn_of_expiry(shared, SystemTime::now());
+
+    // The thread holds only a weak reference, so that it ends when the last user is dropped.
     let shared = Arc::downgrade(shared);
     let watch = move || {
         loop {
@@ -41,45 +45,56 @@ pub(super) fn start(shared: &Arc<Shared>, woken: Receiver<()>) -> Result<()> {
     thread.spawn(watch).map(drop)
 }
 
-/// What the files contain, or why they cannot be read.
+/// The contents of the files, or why they cannot be read.
 type Reading = std::result::Result<Contents, String>;
 
 #[derive(Default)]
 struct Watcher {
+    /// The result of the previous poll.
     previous: Option<Reading>,
-    /// Why the files were refused last, so that the log says it once.
+    /// Why the files were last refused, so that each reason is logged only once.
     refusal: Option<String>,
+    /// When the last warning of the expiry was logged.
     warned_at: Option<SystemTime>,
 }
 
 impl Watcher {
+    /// Reads the files, and loads them if they differ from those in use and have stopped changing.
     fn poll(&mut self, shared: &Shared) {
         let reading = read(shared);
-        // A file that is still being written may be valid, and lack its second authority.
+        // Two polls have to agree, because a file that is still being written may be valid and yet
+        // lack its second authority.
         let is_settled = self.previous.as_ref() == Some(&reading);
         if reading.as_ref() == Ok(&shared.loaded().contents) {
             self.refusal = None;
         } else if is_settled {
             // Refused files are tried again, because a certificate may not have been valid yet.
-            self.take_up(shared, reading.clone());
+            self.try_load(shared, reading.clone());
         }
         self.previous = Some(reading);
     }
 
+    /// Loads the files on request. The outcome is logged even if it is the same as before.
     fn reload(&mut self, shared: &Shared) {
         self.refusal = None;
-        self.take_up(shared, read(shared));
+        self.try_load(shared, read(shared));
     }
 
-    fn take_up(&mut self, shared: &Shared, reading: Reading) {
-        let check = |contents| Loaded::new(&shared.source, contents).map_err(|it| it.to_string());
+    /// Puts the files into use if they pass the checks, and otherwise keeps the old ones.
+    fn try_load(&mut self, shared: &Shared, reading: Reading) {
+        let check =
+            |contents| Loaded::new(&shared.source, contents).map_err(|error| error.to_string());
         match reading.and_then(check) {
             Ok(loaded) => {
                 let expiry = describe(loaded.expiry(), SystemTime::now());
-                *(shared.loaded.write()).unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
+                *shared
+                    .loaded
+                    .write()
+                    .unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
                 let shown = shared.source.certificate.display();
                 info!("read the certificates again; {shown} {expiry}");
-                (self.refusal, self.warned_at) = (None, None);
+                self.refusal = None;
+                self.warned_at = None;
             }
             Err(why) if self.refusal.as_ref() == Some(&why) => {}
             Err(why) => {
@@ -90,14 +105,17 @@ impl Watcher {
     }
 
     fn warn_of_expiry(&mut self, shared: &Shared, now: SystemTime) {
-        let (loaded, source) = (shared.loaded(), &shared.source);
+        let loaded = shared.loaded();
+        let source = &shared.source;
         if !is_warning_due(loaded.expiry(), self.warned_at, now) {
             return;
         }
         self.warned_at = Some(now);
-        let file = match loaded.expiry() == loaded.chain_expiry {
-            true => source.certificate.display(),
-            false => source.authority.display(),
+
+        let file = if loaded.expiry() == loaded.chain_expiry {
+            source.certificate.display()
+        } else {
+            source.authority.display()
         };
         let expiry = describe(loaded.expiry(), now);
         match &self.refusal {
@@ -124,6 +142,7 @@ fn is_warning_due(expiry: SystemTime, warned_at: Option<SystemTime>, now: System
     left <= WARNING_TIME && !warned_at.is_some_and(is_recent)
 }
 
+/// The time until `expiry`, as the end of a sentence.
 fn describe(expiry: SystemTime, now: SystemTime) -> String {
     match expiry.duration_since(now).map(|left| left.as_secs() / 60) {
         Err(_) => "has expired".into(),
@@ -140,7 +159,8 @@ mod tests {
     #[test]
     fn warnings_come_daily_for_two_weeks_and_hourly_from_the_last_day_on() {
         let expiry = SystemTime::UNIX_EPOCH + 90 * DAY;
-        let (mut warned_at, mut warnings) = (None, Vec::new());
+        let mut warned_at = None;
+        let mut warnings = Vec::new();
         for now in (0..90 * 24 + 2).map(|hours| SystemTime::UNIX_EPOCH + hours * HOUR) {
             if is_warning_due(expiry, warned_at, now) {
                 warned_at = Some(now);
