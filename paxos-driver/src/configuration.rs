@@ -1,4 +1,7 @@
-//! The members of an epoch.
+//! The members of an epoch, which is a period of fixed membership.
+//!
+//! Log entries, journal records and snapshot chunks all carry a configuration in this encoding. The
+//! numbers are sizes in bytes:
 //!
 //! ```text
 //! epoch 2 | for each member, ascending: node 8 | incarnation 4 | 1 for a voter, 0 for a learner
@@ -11,46 +14,56 @@ use raft_core::{Change, Identity, Incarnation, Seat, Standing};
 
 use crate::wire::{Reader, Writer};
 
+/// The size of one encoded member.
 const MEMBER_BYTES: usize = 13;
 
-/// A member's position in `seats` is its [`Member`] in Multi-Paxos. Epoch zero has no members.
+/// An epoch and its members. Epoch zero has no members.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Configuration<const N: usize> {
     pub(crate) epoch: u16,
+    /// The members, sorted by node id. A member's position is its [`Member`] in Multi-Paxos.
     pub(crate) seats: Vec<Seat, N>,
 }
 
-/// A configuration as bytes.
+/// An encoded configuration, in a buffer of fixed size.
 pub(crate) struct Encoded<const N: usize> {
-    /// A member's encoding is shorter than its row, which leaves room for the epoch.
+    /// One flat buffer, declared as rows because an array's length cannot be computed from `N`. A
+    /// member's encoding is shorter than its row, which leaves room for the epoch.
     bytes: [[u8; 16]; N],
     len: usize,
 }
 
 impl<const N: usize> AsRef<[u8]> for Encoded<N> {
     fn as_ref(&self) -> &[u8] {
-        (self.bytes.as_flattened().get(..self.len)).unwrap_or_default()
+        self.bytes
+            .as_flattened()
+            .get(..self.len)
+            .unwrap_or_default()
     }
 }
 
 impl<const N: usize> Configuration<N> {
     pub(crate) const BYTES_MAX: usize = 2 + N * MEMBER_BYTES;
 
-    /// `None` if the bytes are malformed, or name more than `N` members.
+    /// Returns `None` if the bytes are malformed, or name more than `N` members.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut from = Reader(bytes);
-        let (epoch, mut seats) = (from.u16()?, Vec::<Seat, N>::new());
+        let epoch = from.u16()?;
+        let mut seats = Vec::<Seat, N>::new();
         while !from.0.is_empty() {
             let identity = Identity::new(NodeId::new(from.u64()?), Incarnation::new(from.u32()?));
             let standing = *[Standing::Learner, Standing::Voter].get(usize::from(from.u8()?))?;
+            // All nodes have to agree on each member's position, so the order is strict.
             if seats
                 .last()
-                .is_some_and(|it| it.identity.node >= identity.node)
+                .is_some_and(|previous| previous.identity.node >= identity.node)
             {
                 return None;
             }
             seats.push(Seat { identity, standing }).ok()?;
         }
+
+        // Every epoch but zero needs a voter.
         let configuration = Configuration { epoch, seats };
         (configuration.voters().is_empty() == (epoch == 0)).then_some(configuration)
     }
@@ -68,24 +81,37 @@ impl<const N: usize> Configuration<N> {
         Encoded { bytes, len }
     }
 
+    /// The position of the member with this node id, whatever its incarnation.
     pub(crate) fn position(&self, node: NodeId) -> Option<usize> {
-        self.seats.iter().position(|it| it.identity.node == node)
+        self.seats
+            .iter()
+            .position(|seat| seat.identity.node == node)
     }
 
+    /// The member with this node id and this incarnation.
     pub(crate) fn member(&self, identity: Identity) -> Option<Member> {
-        Member::new(self.seats.iter().position(|it| it.identity == identity)?)
+        Member::new(
+            self.seats
+                .iter()
+                .position(|seat| seat.identity == identity)?,
+        )
     }
 
-    pub(crate) fn select(&self, is_meant: impl Fn(usize, &Seat) -> bool) -> MemberSet {
-        let seats = self.seats.iter().enumerate();
-        let meant = seats.filter(|(position, seat)| is_meant(*position, seat));
-        meant.filter_map(|(it, _)| Member::new(it)).collect()
+    /// The members whose position and seat satisfy `predicate`.
+    pub(crate) fn select(&self, predicate: impl Fn(usize, &Seat) -> bool) -> MemberSet {
+        self.seats
+            .iter()
+            .enumerate()
+            .filter(|(position, seat)| predicate(*position, seat))
+            .filter_map(|(position, _)| Member::new(position))
+            .collect()
     }
 
     pub(crate) fn voters(&self) -> MemberSet {
         self.select(|_, seat| seat.standing == Standing::Voter)
     }
 
+    /// Whether `members` include a majority of the voters.
     pub(crate) fn is_majority(&self, members: MemberSet) -> bool {
         let voters = self.voters();
         2 * members.intersection(voters).len() > voters.len()
@@ -93,11 +119,14 @@ impl<const N: usize> Configuration<N> {
 
     /// The configuration of the next epoch, with `identity` as its only member.
     pub(crate) fn alone(&self, identity: Identity) -> Result<Self, ReconfigureError> {
-        let (epoch, seats) = (self.epoch, Vec::new());
-        Configuration { epoch, seats }.after(&[Change::AddVoter(identity)])
+        let empty = Configuration {
+            epoch: self.epoch,
+            seats: Vec::new(),
+        };
+        empty.after(&[Change::AddVoter(identity)])
     }
 
-    /// The next epoch, with these changes.
+    /// The configuration of the next epoch, with these changes applied.
     pub(crate) fn after(&self, changes: &[Change]) -> Result<Self, ReconfigureError> {
         let mut next = self.clone();
         next.epoch = self.epoch.checked_add(1).ok_or(ReconfigureError::Full)?;
@@ -106,8 +135,8 @@ impl<const N: usize> Configuration<N> {
                 Change::AddLearner(identity) => next.add(identity, Standing::Learner)?,
                 Change::AddVoter(identity) => next.add(identity, Standing::Voter)?,
                 Change::AddWitness(_) => return Err(ReconfigureError::WitnessesLeftOut),
-                Change::Promote(node) => next.set(node, Standing::Voter)?,
-                Change::Demote(node) => next.set(node, Standing::Learner)?,
+                Change::Promote(node) => next.set_standing(node, Standing::Voter)?,
+                Change::Demote(node) => next.set_standing(node, Standing::Learner)?,
                 Change::Remove(node) => {
                     next.position(node)
                         .ok_or(ReconfigureError::NotAMember(node))?;
@@ -115,6 +144,7 @@ impl<const N: usize> Configuration<N> {
                 }
             }
         }
+
         match (changes.is_empty(), next.voters().is_empty()) {
             (true, _) => Err(ReconfigureError::Malformed),
             (_, true) => Err(ReconfigureError::NoVoters),
@@ -126,15 +156,27 @@ impl<const N: usize> Configuration<N> {
         if self.position(identity.node).is_some() {
             return Err(ReconfigureError::AlreadyMember(identity.node));
         }
+
+        // Insert in order: each later member moves up by one, and the last is pushed. This avoids
+        // `Vec::insert`, which can panic.
         let mut seat = Seat { identity, standing };
-        for later in self.seats.iter_mut().filter(|it| it.identity > identity) {
+        for later in self
+            .seats
+            .iter_mut()
+            .filter(|other| other.identity > identity)
+        {
             core::mem::swap(later, &mut seat);
         }
-        (self.seats.push(seat)).map_err(|_| ReconfigureError::TooManyMembers { members_max: N })
+        self.seats
+            .push(seat)
+            .map_err(|_| ReconfigureError::TooManyMembers { members_max: N })
     }
 
-    fn set(&mut self, node: NodeId, standing: Standing) -> Result<(), ReconfigureError> {
-        let seat = self.seats.iter_mut().find(|it| it.identity.node == node);
+    fn set_standing(&mut self, node: NodeId, standing: Standing) -> Result<(), ReconfigureError> {
+        let seat = self
+            .seats
+            .iter_mut()
+            .find(|seat| seat.identity.node == node);
         let seat = seat.ok_or(ReconfigureError::NotAMember(node))?;
         match core::mem::replace(&mut seat.standing, standing) {
             before if before != standing => Ok(()),

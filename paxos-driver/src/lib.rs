@@ -22,9 +22,9 @@
 //! transport and cluster membership included.
 //!
 //! It is part of Quorate, and runs [`paxos_core::multi`] under the driver of [`raft_driver`]. Its
-//! types have the same names and are mostly the same types, so a program changes its `use` line.
-//! On a server, turn on the feature `std` and start with [`server`]. For firmware or your own event
-//! loop, take [`Node`].
+//! types have the same names as that crate's and are mostly the same types, so a program switches
+//! between the two by changing its `use` line. On a server, turn on the feature `std` and start
+//! with [`server`]. For firmware or your own event loop, use [`Node`].
 //!
 //! ```no_run
 //! # #[cfg(feature = "std")]
@@ -63,7 +63,7 @@
 //! | `flash` | [`Flash`], storage on NOR flash |
 //! | `serde`, `defmt` | those traits for plain data types |
 //!
-//! [`Paxos`] says how it works, and the README lists the limits.
+//! [`Paxos`] explains how the protocol works, and the README lists the limits.
 
 #[cfg(feature = "std")]
 extern crate std;
@@ -82,8 +82,9 @@ pub use value::Heap;
 pub use value::{Inline, Value};
 
 /// A Multi-Paxos node for your own event loop: [`raft_driver::Node`] with [`Paxos`] inside, and
-/// eight slots in flight. Its `raft()` is that [`Paxos`]; import [`Protocol`] to ask it. On a
-/// microcontroller, start it with [`start_in`](raft_driver::Node::start_in), which saves stack.
+/// eight slots in flight. Its `raft()` method returns that [`Paxos`]; import [`Protocol`] to query
+/// it. On a microcontroller, start it with [`start_in`](raft_driver::Node::start_in), which saves
+/// stack.
 pub type Node<
     S,
     D,
@@ -94,7 +95,7 @@ pub type Node<
     const F: usize = 256,
 > = raft_driver::Node<S, D, C, B, W, N, F, Paxos<B, Inline<F>, N, 8>>;
 
-/// The Multi-Paxos state machine inside a server.
+/// The Multi-Paxos state machine inside a server, for up to 7 members and 2,048 slots in flight.
 #[cfg(feature = "std")]
 pub type Machine = Paxos<std::vec::Vec<u8>, Heap, 7, 2048>;
 
@@ -123,7 +124,7 @@ pub mod server {
     /// Describes a node, and starts it. See [`raft_driver::protocol::Builder`] for its methods.
     pub type Builder = raft_driver::protocol::Builder<crate::Machine>;
 
-    /// What the directory of a stopped node holds, in order to choose the one to
+    /// Summarises the log in the directory of a stopped node, in order to choose the node to
     /// [`recover`](raft_driver::protocol::Builder::recover).
     ///
     /// # Errors

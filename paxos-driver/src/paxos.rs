@@ -1,4 +1,8 @@
 //! The Multi-Paxos node, with the log, membership and catch-up that the driver needs.
+//!
+//! `paxos_core::multi` decides the slots of one epoch, which is a period of fixed membership. This
+//! module moves its decisions to the committed log. Members also send each other a `Status` as a
+//! heartbeat, from which they learn the leader, who is behind, and whether a disk has lost data.
 
 mod catch_up;
 mod epochs;
@@ -31,57 +35,64 @@ use storage::Storage;
 #[derive(Clone, Debug)]
 struct Acceptor<V, const N: usize, const W: usize> {
     multi: Multi<V, Threshold, Threshold, N, W>,
+    /// Runs the quorum reads.
     survey: Survey,
 }
 
 /// What this node knows of another member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
-    /// Its latest status. Its other frames are ignored until the first one arrives.
+    /// The member's latest status. Its other frames are ignored until the first one arrives.
     status: Option<Status>,
+    /// The commit index in the member's latest frame.
     commit: LogIndex,
-    /// The highest stored index that it has reported.
+    /// The highest stored index that the member has reported. It is echoed in each status, so that
+    /// a member whose disk was rolled back notices that.
     stored: LogIndex,
-    /// When its last frame arrived. `contact` counts only frames sent while it could hear this
-    /// node.
+    /// When the member's last frame arrived.
     heard: Instant,
+    /// Like `heard`, but counts only the frames that it sent while it could hear this node.
     contact: Instant,
     is_status_due: bool,
-    /// Its latest catch-up request, and when that arrived.
+    /// The member's latest catch-up request, and when that arrived.
     want: Option<(Want, Instant)>,
+    /// That request has not been answered yet.
     is_answer_due: bool,
 }
 
-/// The state that events have reported so far.
+/// The state that events have reported so far. A difference from the current state is an event.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reported {
     role: Option<(Role, Term)>,
     leader: (Option<NodeId>, Term),
+    /// The index of the configuration, and whether its change was still joint.
     configuration: (LogIndex, bool),
     is_removed: bool,
     is_stalled: bool,
 }
 
-/// A member of a Multi-Paxos group of up to `N`, as a sans-IO state machine. The committed log is in
-/// the memory `B`, and up to `W` values `V` are in flight; `W` is a power of two. [`Node`](crate::Node)
-/// and the server drive it through [`Protocol`](crate::Protocol).
+/// A member of a Multi-Paxos group of up to `N` members, as a sans-IO state machine. The committed
+/// log is in the memory `B`, and up to `W` values of type `V` are in flight; `W` is a power of two.
+/// [`Node`](crate::Node) and the server drive it through [`Protocol`](crate::Protocol).
 ///
-/// - **Slots.** [`Multi`] decides them. A chosen slot moves to the committed log at once, so the
-///   votes are only those in flight. A command is stored twice, as a vote and as an entry, and the
-///   second write rides along with the next vote.
+/// - **Slots.** [`Multi`] decides them. A chosen slot moves to the committed log at once, so votes
+///   are kept only for the slots in flight. A command is stored twice, as a vote and as an entry,
+///   and the second write is batched with the next vote.
 /// - **Terms** count the leaders along the committed log, so that each command has one outcome.
-/// - **Catching up.** A member that lacks something chosen asks for it, and gets entries or a snapshot
-///   from the leader or, without one, from any member. That also brings it into a later epoch.
-/// - **Members** change from one epoch to the next. The change is *joint* until a majority of the new
-///   voters has stored it. Until then removed members stay, and no other change begins.
-/// - **Incarnations.** A vote counts only for the cluster, epoch and incarnation that its frame names,
-///   so a member with an empty disk is a new one. A member whose disk is an older copy stops when
-///   another member shows it what it had reported. So does one whose committed entries such a copy
-///   has helped to replace.
+/// - **Catching up.** A member that lacks chosen entries asks for them, and gets entries or a
+///   snapshot from the leader or, without one, from any member. That also brings it into a later
+///   epoch.
+/// - **Members** change from one epoch to the next. The change is *joint* until a majority of the
+///   new voters has stored it. Until then removed members stay, and no other change begins.
+/// - **Incarnations.** A vote counts only for the cluster, epoch and incarnation that its frame
+///   names, so a member with an empty disk is a new member. A member whose disk is an older copy
+///   stops when another member shows that it had reported more. A member also stops if the votes of
+///   such a copy have helped to replace its committed entries.
 /// - **Reads** are quorum reads ([`Survey`]), at any member.
 #[derive(Clone, Debug)]
 pub struct Paxos<B, V, const N: usize, const W: usize> {
     settings: Common,
+    /// This node's group and identity.
     owner: Owner,
     log: Log<B, N>,
     /// The configuration that `acceptor` and `peers` belong to. It follows that of the log at once.
@@ -91,16 +102,20 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     peers: [Peer; N],
     /// Non-members whose status has not been answered yet.
     non_members: Vec<NodeId, N>,
+    /// A majority of this epoch's voters is not yet known to have stored its configuration.
     is_joint: bool,
     is_removed: bool,
+    /// This node has stopped for good, because its disk or another member's has lost stored state.
     has_amnesia: bool,
-    /// It has stopped for another member's loss, and not for its own. Only servers tell the two apart.
+    /// The loss behind `has_amnesia` is another member's, and not this node's own. Only servers
+    /// tell the two apart.
     #[cfg(feature = "std")]
     is_contradicted: bool,
-    /// The highest term of the log or of any status. `leader` is the node that claims to lead in
-    /// it.
+    /// The highest term in the log or in any status.
     term: Term,
+    /// The node that claims to lead in `term`.
     leader: Option<NodeId>,
+    /// When the leader was last heard from.
     leader_heard: Instant,
     leading: Leading,
     storage: Storage,
@@ -130,49 +145,58 @@ where
     }
 
     fn multi(&self) -> Option<&Multi<V, Threshold, Threshold, N, W>> {
-        self.acceptor.as_ref().map(|it| &it.multi)
+        self.acceptor.as_ref().map(|acceptor| &acceptor.multi)
     }
 
     fn multi_role(&self) -> multi::Role {
         self.multi().map_or(multi::Role::Follower, Multi::role)
     }
 
-    /// The other members.
+    /// The other members, each with this node's knowledge of it.
     fn others(&self) -> impl Iterator<Item = (NodeId, &Peer)> {
-        let nodes = self.entered.seats.iter().map(|it| it.identity.node);
+        let nodes = self.entered.seats.iter().map(|seat| seat.identity.node);
         nodes
             .zip(&self.peers)
             .filter(|(node, _)| *node != self.me())
     }
 
     fn peer(&self, node: NodeId) -> Option<&Peer> {
-        self.others().find(|it| it.0 == node).map(|it| it.1)
+        self.others()
+            .find(|(other, _)| *other == node)
+            .map(|(_, peer)| peer)
     }
 
     fn since(&self, earlier: Instant) -> Duration {
         self.clock.now().saturating_since(earlier)
     }
 
+    /// Whether `earlier` lies within the longest election timeout before now.
     fn is_recent(&self, earlier: Instant) -> bool {
         self.since(earlier) < self.settings.election_timeout_max
     }
 
     /// Whether frames have lately passed between this node and that member in both directions.
     fn answers(&self, peer: &Peer) -> bool {
-        peer.status.is_some_and(|it| it.hears_you) && self.is_recent(peer.contact)
+        peer.status.is_some_and(|status| status.hears_you) && self.is_recent(peer.contact)
     }
 
+    /// Schedules a status for every other member.
     fn tell_all(&mut self) {
-        self.peers.iter_mut().for_each(|it| it.is_status_due = true);
+        self.peers
+            .iter_mut()
+            .for_each(|peer| peer.is_status_due = true);
     }
 
     /// Reads the clock. After a backward correction, all timers restart from the corrected time.
     fn observe(&mut self, now: Instant) {
         if let Reading::Corrected { .. } = self.clock.observe(now) {
             for peer in &mut self.peers {
-                (peer.heard, peer.contact, peer.want) = (now, now, None);
+                peer.heard = now;
+                peer.contact = now;
+                peer.want = None;
             }
-            (self.next_heartbeat, self.leader_heard) = (now, now);
+            self.next_heartbeat = now;
+            self.leader_heard = now;
             self.leading.restart_waits(now);
             self.catch_up.restart_waits(now);
         }
@@ -182,7 +206,7 @@ where
     fn advance(&mut self) {
         self.learn();
         self.end_joint();
-        self.lead();
+        self.update_leadership();
         self.advance_reads();
     }
 
@@ -194,10 +218,12 @@ where
             && let Some((_, decision)) = multi.vote(slot)
         {
             let entry = entry_of(self.log.end.id, decision);
-            let (len, pushed) = (entry.payload.len(), self.log.push(&entry));
-            if let Err(refusal) = pushed {
+            let len = entry.payload.len();
+            if let Err(refusal) = self.log.push(&entry) {
+                // The value stays among the votes, and is tried again after the next input.
                 return self.note_refusal(refusal);
             }
+
             let _ = multi.poll_chosen();
             multi.compact(slot.plus(1));
             self.leading.note_chosen(len);
@@ -209,7 +235,7 @@ where
         }
     }
 
-    /// The committed log has grown.
+    /// Follows the term and the epoch of the committed log, after it has grown.
     fn note_committed(&mut self) {
         self.catch_up.note_progress(self.clock.now());
         self.note_term(self.log.end.id.term);
@@ -218,9 +244,11 @@ where
         }
     }
 
+    /// Moves to `term` if it is newer. Its leader is not known yet.
     fn note_term(&mut self, term: Term) {
         if term > self.term {
-            (self.term, self.leader) = (term, None);
+            self.term = term;
+            self.leader = None;
             self.leading.depose();
         }
     }

@@ -1,9 +1,9 @@
 //! Catch-up: fetching chosen entries that this member has missed, and serving them to others.
 //!
-//! The member asks one source for the entries after its own log, and receives one frame of entries
-//! or chunks of a snapshot. It asks again at once if that made progress, and otherwise after a
-//! pause. The entries are already chosen, so it does not matter which member sends them, or how
-//! late.
+//! The member sends one source a request (`Want`) for the entries after its own log, and receives
+//! one frame of entries or chunks of a snapshot. It asks again at once if that made progress, and
+//! otherwise after a timeout. The entries are already chosen, so it does not matter which member
+//! sends them, or how late.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi;
@@ -21,21 +21,25 @@ use crate::wire::{self, Body, CHUNK_HEADER_BYTES, Chunk, HEADER_BYTES, Header, W
 /// request. It is bounded because the bytes may belong to frames other than the answer.
 const TRANSFER_TIMEOUTS_MAX: u64 = 16;
 
-/// A member whose log is longer than this node's.
+/// The member that this node fetches from, because its log is longer.
 #[derive(Clone, Copy, Debug)]
 struct Source {
     node: NodeId,
+    /// The header of the member's latest frame, with its epoch and commit index.
     header: Header,
     heard: Instant,
 }
 
+/// A snapshot that is being received.
 #[derive(Clone, Debug)]
 struct Receiving<const N: usize> {
     snapshot: Snapshot,
     configuration: Configuration<N>,
+    /// The bytes that the driver has stored, and so the offset of the next chunk.
     stored: u64,
 }
 
+/// The fetching side of catch-up. The requests that this node serves are kept in `Peer`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CatchUp<const N: usize> {
     source: Option<Source>,
@@ -47,10 +51,13 @@ pub(super) struct CatchUp<const N: usize> {
 }
 
 impl<const N: usize> CatchUp<N> {
+    /// Records progress, which allows the next request at once.
     pub(super) const fn note_progress(&mut self, now: Instant) {
-        (self.progressed, self.asked) = (now, None);
+        self.progressed = now;
+        self.asked = None;
     }
 
+    /// Restarts the timers after the clock was corrected backwards.
     pub(super) const fn restart_waits(&mut self, now: Instant) {
         self.note_progress(now);
         self.source = None;
@@ -62,33 +69,45 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
+    /// The current source, as long as it is ahead of this node and was heard from recently.
     fn source(&self) -> Option<Source> {
-        let is_useful =
-            |it: &Source| it.header.commit > self.commit_index() && self.is_recent(it.heard);
+        let is_useful = |source: &Source| {
+            source.header.commit > self.commit_index() && self.is_recent(source.heard)
+        };
         self.catch_up.source.filter(is_useful)
     }
 
     /// Considers a node as the source, after it has reported its commit index and counts this node
     /// as a member. The leader is preferred, but a snapshot is fetched from a single node.
     pub(super) fn note_source(&mut self, node: NodeId, header: Header) {
-        let (current, heard) = (self.source(), self.clock.now());
-        let is_deaf =
-            |node| (self.peer(node).and_then(|it| it.status)).is_some_and(|it| !it.hears_you);
-        let is_leader = |node| self.leader == Some(node) && !is_deaf(node);
+        let current = self.source();
+        let heard = self.clock.now();
+        let cannot_hear_us = |node| {
+            self.peer(node)
+                .and_then(|peer| peer.status)
+                .is_some_and(|status| !status.hears_you)
+        };
+        let is_leader = |node| self.leader == Some(node) && !cannot_hear_us(node);
         let is_idle = self.catch_up.receiving.is_none();
-        let is_chosen = match current.map(|current| current.node) {
+
+        let is_selected = match current.map(|current| current.node) {
             Some(current) if current == node => true,
             _ if header.commit <= self.commit_index() => false,
-            Some(current) if is_deaf(current) => !is_deaf(node),
+            // A source that cannot hear this node never receives its requests.
+            Some(current) if cannot_hear_us(current) => !cannot_hear_us(node),
             Some(current) if is_leader(current) => false,
+            // Switch to the leader, or away from a stalled source, but not within a snapshot.
             Some(_) => is_idle && (is_leader(node) || !self.is_recent(self.catch_up.progressed)),
             None if self.leader == Some(node) => true,
+            // Another member is used only if the leader is silent, or if waiting for one could
+            // block the next epoch.
             None => {
-                self.since(self.leader_heard) > self.pause()
+                self.since(self.leader_heard) > self.request_timeout()
                     || self.leader.is_none() && self.is_behind_an_epoch(header)
             }
         };
-        if is_chosen {
+
+        if is_selected {
             self.catch_up.source = Some(Source {
                 node,
                 header,
@@ -100,8 +119,9 @@ where
         }
     }
 
-    /// A node seems to be down. If it leads, any member becomes the source without the usual pause,
-    /// because the next leader may commit nothing until this node has caught up.
+    /// Stops fetching from a node that seems to be down. If it leads, any member can become the
+    /// source without the usual wait, because the next leader may commit nothing until this node
+    /// has caught up.
     pub(super) fn give_up_source(&mut self, node: NodeId) {
         self.catch_up.source.take_if(|source| source.node == node);
         if self.leader == Some(node) {
@@ -119,7 +139,7 @@ where
     }
 
     /// The timeout for a catch-up request.
-    const fn pause(&self) -> Duration {
+    const fn request_timeout(&self) -> Duration {
         self.settings.election_timeout_min.saturating_div(2)
     }
 
@@ -127,12 +147,19 @@ where
         self.source().is_some_and(|source| source.node == node)
     }
 
-    /// A part of a frame has arrived from this node, which may hold the entries that are missing.
+    /// Handles the arrival of a part of a frame. If it is from the source, the next request is
+    /// postponed, because the frame may hold the missing entries.
     pub(super) fn note_partial_frame(&mut self, from: NodeId) {
-        let (now, timeout) = (self.clock.now(), self.settings.election_timeout_max);
+        let now = self.clock.now();
+        let timeout = self.settings.election_timeout_max;
         let is_late =
             self.since(self.catch_up.progressed) > timeout.saturating_mul(TRANSFER_TIMEOUTS_MAX);
-        if let Some(source) = self.catch_up.source.as_mut().filter(|it| it.node == from) {
+        if let Some(source) = self
+            .catch_up
+            .source
+            .as_mut()
+            .filter(|source| source.node == from)
+        {
             source.heard = now;
             self.catch_up.asked = if is_late {
                 self.catch_up.asked
@@ -142,13 +169,18 @@ where
         }
     }
 
-    /// The next request, unless Multi-Paxos is about to deliver the next entry itself.
+    /// The next request and its receiver, unless Multi-Paxos is about to deliver the next entry
+    /// itself.
     pub(super) fn poll_want(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
     ) -> Option<(NodeId, Want)> {
-        let (source, after) = (self.source()?, self.commit_index());
-        let pause = self.pause();
+        let source = self.source()?;
+        let after = self.commit_index();
+        let request_timeout = self.request_timeout();
+
+        // No request is needed if this node leads, or already knows the next slot to be chosen. If
+        // it has voted there in the current ballot, it waits one timeout for the decision.
         let is_expected = self.multi().is_some_and(|multi| {
             let vote = multi.vote(slot_after(after));
             let is_current = vote.is_some_and(|(ballot, _)| Some(ballot) == multi.ballot());
@@ -156,17 +188,25 @@ where
                 || multi.chosen() > slot_after(after)
                 || is_current
                     && source.header.epoch == self.entered.epoch
-                    && self.since(self.catch_up.progressed) < pause
+                    && self.since(self.catch_up.progressed) < request_timeout
         });
-        let is_asked = (self.catch_up.asked).is_some_and(|at| self.since(at) < pause);
+        let is_asked = self
+            .catch_up
+            .asked
+            .is_some_and(|at| self.since(at) < request_timeout);
         if is_expected || is_asked || !is_ready(source.node) {
             return None;
         }
+
         self.catch_up.asked = Some(self.clock.now());
+        // Abandon a snapshot that the log has overtaken meanwhile.
         self.catch_up
             .receiving
-            .take_if(|it| it.snapshot.last.index <= after);
+            .take_if(|receiving| receiving.snapshot.last.index <= after);
         let receiving = self.catch_up.receiving.as_ref();
+
+        // The answer has to fit into the window, and into a frame after its header and 8-byte
+        // index.
         let room = self.log.room().min(
             self.settings
                 .frame_bytes_max
@@ -175,8 +215,10 @@ where
         let want = Want {
             after,
             room: u32::try_from(room).unwrap_or(u32::MAX),
-            snapshot: receiving.map(|it| it.snapshot).unwrap_or_default(),
-            stored: receiving.map_or(0, |it| it.stored),
+            snapshot: receiving
+                .map(|receiving| receiving.snapshot)
+                .unwrap_or_default(),
+            stored: receiving.map_or(0, |receiving| receiving.stored),
         };
         Some((source.node, want))
     }
@@ -188,14 +230,18 @@ where
         self.multi_role() != multi::Role::Leader
     }
 
+    /// Appends the fetched entries that follow the index `after`, unless that would leave a gap.
     pub(super) fn take_entries(&mut self, after: LogIndex, entries: &[u8]) {
         let before = self.commit_index();
         if after > before || !self.may_skip_slots() {
             return;
         }
+
+        // A late or repeated answer may overlap the log.
         let entries = Entries::from_bytes(entries).iter(after.next());
-        let pushed =
-            (entries.filter(|it| it.id.index > before)).try_for_each(|it| self.log.push(&it));
+        let pushed = entries
+            .filter(|entry| entry.id.index > before)
+            .try_for_each(|entry| self.log.push(&entry));
         if let Err(refusal) = pushed {
             self.note_refusal(refusal);
         }
@@ -204,35 +250,48 @@ where
         }
     }
 
+    /// Updates storage and Multi-Paxos after fetched entries or a snapshot have extended the log
+    /// beyond `before`.
     fn note_fetched(&mut self, before: LogIndex) {
         let commit = self.commit_index();
         self.storage.note_fetched(before, commit);
-        let was_turned_away = self.multi().is_some_and(|multi| multi.ahead().is_some());
+        let was_behind_as_candidate = self.multi().is_some_and(|multi| multi.ahead().is_some());
         if let Some(Acceptor { multi, .. }) = &mut self.acceptor {
             multi.install(slot_after(commit));
             multi.compact(slot_after(commit));
         }
         self.note_committed();
-        if was_turned_away && self.leader.is_none() {
-            // It has won an election, and could not lead for lack of these entries.
+
+        if was_behind_as_candidate && self.leader.is_none() {
+            // This node could not lead for lack of these entries, so it campaigns again.
             self.appoint(self.me());
         }
         if self.source().is_none() {
+            // This node has caught up, which the others learn from its status.
             self.tell_all();
         }
     }
 
+    /// Checks a received snapshot chunk, and returns it for the driver to store if it is the next
+    /// one.
     pub(super) fn take_chunk<'f>(&mut self, chunk: Chunk<'f>) -> Option<Piece<'f>> {
-        let (snapshot, offset) = (chunk.snapshot, chunk.offset);
+        let snapshot = chunk.snapshot;
+        let offset = chunk.offset;
         let end = offset.checked_add(chunk.data.len() as u64)?;
         if snapshot.last.index <= self.commit_index() || end > snapshot.size {
             return None;
         }
+
+        // Chunks are taken strictly in order. Only the first chunk of another snapshot replaces the
+        // transfer in progress.
         match &self.catch_up.receiving {
-            Some(it) if it.snapshot == snapshot => (it.stored == offset).then_some(())?,
+            Some(receiving) if receiving.snapshot == snapshot => {
+                (receiving.stored == offset).then_some(())?
+            }
             _ if offset > 0 => return None,
             _ => {
-                let is_current = |it: &Configuration<N>| it.epoch >= self.entered.epoch;
+                let is_current =
+                    |configuration: &Configuration<N>| configuration.epoch >= self.entered.epoch;
                 self.catch_up.receiving = Some(Receiving {
                     snapshot,
                     configuration: Configuration::decode(chunk.configuration).filter(is_current)?,
@@ -243,27 +302,32 @@ where
         Some(adapter::piece(snapshot, offset, chunk.data))
     }
 
+    /// Records that the driver has stored a chunk, and installs the snapshot after its last one.
     pub(super) fn note_chunk_stored(&mut self, receipt: &Receipt) -> Option<()> {
         let (snapshot, offset, len) = adapter::open_receipt(receipt);
         let receiving = self.catch_up.receiving.as_mut();
-        let receiving = receiving.filter(|it| (it.snapshot, it.stored) == (snapshot, offset))?;
-        (receiving.stored, self.catch_up.asked) = (offset.saturating_add(len), None);
+        let receiving = receiving
+            .filter(|receiving| (receiving.snapshot, receiving.stored) == (snapshot, offset))?;
+        receiving.stored = offset.saturating_add(len);
+        self.catch_up.asked = None;
+
         let whole = self
             .catch_up
             .receiving
-            .take_if(|it| it.stored >= snapshot.size)?;
+            .take_if(|receiving| receiving.stored >= snapshot.size)?;
         let before = self.commit_index();
+        // While the chunk was being stored, the log may have grown or this node may have become
+        // leader.
         if snapshot.last.index > before && self.may_skip_slots() {
             self.log.reset(snapshot, whole.configuration);
-            (
-                self.storage.is_snapshot_due,
-                self.storage.is_full_record_due,
-            ) = (true, true);
+            self.storage.is_snapshot_due = true;
+            self.storage.is_full_record_due = true;
             self.note_fetched(before);
         }
         Some(())
     }
 
+    /// Abandons the snapshot, so that the next request asks for it from the start.
     pub(super) fn note_chunk_failed(&mut self) {
         self.catch_up.receiving = None;
     }
@@ -275,10 +339,15 @@ where
         peer.want.filter(is_open).map(|(want, _)| want)
     }
 
-    /// Takes the first pending request that matches `is_meant`.
-    fn next_want(&mut self, is_meant: impl Fn(NodeId, &Want) -> bool) -> Option<(NodeId, Want)> {
+    /// Takes the first unanswered request that satisfies `predicate`.
+    fn next_want(&mut self, predicate: impl Fn(NodeId, &Want) -> bool) -> Option<(NodeId, Want)> {
         let mut due = self.others().filter(|(_, peer)| peer.is_answer_due);
-        let open = |(node, peer)| Some((node, self.want_of(peer).filter(|it| is_meant(node, it))?));
+        let open = |(node, peer)| {
+            Some((
+                node,
+                self.want_of(peer).filter(|want| predicate(node, want))?,
+            ))
+        };
         let (node, want) = due.find_map(open)?;
         drop(due);
         self.peers
@@ -290,24 +359,25 @@ where
     /// The longest frame that both this node and `node` accept.
     pub(super) fn frame_bytes_to(&self, node: NodeId) -> usize {
         let status = self.peer(node).and_then(|peer| peer.status);
-        let theirs = status.map_or(usize::MAX, |it| it.capacity.frame_bytes as usize);
+        let theirs = status.map_or(usize::MAX, |status| status.capacity.frame_bytes as usize);
         theirs.min(self.settings.frame_bytes_max)
     }
 
-    /// Answers a request from the window, or with a chunk of its snapshot for the driver to fill.
+    /// Answers a request with entries from the window, or with a snapshot chunk whose data the
+    /// driver has to fill in. Returns the receiver, the frame's length, and the range of that data.
     pub(super) fn answer_want(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
         buffer: &mut [u8],
     ) -> Option<(NodeId, usize, Option<Wanted>)> {
-        let (base, commit, lends) = (
-            self.log.base.id.index,
-            self.commit_index(),
-            self.settings.lends,
-        );
-        let can_serve = |it: &Want| it.after < commit && (it.after >= base || !lends);
+        let base = self.log.base.id.index;
+        let commit = self.commit_index();
+        let lends = self.settings.lends;
+        // If the driver serves compacted entries from storage, `next_fetch` takes those requests.
+        let can_serve = |want: &Want| want.after < commit && (want.after >= base || !lends);
         let (to, want) = self.next_want(|node, want| is_ready(node) && can_serve(want))?;
         let frame_bytes = self.frame_bytes_to(to);
+
         if let Some(start) = self.log.seek(want.after) {
             let room = frame_bytes
                 .saturating_sub(HEADER_BYTES + 8)
@@ -315,7 +385,10 @@ where
             let body = Body::Entries(want.after, self.log.batch(start, room));
             return Some((to, wire::encode(self.header(), body, buffer)?, None));
         }
-        let (snapshot, configuration) = (self.log.snapshot, self.log.base_configuration.encode());
+
+        // The entries were compacted, so continue the snapshot where the requester has got to.
+        let snapshot = self.log.snapshot;
+        let configuration = self.log.base_configuration.encode();
         let chunk = Chunk {
             snapshot,
             offset: want.stored_of(&snapshot).min(snapshot.size),
@@ -333,8 +406,10 @@ where
         ))
     }
 
+    /// The next request for compacted entries, which the driver has to read from storage.
     pub(super) fn next_fetch(&mut self) -> Option<Fetch> {
-        let (base, lends) = (self.log.base.id.index, self.settings.lends);
+        let base = self.log.base.id.index;
+        let lends = self.settings.lends;
         let (to, want) = self.next_want(|_, want| lends && want.after < base)?;
         let room = self.frame_bytes_to(to).saturating_sub(HEADER_BYTES + 8);
         let room = u32::try_from(room).unwrap_or(u32::MAX).min(want.room);
@@ -342,6 +417,7 @@ where
         Some(adapter::fetch(seat.identity, want.after, base, room))
     }
 
+    /// Writes the frame that answers `fetch` with the entries that the driver has read.
     pub(super) fn lend<'f>(
         &self,
         fetch: &Fetch,
@@ -350,9 +426,11 @@ where
     ) -> Result<&'f [u8], LendError> {
         let len = wire::encode(self.header(), Body::Entries(fetch.after(), entries), buffer);
         let bytes_max = fetch.bytes_max();
-        (len.and_then(|len| buffer.get(..len))).ok_or(LendError::TooLong { bytes_max })
+        len.and_then(|len| buffer.get(..len))
+            .ok_or(LendError::TooLong { bytes_max })
     }
 
+    /// Writes the frame for a chunk that the driver has read, if the receiver still needs it.
     pub(super) fn send_chunk<'f>(
         &self,
         to: NodeId,
@@ -365,6 +443,7 @@ where
         buffer.get(..len)
     }
 
+    /// The room for the configuration and the data in a chunk for this member.
     pub(super) fn chunk_room(&self, to: NodeId) -> usize {
         self.frame_bytes_to(to).saturating_sub(CHUNK_HEADER_BYTES)
     }

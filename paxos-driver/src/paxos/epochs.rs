@@ -1,4 +1,9 @@
 //! Membership changes, and the transition from one epoch to the next.
+//!
+//! Each epoch has fixed members, and its own instance of Multi-Paxos. The leader ends it by
+//! proposing a *stop*, whose value is the next configuration. A node enters the next epoch as soon
+//! as that entry is in its committed log, and the old leader appoints a successor to campaign
+//! there. The change stays *joint* until a majority of the new voters has stored it.
 
 use core::{array, mem};
 
@@ -21,19 +26,25 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
-    /// Begins the epoch of the log's configuration, after a start or a change. The votes are those of
-    /// the journal, or none: this incarnation cannot have voted in an epoch before its log reached it.
+    /// Begins the epoch of the log's configuration, after a start or a change. The votes are those
+    /// of the journal, or none: this incarnation cannot have voted in an epoch before its log
+    /// reached it.
     pub(super) fn enter_epoch(&mut self, votes: Recovered<V, W>) {
+        // A leader picks its successor first, while `peers` still describes the old epoch.
         let successor = self.is_established().then(|| self.successor());
         self.enter_peers();
         self.acceptor = None;
         let _ = self.start_acceptor(votes);
+
         self.owner.was_member |= self.acceptor.is_some();
         self.is_removed &= self.acceptor.is_none();
-        (self.is_joint, self.vote_bytes) = (self.entered.epoch > 0, 0);
+        self.is_joint = self.entered.epoch > 0;
+        self.vote_bytes = 0;
         self.storage.enter_epoch();
         self.reads.ask_again();
         self.leading.depose();
+
+        // The new epoch has no leader. Appointing one saves an election timeout.
         let is_alone = self.entered.voters().len() == 1 && self.is_voter();
         if let Some(successor) = is_alone.then(|| self.me()).or(successor.flatten()) {
             self.appoint(successor);
@@ -41,15 +52,18 @@ where
         self.tell_all();
     }
 
-    /// Keeps what is known of the members that stay.
+    /// Adopts the log's configuration, and moves the state of the members that stay to their new
+    /// positions.
     #[inline(never)]
     fn enter_peers(&mut self) {
         let before = mem::replace(&mut self.entered, self.log.configuration.clone());
-        let (known, now) = (self.peers, self.clock.now());
+        let known = self.peers;
+        let now = self.clock.now();
         self.peers = array::from_fn(|position| {
             let seat = self.entered.seats.get(position);
             let member = seat.and_then(|seat| before.member(seat.identity));
             let peer = member.and_then(|member| known.get(member.index()));
+            // A new member gets a full timeout before the leader counts it as absent.
             peer.copied().unwrap_or(Peer {
                 contact: now,
                 ..Peer::default()
@@ -60,27 +74,36 @@ where
     /// Starts the acceptor, if this node is a member.
     #[inline(never)]
     fn start_acceptor(&mut self, votes: Recovered<V, W>) -> Option<()> {
-        let (me, voters) = (
-            self.entered.member(self.owner.identity)?,
-            self.entered.voters(),
-        );
-        let (read, write) = (voters.len() / 2 + 1, voters.len() / 2 + 1);
+        let me = self.entered.member(self.owner.identity)?;
+        let voters = self.entered.voters();
+        let majority = voters.len() / 2 + 1;
+        let sizes = Sizes {
+            read: majority,
+            write: majority,
+        };
         let config = Config::new(
             me,
             Epoch::new(self.entered.epoch.into())?,
-            Sizes { read, write }.among(voters).ok()?,
+            sizes.among(voters).ok()?,
             self.entered
                 .select(|_, seat| seat.standing == Standing::Learner),
-            (self.settings.election_timeout_min).saturating_div(ROUNDS.into()),
+            self.settings
+                .election_timeout_min
+                .saturating_div(ROUNDS.into()),
         );
-        let (next, seed) = (slot_after(self.commit_index()), self.jitter.next_u64());
-        let (config, now) = (config.ok()?, self.clock.now());
+
+        let next = slot_after(self.commit_index());
+        let seed = self.jitter.next_u64();
+        let config = config.ok()?;
+        let now = self.clock.now();
         let survey = Survey::new(self.jitter.next_u64());
         let Ok(multi) = Multi::restore(config, votes, next, ROUNDS - 1, seed, now) else {
             return None;
         };
         let acceptor = self.acceptor.insert(Acceptor { multi, survey });
-        (acceptor.multi).set_persist_timeout(self.settings.persist_timeout);
+        acceptor
+            .multi
+            .set_persist_timeout(self.settings.persist_timeout);
         Some(())
     }
 
@@ -98,14 +121,17 @@ where
         }
         let stored = self.entered.select(|position, seat| {
             let status = self.peers.get(position).and_then(|peer| peer.status);
-            let epoch = match seat.identity == self.owner.identity {
-                true => Some(self.storage.epoch),
-                false => status.map(|status| status.stored_epoch),
+            let epoch = if seat.identity == self.owner.identity {
+                Some(self.storage.epoch)
+            } else {
+                status.map(|status| status.stored_epoch)
             };
             epoch >= Some(self.entered.epoch)
         });
+
         if self.entered.is_majority(stored) {
             self.is_joint = false;
+            // A former member is no longer needed from here on.
             self.is_removed |= self.owner.was_member && self.acceptor.is_none();
         }
     }
@@ -120,19 +146,25 @@ where
         } else if self.is_joint {
             return Err(ReconfigureError::Pending.into());
         }
+
         let next = self.entered.after(changes)?;
         let members_max = usize::from(self.common_capacity().members);
         if next.seats.len() > members_max {
             return Err(ReconfigureError::TooManyMembers { members_max }.into());
         }
+
+        // Refuse a change after which the responsive voters would be no majority.
         let answers =
-            |node| node == self.me() || self.peer(node).is_some_and(|it| self.answers(it));
+            |node| node == self.me() || self.peer(node).is_some_and(|peer| self.answers(peer));
         let heard = next.select(|_, seat| answers(seat.identity.node));
         if !next.is_majority(heard) {
-            let (heard, voters) = (heard.intersection(next.voters()).len(), next.voters().len());
+            let heard = heard.intersection(next.voters()).len();
+            let voters = next.voters().len();
             let needed = voters / 2 + 1;
             return Err(ChangeError::Unheard { heard, needed });
         }
+
+        // A new voter has to join as a learner, and can be promoted only while it responds.
         for change in changes {
             match *change {
                 Change::AddVoter(identity) => return Err(ChangeError::Stranger(identity.node)),
@@ -140,10 +172,14 @@ where
                 _ => {}
             }
         }
+
         let bytes = next.encode();
         let value = V::collect([&bytes].into_iter(), bytes.as_ref().len());
-        let stopped =
-            (self.acceptor.as_mut().zip(value)).and_then(|(it, next)| it.multi.stop(next).ok());
+        let stopped = self
+            .acceptor
+            .as_mut()
+            .zip(value)
+            .and_then(|(acceptor, next)| acceptor.multi.stop(next).ok());
         let slot = stopped.ok_or(ReconfigureError::Pending)?;
         Ok(EntryId::new(LogIndex::new(slot.number()).next(), self.term))
     }

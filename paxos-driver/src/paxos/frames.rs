@@ -1,4 +1,8 @@
 //! Handles incoming frames and builds outgoing ones.
+//!
+//! Every frame names its sender's group, incarnation, epoch and commit index. Only a frame from a
+//! member of the same epoch reaches Multi-Paxos. Statuses and catch-up frames also pass between
+//! epochs, so that a node that is behind can learn of a change.
 
 use clocks::Instant;
 use paxos_core::multi::{self, Multi, Slot};
@@ -14,6 +18,7 @@ use crate::wire::{self, Body, COMMAND_OVERHEAD_BYTES, Capacity, HEADER_BYTES, He
 /// The maximum length of a Multi-Paxos frame without a value.
 const SHORT_FRAME_BYTES: usize = 33;
 
+/// The lengths of the values that this node has voted for, in the slots that `multi` still holds.
 fn vote_lengths<V: Value, const N: usize, const W: usize>(
     multi: &Multi<V, Threshold, Threshold, N, W>,
 ) -> impl Iterator<Item = usize> {
@@ -35,10 +40,13 @@ where
         }
     }
 
+    /// This node's own limits, which it announces in each status.
     fn capacity(&self) -> Capacity {
         let frame_bytes = self.settings.frame_bytes_max;
-        // A window that is less than half full has room for any entry.
-        let payload_bytes = (frame_bytes.saturating_sub(COMMAND_OVERHEAD_BYTES))
+        // A command has to fit into a frame, into half of the window, and into a value after its
+        // 4-byte term. A window that is less than half full then has room for any entry.
+        let payload_bytes = frame_bytes
+            .saturating_sub(COMMAND_OVERHEAD_BYTES)
             .min((self.log.size() / 2).saturating_sub(raft_core::ENTRY_HEADER_BYTES))
             .min(V::BYTES_MAX.saturating_sub(4));
         Capacity {
@@ -64,44 +72,60 @@ where
             })
     }
 
+    /// Handles a frame. Returns the snapshot chunk in it, if the driver has to store one.
     pub(super) fn receive<'f>(&mut self, from: NodeId, frame: &'f [u8]) -> Option<Piece<'f>> {
         let (header, body) = wire::decode(frame)?;
         if header.group != self.owner.group || from == self.me() || self.has_amnesia {
             return None;
         }
+
+        // Another incarnation of a member has lost that member's votes, so it is a non-member.
         let member = self.entered.member(Identity::new(from, header.incarnation));
         if let Body::Status(status) = body {
             self.take_status((from, member), header, status)?;
         }
-        let (now, me) = (self.clock.now(), self.owner.identity.incarnation);
-        // The sender must compare the logs before it takes an answer for a read.
+
+        let now = self.clock.now();
+        let me = self.owner.identity.incarnation;
+        // If the logs end in different terms, the sender needs a status to compare them before it
+        // trusts this node's answer to a read.
         let is_status_due = matches!(body, Body::Multi(_) | Body::Want(_))
-            && (self.peer(from).and_then(|it| it.status))
-                .is_some_and(|it| self.ends_in_other_term(it));
+            && self
+                .peer(from)
+                .and_then(|peer| peer.status)
+                .is_some_and(|status| self.ends_in_other_term(status));
         let peer = member.and_then(|member| self.peers.get_mut(member.index()));
-        let mut knows_me = matches!(body, Body::Status(it) if it.seat == Some(me));
+        // Whether the sender counts this incarnation of this node as a member.
+        let mut knows_me = matches!(body, Body::Status(status) if status.seat == Some(me));
         if let Some(peer) = peer {
+            // A member's frames are ignored until its first status has passed the checks.
             let status = peer.status?;
-            (peer.heard, peer.commit) = (now, header.commit);
+            peer.heard = now;
+            peer.commit = header.commit;
             peer.contact = if status.hears_you { now } else { peer.contact };
             knows_me |= status.seat == Some(me);
             peer.is_status_due |= is_status_due;
             if let Body::Want(want) = body {
-                (peer.want, peer.is_answer_due) = (Some((want, now)), true);
+                peer.want = Some((want, now));
+                peer.is_answer_due = true;
             }
         }
+
         // A leader that has lost its disk returns under the same id, and must not reset the timer.
         if knows_me && self.leader == Some(from) {
             self.leader_heard = now;
         }
-        // The entries up to its commit index may still be in flight. Only servers reorder frames.
+        // A frame that has overtaken others must not start a catch-up, because the entries up to
+        // its commit index may still be in flight. Only servers reorder frames.
         let is_early = cfg!(feature = "std") && wire::may_overtake(frame);
         if !is_early && (knows_me || self.is_source(from)) {
             self.note_source(from, header);
         }
+        // A sender in a later epoch proves that this node's epoch has ended.
         if header.epoch > self.entered.epoch {
             self.resign();
         }
+
         match (body, member) {
             (Body::Multi(frame), Some(member)) if header.epoch == self.entered.epoch => {
                 self.take_votes(member, frame, header.commit);
@@ -117,24 +141,29 @@ where
 
     /// Treats progress of a long transfer to or from a member like an empty frame from it.
     pub(super) fn note_contact(&mut self, node: NodeId, at: Instant) -> Option<()> {
-        let (position, me) = (
-            self.entered.position(node)?,
-            self.owner.identity.incarnation,
-        );
+        let position = self.entered.position(node)?;
+        let me = self.owner.identity.incarnation;
         let peer = self.peers.get_mut(position)?;
         peer.status
-            .filter(|it| it.hears_you && it.seat == Some(me))?;
+            .filter(|status| status.hears_you && status.seat == Some(me))?;
         let at = at.min(self.clock.now());
-        (peer.heard, peer.contact) = (peer.heard.max(at), peer.contact.max(at));
+        peer.heard = peer.heard.max(at);
+        peer.contact = peer.contact.max(at);
         if self.leader == Some(node) {
             self.leader_heard = self.leader_heard.max(at);
         }
-        (self.acceptor.as_mut()?.multi).handle_contact(Member::new(position)?);
+        self.acceptor
+            .as_mut()?
+            .multi
+            .handle_contact(Member::new(position)?);
         Some(())
     }
 
-    /// With the fast failover of servers, logs can part without a break in contact. Firmware has no
-    /// disk images to roll back to, and saves the code.
+    /// Whether the sender's committed log ends in another term than this node's, so that the two
+    /// have to be compared.
+    ///
+    /// With the fast failover of servers, logs can diverge without a break in contact. Firmware has
+    /// no disk images to roll back to, so it leaves this check out to save code.
     fn ends_in_other_term(&self, status: Status) -> bool {
         cfg!(feature = "std") && status.commit_term != self.log.end.id.term
     }
@@ -147,10 +176,17 @@ where
         status: Status,
     ) -> Option<()> {
         let is_listed = status.seat == Some(self.owner.identity.incarnation);
-        let has_lost = |held| match header.epoch == self.entered.epoch {
-            true => self.multi().is_some_and(|multi| multi.has_lost(held)),
-            false => header.epoch > self.entered.epoch,
+        // `held` is the end of the votes that this node has acknowledged to the sender. If those
+        // were in a later epoch than this node is in now, it has lost them.
+        let has_lost = |held| {
+            if header.epoch == self.entered.epoch {
+                self.multi().is_some_and(|multi| multi.has_lost(held))
+            } else {
+                header.epoch > self.entered.epoch
+            }
         };
+        // This node has less than it once reported, so its disk is an older copy. A `your_stored`
+        // of `INDEX_MAX` means instead that the sender has found the two logs in conflict.
         if is_listed
             && (status.your_stored > self.storage.stored || status.held.is_some_and(has_lost))
         {
@@ -161,9 +197,10 @@ where
             }
             return None;
         }
+
         let was_heard = self
             .peer(from)
-            .is_some_and(|it| it.status.is_some() && self.is_recent(it.heard));
+            .is_some_and(|peer| peer.status.is_some() && self.is_recent(peer.heard));
         // After a rolled-back disk has voted, two logs can have different committed entries. The
         // node with the earlier term stops. The lookup is slow, so it runs only when contact
         // begins, or if the logs end in different terms.
@@ -179,23 +216,31 @@ where
             }
             return None;
         }
+
         match member.and_then(|member| self.peers.get_mut(member.index())) {
             Some(peer) => {
                 if own_term > status.commit_term {
+                    // The sender has the earlier term. This value stops it when it is echoed.
                     peer.stored = wire::INDEX_MAX;
                 }
-                (peer.status, peer.stored) = (Some(status), peer.stored.max(status.stored));
+                peer.status = Some(status);
+                peer.stored = peer.stored.max(status.stored);
+                // Reply at once while contact is not yet established in both directions.
                 peer.is_status_due |= !(status.is_answer || was_heard && status.hears_you);
             }
             None if status.is_answer || self.non_members.contains(&from) => {}
             // If the list is full, the sender retries.
             None => drop(self.non_members.push(from)),
         }
+
+        // The sender does not count this node as a member. If it is in a later epoch whose change
+        // is complete, this node was removed.
         if !is_listed {
             let is_over = header.epoch > self.entered.epoch && !status.is_joint;
             self.is_removed |= is_over && self.acceptor.is_some();
             return Some(());
         }
+
         if self.is_established() && status.term > self.term {
             self.resign();
         }
@@ -213,10 +258,13 @@ where
         Some(())
     }
 
+    /// Passes a Multi-Paxos frame to the acceptor and to the quorum reads. `commit` is the sender's
+    /// commit index.
     fn take_votes(&mut self, from: Member, frame: &[u8], commit: LogIndex) {
         let Some(Acceptor { multi, survey }) = &mut self.acceptor else {
             return;
         };
+        // `vote_bytes` only grows between these recounts, which keeps the common case cheap.
         if self.vote_bytes > self.log.size() {
             self.vote_bytes = vote_lengths(multi).fold(0, usize::saturating_add);
             // Drop values while this node lags, or its votes would grow to `W` of the longest
@@ -226,25 +274,35 @@ where
                 return;
             }
         }
+
         self.vote_bytes = self.vote_bytes.saturating_add(frame.len());
         // A refused frame counts as lost.
         let _ = multi.handle_frame(self.clock.now(), from, frame);
         survey.handle_frame(self.clock.now(), from, frame, multi);
     }
 
+    /// The status for node `to`, which has this position among the members, or none if it is
+    /// answered as a non-member.
     fn status(&self, to: NodeId, position: Option<usize>) -> Status {
         let peer = position.and_then(|position| self.peers.get(position));
         // A non-member may have become a member since it asked.
-        let seat = (self.entered.seats.iter()).find(|it| it.identity.node == to);
+        let seat = self
+            .entered
+            .seats
+            .iter()
+            .find(|seat| seat.identity.node == to);
         let member = position.and_then(Member::new);
-        let is_drained = (self.multi())
-            .is_none_or(|it| it.role() != multi::Role::Leader || it.window().is_empty());
+        // A leader tells its successor to campaign only once no slot is in flight.
+        let is_drained = self
+            .multi()
+            .is_none_or(|multi| multi.role() != multi::Role::Leader || multi.window().is_empty());
+
         Status {
             term: self.term,
             leads: self.is_established(),
             has_leader: self.leader.is_some(),
             is_joint: self.is_joint,
-            hears_you: peer.is_none_or(|it| it.status.is_some() && self.is_recent(it.heard)),
+            hears_you: peer.is_none_or(|peer| peer.status.is_some() && self.is_recent(peer.heard)),
             is_answer: peer.is_none(),
             is_successor: self.leading.successor() == Some(to) && is_drained,
             seat: seat.map(|seat| seat.identity.incarnation),
@@ -254,7 +312,7 @@ where
             held: self
                 .multi()
                 .zip(member)
-                .and_then(|(multi, it)| multi.held(it)),
+                .and_then(|(multi, member)| multi.held(member)),
             capacity: self.capacity(),
             commit_term: self.log.end.id.term,
         }
@@ -270,6 +328,8 @@ where
         if self.has_amnesia {
             return None;
         }
+
+        // Statuses and requests go first, then Multi-Paxos, and answers to catch-up requests last.
         let short = self.next_status(is_ready).or_else(|| {
             let (to, want) = self.poll_want(is_ready)?;
             Some((to, Body::Want(want)))
@@ -283,13 +343,15 @@ where
         }
     }
 
+    /// The next status that is due: first for a member, and otherwise for a non-member that has
+    /// asked.
     fn next_status(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
     ) -> Option<(NodeId, Body<'static>)> {
         let due = self
             .others()
-            .find(|(node, it)| it.is_status_due && is_ready(*node));
+            .find(|(node, peer)| peer.is_status_due && is_ready(*node));
         let (to, position) = match due.map(|(node, _)| node) {
             Some(node) => (node, self.entered.position(node)),
             None => (self.non_members.pop()?, None),
@@ -300,19 +362,21 @@ where
         Some((to, Body::Status(self.status(to, position))))
     }
 
+    /// Writes the next frame of Multi-Paxos or of a quorum read. Returns its receiver and length.
     fn send_votes(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
         buffer: &mut [u8],
     ) -> Option<(NodeId, usize)> {
-        let (header, mut frame_bytes) =
-            (self.header(), self.common_capacity().frame_bytes as usize);
+        let header = self.header();
+        let mut frame_bytes = self.common_capacity().frame_bytes as usize;
         if frame_bytes < buffer.len() {
             // A member may have announced a lower frame limit after a longer value was proposed.
             let longest = self.multi().and_then(|multi| vote_lengths(multi).max());
             frame_bytes =
                 frame_bytes.max(longest.map_or(0, |len| len + COMMAND_OVERHEAD_BYTES - 4));
         }
+
         let ready = self.entered.select(|_, seat| is_ready(seat.identity.node));
         let Acceptor { multi, survey } = self.acceptor.as_mut()?;
         let body = buffer.get_mut(HEADER_BYTES..frame_bytes.min(buffer.len()))?;
@@ -320,7 +384,9 @@ where
             Some(frame) => frame,
             None => survey.poll_frame(body, multi).ok()??,
         };
-        let (to, len) = (self.entered.seats.get(frame.to.index())?, frame.bytes.len());
+        let to = self.entered.seats.get(frame.to.index())?;
+        let len = frame.bytes.len();
+        // The body is already in the buffer, so only the header is written.
         wire::encode(header, Body::Multi(&[]), buffer)?;
         Some((to.identity.node, HEADER_BYTES + len))
     }

@@ -1,4 +1,8 @@
 //! Leadership: establishing a term after an election, proposing commands, and leadership transfer.
+//!
+//! Winning a ballot in Multi-Paxos does not make a node the driver's leader yet. The node first
+//! proposes a *marker*, a value without a command that begins a new term (see `crate::log`). Once
+//! that is committed, the node is *established*, and accepts commands.
 
 use clocks::Instant;
 use paxos_core::Ballot;
@@ -11,12 +15,15 @@ use super::{Acceptor, Paxos, Peer};
 use crate::Value;
 use crate::log::slot_after;
 
+/// How far this node has come in establishing its leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Stage {
+    /// This node does not lead in Multi-Paxos, or has not proposed its marker yet.
     #[default]
     Following,
     /// The marker of this ballot is proposed, and will be this entry.
     Marked(Ballot, EntryId),
+    /// The marker of this ballot is committed.
     Established(Ballot),
 }
 
@@ -29,7 +36,7 @@ pub(super) struct Leading {
     successor: Option<(NodeId, Instant)>,
     /// The last term whose leader has made this node its successor.
     appointed_in: Term,
-    /// The committed log had no room in the last heartbeat.
+    /// At the last heartbeat, the committed log had no room for a chosen entry.
     was_full: bool,
 }
 
@@ -38,12 +45,13 @@ impl Leading {
         self.successor.map(|(node, _)| node)
     }
 
+    /// Releases the room that was reserved for a command, which is now in the committed log.
     pub(super) const fn note_chosen(&mut self, payload_bytes: usize) {
         let bytes = ENTRY_HEADER_BYTES.saturating_add(payload_bytes);
         self.pending_bytes = self.pending_bytes.saturating_sub(bytes);
     }
 
-    /// The term or the epoch has ended.
+    /// Ends this node's leadership and any transfer, because the term or the epoch has ended.
     pub(super) const fn depose(&mut self) {
         if let Stage::Established(_) = self.stage {
             self.stage = Stage::Following;
@@ -51,6 +59,7 @@ impl Leading {
         self.successor = None;
     }
 
+    /// Restarts the transfer's timeout after the clock was corrected backwards.
     pub(super) fn restart_waits(&mut self, now: Instant) {
         self.successor = self.successor.map(|(node, _)| (node, now));
     }
@@ -66,9 +75,12 @@ where
     }
 
     /// Updates the leadership stage from the node's role in Multi-Paxos.
-    pub(super) fn lead(&mut self) {
-        self.succeed();
-        let leading = self.multi().filter(|it| it.role() == multi::Role::Leader);
+    pub(super) fn update_leadership(&mut self) {
+        self.campaign_if_successor();
+
+        let leading = self
+            .multi()
+            .filter(|multi| multi.role() == multi::Role::Leader);
         let ballot = leading.and_then(Multi::ballot);
         self.leading.stage = match (self.leading.stage, ballot) {
             (stage @ Stage::Established(own), Some(ballot)) if own == ballot => stage,
@@ -76,30 +88,38 @@ where
                 if self.commit_index() < marker.index {
                     stage
                 } else if self.term == marker.term {
-                    // A leader takes no entries from others, so what was chosen there is its marker.
-                    (self.leader, self.leading.pending_bytes) = (Some(self.me()), 0);
+                    // A leader takes no entries from others, so the entry at that index is its
+                    // marker.
+                    self.leader = Some(self.me());
+                    self.leading.pending_bytes = 0;
                     self.tell_all();
                     Stage::Established(ballot)
                 } else {
+                    // The term is not the one that the marker was to begin.
                     self.resign();
                     Stage::Following
                 }
             }
+            // This ballot has no marker yet.
             (_, Some(ballot)) => self
-                .mark()
-                .map_or(Stage::Following, |it| Stage::Marked(ballot, it)),
+                .propose_marker()
+                .map_or(Stage::Following, |marker| Stage::Marked(ballot, marker)),
             (_, None) => Stage::Following,
         };
+
+        // This node has just lost its leadership, which the others learn from its status.
         if self.leader == Some(self.me()) && !self.is_established() {
-            (self.leader, self.leader_heard) = (None, self.clock.now());
+            self.leader = None;
+            self.leader_heard = self.clock.now();
             self.tell_all();
         }
     }
 
     /// Proposes the marker once all slots that earlier leaders left open are committed. The term is
     /// then known, and the driver sees the last of their commands before this node leads.
-    fn mark(&mut self) -> Option<EntryId> {
-        let (multi, last) = (&mut self.acceptor.as_mut()?.multi, self.log.end.id);
+    fn propose_marker(&mut self) -> Option<EntryId> {
+        let multi = &mut self.acceptor.as_mut()?.multi;
+        let last = self.log.end.id;
         if multi.window().end != slot_after(last.index) {
             return None;
         }
@@ -124,6 +144,7 @@ where
         let in_flight = ProposeError::Uncommitted {
             bytes: u32::try_from(pending).unwrap_or(u32::MAX),
         };
+
         if !self.is_established() {
             return Err(ProposeError::NotLeader {
                 leader: self.leader,
@@ -133,18 +154,25 @@ where
         } else if payload.len() > payload_bytes_max {
             return Err(too_large);
         } else if pending > 0 && needed > self.log.size() / 4 {
+            // The commands in flight may take a quarter of the window. A single one may take more.
             return Err(in_flight);
         } else if needed > self.log.room() {
             return Err(ProposeError::Full);
         }
+
+        // The value begins with the term, so that the command takes no effect in another one.
         let parts = [&self.term.value().to_le_bytes(), payload];
         let value = V::collect(parts.into_iter(), payload.len() + 4).ok_or(too_large)?;
-        let slot = (self.acceptor.as_mut()).and_then(|it| it.multi.propose(value).ok());
+        let slot = self
+            .acceptor
+            .as_mut()
+            .and_then(|acceptor| acceptor.multi.propose(value).ok());
         let index = LogIndex::new(slot.ok_or(in_flight)?.number()).next();
         self.leading.pending_bytes = needed;
         Ok(EntryId::new(index, self.term))
     }
 
+    /// Begins a leadership transfer to the voter `to`.
     pub(super) fn transfer_to(&mut self, to: NodeId) -> Result<(), TransferError> {
         let mut seats = self.entered.seats.iter();
         if !self.is_established() {
@@ -153,7 +181,7 @@ where
             });
         } else if to == self.me() {
             return Err(TransferError::ToItself);
-        } else if !seats.any(|it| (it.identity.node, it.standing) == (to, Standing::Voter)) {
+        } else if !seats.any(|seat| (seat.identity.node, seat.standing) == (to, Standing::Voter)) {
             return Err(TransferError::NotAVoter(to));
         } else if let Some(to) = self.leading.successor() {
             return Err(TransferError::UnderWay { to });
@@ -162,11 +190,15 @@ where
         Ok(())
     }
 
-    /// The next leader for the log's epoch: this node if it is a voter, or else the voter with the
-    /// highest commit index.
+    /// The next leader for the log's epoch: this node if it is a voter, or else the responsive
+    /// voter with the highest commit index. If none responds, it is any voter.
     pub(super) fn successor(&self) -> Option<NodeId> {
-        let voters =
-            (self.log.configuration.seats.iter()).filter(|it| it.standing == Standing::Voter);
+        let voters = self
+            .log
+            .configuration
+            .seats
+            .iter()
+            .filter(|seat| seat.standing == Standing::Voter);
         let rank = |node: &NodeId| {
             let peer = self.peer(*node).filter(|peer| self.answers(peer));
             (*node == self.me(), peer.map(|peer| peer.commit))
@@ -174,12 +206,14 @@ where
         voters.map(|seat| seat.identity.node).max_by_key(rank)
     }
 
+    /// Names the next leader, which may be this node. Another node learns it from a status.
     pub(super) fn appoint(&mut self, successor: NodeId) {
         self.leading.successor = Some((successor, self.clock.now()));
         self.tell_all();
     }
 
-    /// The leader of this term wants this node to lead.
+    /// Makes this node the successor, as the leader of `term` has asked. That leader repeats the
+    /// request in each status, so it is accepted only once.
     pub(super) fn accept_appointment(&mut self, term: Term) {
         if term >= self.term && term > self.leading.appointed_in {
             self.leading.appointed_in = term;
@@ -189,8 +223,9 @@ where
 
     /// Campaigns at once if this node is the transfer target, has caught up, and the joint phase is
     /// over.
-    fn succeed(&mut self) {
-        let is_ahead = |(_, it): (_, &Peer)| it.commit > self.commit_index() && self.answers(it);
+    fn campaign_if_successor(&mut self) {
+        let is_ahead =
+            |(_, peer): (_, &Peer)| peer.commit > self.commit_index() && self.answers(peer);
         let is_due = self.leading.successor() == Some(self.me()) && !self.is_joint;
         if is_due
             && self.is_voter()
@@ -206,12 +241,19 @@ where
 
     /// Replaces a leader that is down, unless another voter has a longer log and will do so.
     pub(super) fn fail_over(&mut self) {
-        let (now, leader) = (self.clock.now(), self.multi().and_then(Multi::leader));
+        let now = self.clock.now();
+        let leader = self.multi().and_then(Multi::leader);
+        // The failover is tried only when the timer of Multi-Paxos is due.
         if self.multi().is_none_or(|multi| now < multi.poll_timeout()) {
             return;
         }
+
         let is_ahead = |peer: &Peer| peer.commit > self.commit_index() && self.answers(peer);
-        let mut voters = (self.entered.voters().iter()).filter(|it| Some(*it) != leader);
+        let mut voters = self
+            .entered
+            .voters()
+            .iter()
+            .filter(|voter| Some(*voter) != leader);
         if !voters.any(|voter| self.peers.get(voter.index()).is_some_and(is_ahead))
             && let Some(Acceptor { multi, .. }) = &mut self.acceptor
         {
@@ -224,7 +266,7 @@ where
     pub(super) fn review_leadership(&mut self) {
         if let Some((to, since)) = self.leading.successor
             && !self.is_recent(since)
-            // It cannot campaign before the joint phase ends, however long the disks take.
+            // This node cannot campaign before the joint phase ends, however long the disks take.
             && !(to == self.me() && self.is_joint)
         {
             self.leading.successor = None;
@@ -235,21 +277,28 @@ where
                 self.leading.appointed_in = Term::ZERO;
             }
         }
+
+        // An established leader steps down without a majority in contact, like Raft's CheckQuorum.
         let present = self.entered.select(|position, seat| {
             let contact = self.peers.get(position).map(|peer| peer.contact);
-            seat.identity.node == self.me() || contact.is_some_and(|it| self.is_recent(it))
+            seat.identity.node == self.me() || contact.is_some_and(|at| self.is_recent(at))
         });
-        // Without room for its marker it would keep the others from leading.
-        let lacks_room =
-            (self.multi()).is_some_and(|it| it.chosen() > slot_after(self.commit_index()));
-        let is_unable = match self.is_established() {
-            true => !self.entered.is_majority(present),
-            false => lacks_room && self.leading.was_full,
+        // A node whose window stays full cannot commit its marker, and would keep the others from
+        // leading.
+        let lacks_room = self
+            .multi()
+            .is_some_and(|multi| multi.chosen() > slot_after(self.commit_index()));
+        let must_step_down = if self.is_established() {
+            !self.entered.is_majority(present)
+        } else {
+            lacks_room && self.leading.was_full
         };
         self.leading.was_full = lacks_room;
-        if is_unable {
+        if must_step_down {
             self.resign();
         }
+
+        // Forget a leader that has been silent for an election timeout.
         if !self.is_established() && !self.is_recent(self.leader_heard) {
             self.leader = None;
         }
