@@ -14,19 +14,22 @@ use raft_core::{EntryId, Snapshot};
 
 use crate::{Disk, Part, ReadBack, Stored};
 
-/// A thread that runs jobs in order.
+/// A thread that runs jobs of type `J` in order, and sends back results of type `R`.
 struct Worker<J, R> {
+    /// `None` after `finish`. Dropping the sender ends the thread's loop.
     jobs: Option<Sender<J>>,
     results: Receiver<R>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl<J: Send + 'static, R: Send + 'static> Worker<J, R> {
+    /// Spawns the thread. It calls `wake` after each job for which `work` returns a result.
     fn start(
         wake: &Arc<dyn Fn() + Send + Sync>,
         mut work: impl FnMut(J) -> Option<R> + Send + 'static,
     ) -> Self {
-        let ((jobs, queue), (report, results)) = (channel(), channel());
+        let (jobs, queue) = channel();
+        let (report, results) = channel();
         let wake = Arc::clone(wake);
         let thread = thread::spawn(move || {
             for job in queue {
@@ -46,12 +49,12 @@ impl<J: Send + 'static, R: Send + 'static> Worker<J, R> {
 }
 
 impl<J, R> Worker<J, R> {
-    /// If the thread is gone, [`poll`](Worker::poll) says so.
+    /// Queues a job. If the thread has died, the next [`poll`](Worker::poll) reports that.
     fn submit(&self, job: J) {
         let _ = self.jobs.as_ref().map(|jobs| jobs.send(job));
     }
 
-    /// The job's result, if it is done.
+    /// The next result, if one is ready.
     ///
     /// # Panics
     ///
@@ -84,25 +87,32 @@ impl<J, R> Drop for Worker<J, R> {
 
 /// A job for the snapshot thread.
 enum Job<S, E> {
+    /// Saves a copy of the state, which covers the log up to this entry.
     Save(S, EntryId),
+    /// Stores a chunk of the leader's snapshot, at this offset.
     Keep(Snapshot, u64, Vec<u8>),
+    /// Checks that a snapshot that was just saved can be loaded.
     ReadBack(Snapshot, ReadBack<S, E>),
     Discard(Snapshot),
 }
 
-enum Kept<E> {
+/// A result of the snapshot thread.
+enum SnapshotResult<E> {
+    /// The result of `Job::Save` or `Job::ReadBack`.
     Saved(Result<Stored<Snapshot>, E>),
+    /// The result of `Job::Keep`.
     Received(Result<Stored, E>),
 }
 
 /// A job for the record thread.
 enum Write {
+    /// Appends a record. With a snapshot it is a full record, which replaces all earlier ones.
     Append(Vec<u8>, Option<Snapshot>),
     Close,
 }
 
 type Journal<E> = Worker<Write, Result<Stored, E>>;
-type Snapshots<S, E> = Worker<Job<S, E>, Kept<E>>;
+type Snapshots<S, E> = Worker<Job<S, E>, SnapshotResult<E>>;
 
 struct Workers<S, E> {
     journal: Journal<E>,
@@ -110,7 +120,8 @@ struct Workers<S, E> {
 }
 
 impl<S, E> Workers<S, E> {
-    /// Lets the last record be stored and closes the disk, unless that was done.
+    /// Waits for the last record, closes the disk, and returns the first error that was not polled.
+    /// A second call does not close the disk again.
     fn close(&mut self) -> Result<(), E> {
         self.journal.submit(Write::Close);
         self.journal.finish();
@@ -168,18 +179,22 @@ where
         // The threads of an earlier call must not write once the disk has been read.
         self.workers = None;
         self.disk.open(each)?;
-        let (mut appender, mut keeper) = (self.disk.clone(), self.disk.clone());
+
+        let mut appender = self.disk.clone();
+        let mut keeper = self.disk.clone();
         let journal = Worker::start(&self.wake, move |write| match write {
             Write::Append(record, rewrite) => Some(appender.append(&[&record], rewrite.as_ref())),
             Write::Close => Some(appender.close().map(Stored::Done)),
         });
         let snapshots = Worker::start(&self.wake, move |job| match job {
-            Job::Save(state, last) => Some(Kept::Saved(keeper.save(&state, last))),
+            Job::Save(state, last) => Some(SnapshotResult::Saved(keeper.save(&state, last))),
             Job::Keep(of, offset, bytes) => {
                 let bytes = &bytes;
-                Some(Kept::Received(keeper.keep(&Part { of, offset, bytes })))
+                let stored = keeper.keep(&Part { of, offset, bytes });
+                Some(SnapshotResult::Received(stored))
             }
             Job::ReadBack(of, check) => {
+                // `Disk::read_back` reports a failed check as `Stored::Full`.
                 let stored = |is_good| {
                     if is_good {
                         Stored::Done(of)
@@ -187,7 +202,7 @@ where
                         Stored::Full
                     }
                 };
-                Some(Kept::Saved(check(&mut keeper, &of).map(stored)))
+                Some(SnapshotResult::Saved(check(&mut keeper, &of).map(stored)))
             }
             Job::Discard(of) => {
                 keeper.discard(&of);
@@ -236,13 +251,14 @@ where
     }
 
     fn poll_save(&mut self) -> Result<Stored<Snapshot>, Self::Error> {
+        // Only one snapshot is in flight at a time, so this and `poll_keep` can share a channel.
         match self
             .workers
             .as_ref()
             .and_then(|workers| workers.snapshots.poll())
         {
-            Some(Kept::Saved(saved)) => saved,
-            Some(Kept::Received(_)) | None => Ok(Stored::Later),
+            Some(SnapshotResult::Saved(saved)) => saved,
+            Some(SnapshotResult::Received(_)) | None => Ok(Stored::Later),
         }
     }
 
@@ -252,8 +268,8 @@ where
             .as_ref()
             .and_then(|workers| workers.snapshots.poll())
         {
-            Some(Kept::Received(stored)) => stored,
-            Some(Kept::Saved(_)) | None => Ok(Stored::Later),
+            Some(SnapshotResult::Received(stored)) => stored,
+            Some(SnapshotResult::Saved(_)) | None => Ok(Stored::Later),
         }
     }
 
@@ -283,7 +299,9 @@ where
     }
 
     fn close(&mut self) -> Result<(), Self::Error> {
-        self.workers.take().map_or(Ok(()), |mut it| it.close())
+        self.workers
+            .take()
+            .map_or(Ok(()), |mut workers| workers.close())
     }
 }
 

@@ -1,5 +1,5 @@
-//! Superseded by [`server`](crate::server): starts a [`Member`] over UDP, for commands of up to 1,300
-//! bytes.
+//! Superseded by [`server`](crate::server): starts a [`Member`] over UDP, for commands of up to
+//! 1,300 bytes.
 //!
 //! The connections are those of [`node_io::peer::udp`], with the same checks as over
 //! [TCP](crate::tcp). They neither authenticate nor encrypt, and log a warning outside loopback.
@@ -44,7 +44,8 @@ where
     Member::start(setup, path.as_ref())
 }
 
-/// Starts a member that joins later. It has its own `address`, and knows some `members`.
+/// Starts a member that joins an existing cluster. It listens at `address`, and finds the cluster
+/// through `members`, which need not be complete.
 ///
 /// # Errors
 ///
@@ -60,6 +61,7 @@ where
     S::Answer: Send + 'static,
 {
     let mut setup = setup(id, address, members)?;
+    // A node that is missing from its own list joins, and does not bootstrap.
     setup.listed.remove(&setup.id);
     Member::start(setup, path.as_ref())
 }
@@ -68,6 +70,7 @@ fn no_address() -> Error {
     Error::new(ErrorKind::NotFound, "a member has no address")
 }
 
+/// Resolves the node's `own` address and those of the `members`.
 fn setup(id: u64, own: impl ToSocketAddrs, members: &[(u64, impl ToSocketAddrs)]) -> Result<Setup> {
     let own = own.to_socket_addrs()?.next().ok_or_else(no_address)?;
     let mut listed = Listed::new();
@@ -76,11 +79,12 @@ fn setup(id: u64, own: impl ToSocketAddrs, members: &[(u64, impl ToSocketAddrs)]
         if addresses.is_empty() {
             return Err(no_address());
         }
-        // The socket reaches those of its own family, so they come first.
+        // The socket can reach addresses of its own IP version, so those are tried first.
         addresses.sort_by_key(|address| address.is_ipv4() != own.is_ipv4());
         let addresses = addresses.iter().map(ToString::to_string);
         listed.insert(NodeId::new(*member), addresses.collect());
     }
+
     Ok(Setup {
         succession: Default::default(),
         id: NodeId::new(id),

@@ -1,10 +1,14 @@
-//! The cluster that a test drives.
+//! A simulated cluster, in which a test starts and stops nodes, injects faults and advances time.
+//!
+//! The event loop is in `testing::host`. A method that waits for a condition steps that loop until
+//! the condition holds, and panics at the time limit.
 
+mod inspect;
 mod probes;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::fmt::{self, Debug};
+use std::fmt::Debug;
 use std::future::IntoFuture;
 use std::io;
 use std::marker::PhantomData;
@@ -29,11 +33,12 @@ use crate::server::typed::Typed;
 use crate::server::{Handle, Settings, StateMachine, Stop, check_size};
 
 std::thread_local! {
-    /// How many clusters this thread has. None can move to another thread.
+    /// The number of clusters on this thread. A cluster cannot move to another thread.
     pub(super) static CLUSTERS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Panics on a thread that has a cluster, which would stand still while the thread is blocked.
+/// Panics if this thread has a cluster. Only this thread can drive it, so a blocking wait for one
+/// of its calls would never end.
 pub(crate) fn refuse_to_block() {
     assert!(
         CLUSTERS.get() == 0,
@@ -42,6 +47,7 @@ pub(crate) fn refuse_to_block() {
     );
 }
 
+/// The waker of `block_on`. Its flag says that the future should be polled again.
 struct Woken(AtomicBool);
 
 impl Wake for Woken {
@@ -55,20 +61,22 @@ impl Wake for Woken {
 ///
 /// Nothing happens between the calls that drive it: [`block_on`](Self::block_on),
 /// [`run_for`](Self::run_for), [`run_until`](Self::run_until), [`leader`](Self::leader) and
-/// [`assert_converged`](Self::assert_converged). The same seed and the same calls give the same run.
+/// [`assert_converged`](Self::assert_converged). The same seed and calls give the same run.
 ///
 /// # Panics
 ///
-/// A mistake in the test is a panic that says what each node is doing: an unknown id, a wait that
-/// exceeds the [time limit](Self::set_time_limit), or [`Call::wait`](crate::server::Call::wait) on
-/// the cluster's thread.
+/// A mistake in the test causes a panic that says what each node is doing. Such mistakes are an
+/// unknown id, a wait that exceeds the [time limit](Self::set_time_limit), and
+/// [`Call::wait`](crate::server::Call::wait) on the cluster's thread.
 #[doc(alias("simulation", "Router", "mock"))]
 pub struct Cluster<S, P> {
     host: Host,
+    /// Creates a node's state machine, at each start.
     make: Box<dyn Fn(u64) -> S>,
     settings: Settings,
-    /// The nodes from 1 to this one are the list with which the cluster was bootstrapped.
+    /// The cluster was bootstrapped with the nodes `1..=initial`.
     initial: u64,
+    /// The handle from each node's latest start. It stays here after the node has stopped.
     handles: BTreeMap<u64, Handle<S>>,
     time_limit: Duration,
     woken: Arc<Woken>,
@@ -79,15 +87,15 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     /// Starts the nodes 1 to `nodes`, and runs until all of them vote and are ready.
     ///
     /// `make` gets a node's id at each of its starts, and returns what a program would pass to
-    /// [`Builder::bootstrap`](crate::server::Builder::bootstrap): an empty state, or one that it has
-    /// opened from its own storage.
+    /// [`Builder::bootstrap`](crate::server::Builder::bootstrap): an empty state, or one that it
+    /// has opened from its own storage.
     #[track_caller]
     pub fn new(nodes: u64, make: impl Fn(u64) -> S + 'static) -> Self {
         Self::with_settings(nodes, Settings::new(), 0, make)
     }
 
     /// Like [`new`](Self::new), with these settings. The seed decides election timeouts, latencies,
-    /// losses and what a power cut leaves of unsynced writes.
+    /// losses, and which unsynced writes survive a power cut.
     #[track_caller]
     pub fn with_settings(
         nodes: u64,
@@ -99,10 +107,12 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         for id in 1..=nodes {
             cluster.restart(id);
         }
+
         cluster.drive("the cluster to form", |cluster| {
-            let mut all = cluster.host.nodes.iter();
-            all.all(|node| node.raft().is_some_and(Machine::is_voter))
-                && cluster.handles.values().all(|it| it.status().is_ready())
+            let mut nodes = cluster.host.nodes.iter();
+            let mut handles = cluster.handles.values();
+            nodes.all(|node| node.raft().is_some_and(Machine::is_voter))
+                && handles.all(|handle| handle.status().is_ready())
         });
         cluster
     }
@@ -121,6 +131,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         if let Err(error) = check_size(size).and_then(|()| settings.check()) {
             panic!("{error}");
         }
+
         let mut host = Host {
             nodes: Vec::new(),
             network: Network::new(seed),
@@ -140,7 +151,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     }
 
     /// The handle of a running node. It belongs to this start of the node, so get a new one after a
-    /// restart. Any text is an address here.
+    /// restart. It accepts any text as a node's address.
     #[must_use]
     #[track_caller]
     pub fn handle(&self, id: u64) -> Handle<S> {
@@ -151,7 +162,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         }
     }
 
-    /// The ids of the nodes that run.
+    /// The ids of the running nodes.
     #[must_use]
     pub fn running(&self) -> Vec<u64> {
         let running = self.host.nodes.iter().filter(|node| node.is_running());
@@ -165,7 +176,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.node(id).stop.clone()
     }
 
-    /// The node's data directory, to fill it up or to let one of its operations fail.
+    /// The node's data directory, through which a test can fill the disk or inject an I/O error.
     #[must_use]
     #[track_caller]
     pub fn directory(&self, id: u64) -> SimulatedDirectory {
@@ -183,13 +194,17 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     /// but no timer or socket of a real runtime.
     #[track_caller]
     pub fn block_on<F: IntoFuture>(&mut self, future: F) -> F::Output {
-        let (mut future, until) = (pin!(future.into_future()), self.after(self.time_limit));
+        let mut future = pin!(future.into_future());
+        let until = self.after(self.time_limit);
         let waker = Waker::from(Arc::clone(&self.woken));
         loop {
+            // Cleared before the poll, so that a wake-up during the poll is not lost.
             self.woken.0.store(false, Ordering::Relaxed);
             if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return output;
             }
+
+            // Step at least once, so that time passes even for a future that always wakes itself.
             loop {
                 if !self.host.step(until) {
                     self.give_up("the future, which may only await calls of this cluster");
@@ -208,7 +223,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         while self.host.step(until) {}
     }
 
-    /// Runs the cluster until the condition holds, which is looked at after each event.
+    /// Runs the cluster until the condition holds. It is checked after each event.
     #[track_caller]
     pub fn run_until(&mut self, condition: impl FnMut(&Self) -> bool) {
         self.drive("the condition of `run_until`", condition);
@@ -226,12 +241,13 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         leader.map_or(0, NodeId::value)
     }
 
-    /// Cuts the node's power. What it had not synced is lost, kept or torn, and its calls fail. A
+    /// Cuts the node's power. Its unsynced writes are lost, kept or torn, and its calls fail. A
     /// state with storage of its own is only dropped. For a graceful stop use [`Handle::shutdown`].
     #[doc(alias = "crash")]
     #[track_caller]
     pub fn kill(&mut self, id: u64) {
-        let (position, seed) = (self.position(id), self.host.network.random.next());
+        let position = self.position(id);
+        let seed = self.host.network.random.next();
         self.host.nodes[position].cut_power(seed);
     }
 
@@ -253,17 +269,26 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         if self.node(id).is_running() {
             self.kill(id);
         }
-        let (all, joins) = (self.host.nodes.iter().map(|it| it.id), self.node(id).joins);
-        let seeds = all.filter(|seed| match joins {
-            true => seed.value() != id,
-            false => (1..=self.initial).contains(&seed.value()),
+
+        // A node that is missing from its own list joins. Any other gets the bootstrap list.
+        let all = self.host.nodes.iter().map(|node| node.id);
+        let joins = self.node(id).joins;
+        let seeds = all.filter(|seed| {
+            if joins {
+                seed.value() != id
+            } else {
+                (1..=self.initial).contains(&seed.value())
+            }
         });
         let listed = seeds.map(|seed| (seed, format!("node-{seed}"))).collect();
-        let (settings, state) = (self.settings.clone(), (self.make)(id));
+
+        let settings = self.settings.clone();
+        let state = (self.make)(id);
         self.launch(id, &settings, listed, Begin::Seeds, state)
             .map(drop)
     }
 
+    /// Starts a node that is down, and records its new handle.
     fn launch<T: StateMachine>(
         &mut self,
         id: u64,
@@ -333,8 +358,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.host.network.cuts.clear();
     }
 
-    /// Each frame takes a time from this range, so frames can overtake each other. By default all
-    /// take 100 µs. Disks and `apply` take no time.
+    /// Gives each frame a random latency from this range, so frames can overtake each other. By
+    /// default all take 100 µs. Disks and `apply` take no time.
     #[track_caller]
     pub fn set_latency(&mut self, min: Duration, max: Duration) {
         assert!(min <= max, "the latency's `min` is above its `max`");
@@ -348,7 +373,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.host.network.loss = share;
     }
 
-    /// After how much virtual time one wait panics: an hour by default.
+    /// Sets the virtual time after which a single wait panics. The default is an hour.
     pub const fn set_time_limit(&mut self, limit: Duration) {
         self.time_limit = limit;
     }
@@ -363,8 +388,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.assert_converged_by(S::clone);
     }
 
-    /// Like [`assert_converged`](Self::assert_converged), and compares what `view` returns, such as
-    /// all rows of a database. Returns that value.
+    /// Like [`assert_converged`](Self::assert_converged), but compares the results of `view`, such
+    /// as all rows of a database. Returns their common value.
     #[track_caller]
     pub fn assert_converged_by<V: PartialEq + Debug + Send + 'static>(
         &mut self,
@@ -380,6 +405,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
                 self.give_up("all running members to catch up");
             }
         };
+
         let (first, expected) = views.next().expect("the leader is a member");
         if let Some((other, found)) = views.find(|(_, found)| *found != expected) {
             let contrast = contrast(&expected, &found);
@@ -388,46 +414,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         expected
     }
 
-    /// What the running members hold, if the log has stood still and all of them have it.
-    fn views<V: Send + 'static>(
-        &mut self,
-        view: &(impl Fn(&S) -> V + Clone + Send + 'static),
-    ) -> Option<Vec<(u64, V)>> {
-        let leader = self.current_leader()?;
-        let (last, mut views) = (leader.last(), Vec::new());
-        let mut members = self.running();
-        members.retain(|id| leader.members().any(|it| it.identity.node.value() == *id));
-        for id in members {
-            let node = self.node(id);
-            node.raft().filter(|raft| raft.delivered() == last.index)?;
-            let seen = self.block_on(self.handle(id).read_local(view.clone()));
-            match seen {
-                Ok(seen) => views.push((id, seen)),
-                Err(error) if error.is_temporary() => return None,
-                Err(error) => panic!("the state of node {id} cannot be read: {error}"),
-            }
-        }
-        (self.current_leader()?.last() == last && !views.is_empty()).then_some(views)
-    }
-
-    fn current_leader(&self) -> Option<&Machine> {
-        let (nodes, network) = (&self.host.nodes, &self.host.network);
-        let rafts = || nodes.iter().filter_map(Node::raft);
-        rafts().filter(|it| it.is_established()).find(|leader| {
-            let id = leader.identity().node;
-            let follows = |raft: &Machine| {
-                let node = raft.identity().node;
-                (raft.term(), raft.leader()) == (leader.term(), Some(id))
-                    && network.connects(id, node)
-                    && network.connects(node, id)
-            };
-            let voters = || leader.members().filter(|it| it.standing.is_in_incoming());
-            let following = voters()
-                .filter(|it| rafts().any(|raft| raft.identity() == it.identity && follows(raft)));
-            2 * following.count() > voters().count()
-        })
-    }
-
+    /// Steps until `is_done` holds. `what` names the condition in the panic at the time limit.
     #[track_caller]
     fn drive(&mut self, what: &str, mut is_done: impl FnMut(&Self) -> bool) {
         let until = self.after(self.time_limit);
@@ -444,13 +431,16 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         panic!("waited in vain for {what}, for {limit:?} of virtual time\n{self:?}")
     }
 
+    /// The virtual time, in microseconds, at which `duration` will have passed.
     fn after(&self, duration: Duration) -> u64 {
         self.host.network.now.saturating_add(micros(duration))
     }
 
+    /// The node's index in `host.nodes`.
     #[track_caller]
     fn position(&self, id: u64) -> usize {
-        match self.host.nodes.iter().position(|it| it.id.value() == id) {
+        let mut nodes = self.host.nodes.iter();
+        match nodes.position(|node| node.id.value() == id) {
             Some(position) => position,
             None => panic!("there is no node {id}; `join({id})` starts a new one\n{self:?}"),
         }
@@ -465,31 +455,5 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
 impl<S, P> Drop for Cluster<S, P> {
     fn drop(&mut self) {
         CLUSTERS.set(CLUSTERS.get() - 1);
-    }
-}
-
-/// One line for each node.
-impl<S: StateMachine, P: Server> Debug for Cluster<S, P> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the cluster after {:?}:", self.elapsed())?;
-        for node in &self.host.nodes {
-            write!(f, "\n  node {}: ", node.id)?;
-            let status = self.handles.get(&node.id.value()).map(Handle::status);
-            match (&node.stop, status) {
-                (Some(stop), _) => write!(f, "stopped: {stop}")?,
-                (None, None) => f.write_str("not started")?,
-                (None, Some(it)) => {
-                    let (applied, last) = (it.applied_index, it.last_index);
-                    write!(f, "{:?} in term {}, ", it.role, it.term)?;
-                    write!(f, "has applied {applied} of {last} entries")?;
-                    it.waiting.map_or(Ok(()), |why| write!(f, "; {why}"))?;
-                }
-            }
-        }
-        for side in &self.host.network.partitions {
-            let ids: Vec<u64> = side.iter().map(|id| id.value()).collect();
-            write!(f, "\n  the nodes {ids:?} are cut off from the others")?;
-        }
-        Ok(())
     }
 }

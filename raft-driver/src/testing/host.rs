@@ -1,4 +1,9 @@
-//! Runs replicas in one thread, on virtual time. It does for them what `server::runtime` does.
+//! The event loop of a simulated cluster, in place of the threads and sockets of `server::runtime`.
+//!
+//! A `Host` owns all nodes and the network. Each step advances virtual time to the next event,
+//! delivers the frames that have arrived, and gives a turn to each node that is due. In its turn a
+//! replica handles its mail, sends frames and issues jobs, such as a journal write. The jobs run on
+//! this thread too: at once, or after a simulated delay.
 
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -25,12 +30,13 @@ use crate::server::{Handle, Settings, StateMachine, Stop};
 
 /// The wall clock when a cluster begins: 2024-01-01 00:00:00 UTC.
 pub(super) const WALL_CLOCK_START: Duration = Duration::from_secs(1_704_067_200);
-/// A replica that asks this often in a row to be served at once would keep a real CPU busy.
+/// A replica whose timeout is already due after this many turns in a row is in a busy loop.
 pub(super) const SPINS_MAX: u32 = 10_000;
 
-/// How long each kind of job takes at least, in microseconds.
+/// The minimum duration of each kind of job, in microseconds.
 type JobDelays = [u64; Job::KINDS.len()];
 
+/// A handle for a simulated replica, which has no thread and accepts any text as an address.
 pub(super) fn handle_of<S: StateMachine>(shared: &Arc<Shared>, settings: &Settings) -> Handle<S> {
     let running = Running {
         shared: Arc::clone(shared),
@@ -41,64 +47,81 @@ pub(super) fn handle_of<S: StateMachine>(shared: &Arc<Shared>, settings: &Settin
     Handle::new(running, settings)
 }
 
-/// A job that was given out, and is not back yet.
-struct Away {
+/// A delayed job whose result has not reached the replica yet.
+///
+/// It waits twice, before it runs and before its result is delivered, so a power cut can come on
+/// either side of its effect.
+struct PendingJob {
     job: Job,
-    since: u64,
+    issued_at: u64,
+    /// When the job runs, or, once it has run, when its result is delivered.
     due: u64,
     has_run: bool,
 }
 
-/// A node from one start until it stops. Times are those of the network.
+/// A node from one start until it stops. Times are in microseconds, on the network's clock.
 struct Process {
     replica: Replica,
     shared: Arc<Shared>,
+    /// Set by the waker of `shared` when mail arrives, such as a call from a handle.
     has_mail: Arc<AtomicBool>,
+    /// A buffer for the collected mail. It is empty between turns.
     mail: Vec<Mail>,
-    away: Vec<Away>,
-    began: u64,
+    pending_jobs: Vec<PendingJob>,
+    started_at: u64,
     /// When it needs its next turn.
     due: u64,
+    /// The number of turns in a row after which the replica's timeout was already due.
     spins: u32,
 }
 
 impl Process {
+    /// Converts network time to the replica's own clock, which is zero at its start.
     fn clock(&self, now: u64) -> Instant {
-        Instant::from_micros(now - self.began)
+        Instant::from_micros(now - self.started_at)
     }
 
+    /// Lets the replica handle its mail, timeouts and finished jobs, and schedules its next turn.
     fn turn(&mut self, network: &mut Network, delays: &JobDelays) -> Result<(), Stop> {
         let now = self.clock(network.now);
         if self.has_mail.swap(false, Ordering::Relaxed) {
             self.shared.collect(&mut self.mail);
+            // New mail calls the waker only while the mailbox is marked as asleep.
             self.has_mail
                 .fetch_or(!self.shared.fall_asleep(), Ordering::Relaxed);
-            // Every call has to reach the replica, which ends it.
-            let handled = (self.mail.drain(..)).map(|mail| self.replica.handle_mail(now, mail));
+            // `fold` goes on after an error: each call must reach the replica, which completes it.
+            let handled = self
+                .mail
+                .drain(..)
+                .map(|mail| self.replica.handle_mail(now, mail));
             handled.fold(Ok(()), Result::and)?;
         }
         self.advance_jobs(network)?;
         network.is_congested = network.random.happens(network.chaos.congestion);
-        let mut has_news = true;
-        while mem::take(&mut has_news) {
+
+        // A job without a delay completes within this turn, and its result may cause more work.
+        let mut needs_serving = true;
+        while mem::take(&mut needs_serving) {
             self.replica.serve(now, network)?;
             while let Some(mut job) = self.replica.poll_job() {
                 let delay = delays[job.kind()];
                 if delay == 0 && network.chaos.job_delay_max.is_zero() {
                     job.run();
                     self.replica.handle_mail(now, Mail::Done(job))?;
-                    has_news = true;
+                    needs_serving = true;
                 } else {
-                    self.away.push(Away {
+                    self.pending_jobs.push(PendingJob {
                         job,
-                        since: network.now,
+                        issued_at: network.now,
                         due: job_due(network).saturating_add(delay),
                         has_run: false,
                     });
                 }
             }
         }
-        let timeout = (self.replica.poll_timeout().as_micros()).saturating_add(self.began);
+
+        let timeout = self.replica.poll_timeout().as_micros();
+        let timeout = timeout.saturating_add(self.started_at);
         self.spins = (self.spins + 1) * u32::from(timeout <= network.now);
         assert!(
             self.spins < SPINS_MAX,
@@ -106,34 +129,41 @@ impl Process {
             network.sender,
             self.shared.status()
         );
-        let jobs = self.away.iter().map(|away| away.due);
+        // The next turn is at least a microsecond later, so that virtual time always advances.
+        let jobs = self.pending_jobs.iter().map(|pending| pending.due);
         self.due = jobs.fold(timeout, u64::min).max(network.now + 1);
         Ok(())
     }
 
-    /// Runs the jobs whose time has come, and gives back those that ran earlier.
+    /// Advances each job that is due by one stage: runs it, or delivers its result to the replica.
     fn advance_jobs(&mut self, network: &mut Network) -> Result<(), Stop> {
-        while let Some(position) = self.away.iter().position(|away| away.due <= network.now) {
-            let mut away = self.away.swap_remove(position);
-            if mem::replace(&mut away.has_run, true) {
-                away.job.took = Duration::from_micros(network.now - away.since);
+        while let Some(position) = self
+            .pending_jobs
+            .iter()
+            .position(|pending| pending.due <= network.now)
+        {
+            let mut pending = self.pending_jobs.swap_remove(position);
+            if mem::replace(&mut pending.has_run, true) {
+                pending.job.took = Duration::from_micros(network.now - pending.issued_at);
                 let now = self.clock(network.now);
-                self.replica.handle_mail(now, Mail::Done(away.job))?;
+                self.replica.handle_mail(now, Mail::Done(pending.job))?;
             } else {
-                away.job.run();
-                away.due = job_due(network);
-                self.away.push(away);
+                pending.job.run();
+                pending.due = job_due(network);
+                self.pending_jobs.push(pending);
             }
         }
         Ok(())
     }
 }
 
+/// The time after a random delay of at most `Chaos::job_delay_max`.
 fn job_due(network: &mut Network) -> u64 {
     let delay = network.random.skewed(micros(network.chaos.job_delay_max));
     network.now.saturating_add(delay)
 }
 
+/// A simulated machine. Its directory outlives the processes that run on it.
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) directory: SimulatedDirectory,
@@ -142,7 +172,8 @@ pub(super) struct Node {
     job_delays: JobDelays,
     /// Why its last process has ended, unless one runs.
     pub(super) stop: Option<Stop>,
-    /// A real node leaves a file that keeps it from starting again.
+    /// It has stopped because it lost acknowledged entries. This flag stands in for the file that
+    /// keeps a real node from starting again after that.
     has_amnesia: bool,
     process: Option<Box<Process>>,
 }
@@ -156,16 +187,17 @@ impl Node {
         self.process.is_some()
     }
 
-    /// A job that has hung, with an endless delay, goes on after the new one.
+    /// Sets the delay of one kind of job. Jobs that hang under an endless delay resume after the
+    /// new delay.
     pub(super) fn delay_jobs(&mut self, kind: usize, delay: u64, now: u64) {
         self.job_delays[kind] = delay;
         let Some(process) = &mut self.process else {
             return;
         };
-        for away in &mut process.away {
-            if away.job.kind() == kind && away.due == u64::MAX {
-                away.due = now.saturating_add(delay);
-                process.due = process.due.min(away.due);
+        for pending in &mut process.pending_jobs {
+            if pending.job.kind() == kind && pending.due == u64::MAX {
+                pending.due = now.saturating_add(delay);
+                process.due = process.due.min(pending.due);
             }
         }
     }
@@ -177,6 +209,7 @@ impl Node {
         }
     }
 
+    /// Ends the node's process, if it runs, and fails its open calls.
     fn end(&mut self, stop: Stop) {
         let Some(mut process) = self.process.take() else {
             return;
@@ -185,28 +218,33 @@ impl Node {
         let Process {
             replica,
             shared,
-            away,
+            pending_jobs,
             ..
         } = *process;
+
+        // An orderly stop finishes the pending jobs and closes the journal. Any other is a crash.
         if matches!(stop, Stop::Shutdown | Stop::Removed) {
-            let jobs = away.into_iter().map(|mut away| {
-                if !away.has_run {
-                    away.job.run();
+            let jobs = pending_jobs.into_iter().map(|mut pending| {
+                if !pending.has_run {
+                    pending.job.run();
                 }
-                away.job
+                pending.job
             });
             if let Err(error) = replica.close_journal(jobs) {
                 tracing::warn!("the journal was not closed: {error}");
             }
         } else {
-            drop((replica, away));
+            drop((replica, pending_jobs));
         }
+
         shared.finish();
         self.has_amnesia |= stop == Stop::Amnesia;
         self.stop = Some(stop);
     }
 
+    /// Crashes the node. `seed` decides which unsynced writes survive.
     pub(super) fn cut_power(&mut self, seed: u64) {
+        // The disk fails first, so that nothing is synced while the replica is torn down.
         self.directory.inject(0, Fault::PowerCut);
         let why = "the test has cut its power".into();
         self.end(Stop::Storage(ErrorKind::Other, why));
@@ -215,9 +253,11 @@ impl Node {
 
     pub(super) fn wipe(&mut self) {
         self.cut_power(0);
-        (self.directory, self.has_amnesia) = (SimulatedDirectory::new(), false);
+        self.directory = SimulatedDirectory::new();
+        self.has_amnesia = false;
     }
 
+    /// Opens a replica from the node's directory. It gets its first turn in the next step.
     pub(super) fn start(
         &mut self,
         engine: Engine,
@@ -227,22 +267,26 @@ impl Node {
         if self.has_amnesia {
             return Err(Stop::Amnesia.into());
         }
+
         let storage = Storage::new(self.directory.clone());
         let found = Found::read(engine, &storage, &parts.settings)?;
         let mut replica = Replica::open(parts, &storage, found, network.random.next())?;
         let wall = WALL_CLOCK_START + Duration::from_micros(network.now);
         replica.set_wall_clock(Instant::ZERO, SystemTime::UNIX_EPOCH + wall);
-        let (shared, has_mail) = (replica.shared(), Arc::new(AtomicBool::new(true)));
+
+        let shared = replica.shared();
+        let has_mail = Arc::new(AtomicBool::new(true));
         let flag = Arc::clone(&has_mail);
         shared.set_waker(Arc::new(move || flag.store(true, Ordering::Relaxed)));
+
         self.stop = None;
         self.process = Some(Box::new(Process {
             replica,
             shared: Arc::clone(&shared),
             has_mail,
             mail: Vec::new(),
-            away: Vec::new(),
-            began: network.now,
+            pending_jobs: Vec::new(),
+            started_at: network.now,
             due: network.now,
             spins: 0,
         }));
@@ -257,12 +301,14 @@ impl Drop for Node {
     }
 }
 
+/// All nodes of a cluster, and the network between them.
 pub(super) struct Host {
     pub(super) nodes: Vec<Node>,
     pub(super) network: Network,
 }
 
 impl Host {
+    /// Adds a node that is down and has an empty directory.
     pub(super) fn add(&mut self, id: NodeId) {
         self.nodes.push(Node {
             id,
@@ -275,12 +321,16 @@ impl Host {
         });
     }
 
-    /// Goes to the next moment at which something happens, and lets it happen. If that is after
-    /// `until`, it goes there instead, and returns `false`.
+    /// Advances virtual time to the next event, and handles all that is due then. If there is no
+    /// event up to `until`, it advances to `until` and returns `false`.
     pub(super) fn step(&mut self, until: u64) -> bool {
         let network = &mut self.network;
         let mut next = network.next_arrival().min(network.next_contact);
-        for process in self.nodes.iter_mut().filter_map(|it| it.process.as_mut()) {
+        for process in self
+            .nodes
+            .iter_mut()
+            .filter_map(|node| node.process.as_mut())
+        {
             if process.has_mail.load(Ordering::Relaxed) {
                 process.due = network.now;
             }
@@ -290,6 +340,8 @@ impl Host {
         if next > until || next == u64::MAX {
             return false;
         }
+
+        // Tell both ends of each long transfer that it advances, as the TCP transport does.
         for (from, to) in network.poll_contacts() {
             let ends = [(to, from, Contact::Sending), (from, to, Contact::Receiving)];
             for (id, peer, contact) in ends {
@@ -301,20 +353,28 @@ impl Host {
                 }
             }
         }
+
+        // A frame for a node that is down is lost.
         while let Some(frame) = network.poll() {
             if let Some(node) = self.nodes.iter_mut().find(|node| node.id == frame.to)
                 && let Some(process) = &mut node.process
             {
-                (network.sender, process.due) = (node.id, network.now);
-                let (now, replica) = (process.clock(network.now), &mut process.replica);
+                // The replica may reply at once, so the network has to know who is sending.
+                network.sender = node.id;
+                process.due = network.now;
+                let now = process.clock(network.now);
+                let replica = &mut process.replica;
                 if let Err(stop) = replica.handle_frame(now, frame.from, &frame.bytes, network) {
                     node.end(stop);
                 }
             }
             network.recycle(frame);
         }
+
         for node in &mut self.nodes {
-            if let Some(process) = node.process.as_mut().filter(|it| it.due <= network.now) {
+            if let Some(process) = &mut node.process
+                && process.due <= network.now
+            {
                 network.sender = node.id;
                 if let Err(stop) = process.turn(network, &node.job_delays) {
                     node.end(stop);

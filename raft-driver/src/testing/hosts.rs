@@ -1,15 +1,20 @@
-//! Hosts of many groups in one thread, on virtual time. It does for them what `server::host::runtime`
-//! does.
+//! Simulated hosts of many groups, in place of the threads and sockets of `server::host::runtime`.
+//!
+//! All hosts run in one thread, on virtual time. Each step advances time to the next event,
+//! delivers the frames that have arrived, and gives a turn to each host that is due. The tasks that
+//! a host issues for its worker threads run on this thread too, after a simulated delay.
+
+mod probes;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::future::IntoFuture;
 use std::io::{self, ErrorKind};
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
-use std::{fmt, mem};
 
 use clocks::Instant;
 use node_io::peer::Contact;
@@ -18,7 +23,7 @@ use quorum::NodeId;
 
 use super::cluster::CLUSTERS;
 use super::host::{SPINS_MAX, WALL_CLOCK_START};
-use super::network::{Chaos, Network, micros};
+use super::network::{Network, micros};
 use crate::server::Stop;
 use crate::server::host::node::Node;
 use crate::server::host::task::{Lane, Task};
@@ -29,80 +34,110 @@ use crate::server::storage::Storage;
 /// A wait that takes longer is a mistake in the test.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 
-/// A host from one start until it stops. Times are those of the network.
+/// A host from one start until it stops. Times are in microseconds, on the network's clock.
 struct Process {
     node: Node,
     host: Host,
-    /// The tasks that are not back yet, by when they are due and by their number.
-    away: BTreeMap<(u64, u64), (Task, bool)>,
-    tasks: u64,
-    /// The replicas whose states hang, and the tasks that wait for them.
-    hung: (BTreeSet<u32>, Vec<Task>),
-    began: u64,
+    /// The tasks whose results have not reached the node yet, keyed by due time and task number.
+    /// The flag says that the task has run, and only the delivery of its result is left.
+    pending: BTreeMap<(u64, u64), (Task, bool)>,
+    /// The number of the task that was scheduled last.
+    task_number: u64,
+    /// The replicas whose state machines hang.
+    hung_replicas: BTreeSet<u32>,
+    /// The tasks that are held back for those replicas.
+    hung_tasks: Vec<Task>,
+    started_at: u64,
+    /// When it needs its next turn.
     due: u64,
-    /// When its last turn has ended.
+    /// When its last turn ends. On a slow host that can be ahead of the network's clock.
     busy_until: u64,
+    /// The number of turns in a row after which the node's timeout was already due.
     spins: u32,
 }
 
 impl Process {
+    /// Converts network time to the host's own clock, which is zero at its start. It must not run
+    /// backwards after a slow turn.
     fn clock(&self, now: u64) -> Instant {
-        Instant::from_micros(now.max(self.busy_until) - self.began)
+        Instant::from_micros(now.max(self.busy_until) - self.started_at)
     }
 
-    fn give_out(&mut self, task: Task, has_run: bool, network: &mut Network) {
+    /// Schedules a task to run after a random delay, or to deliver its result if it has run.
+    fn schedule(&mut self, task: Task, has_run: bool, network: &mut Network) {
         let delay = network.random.skewed(micros(network.chaos.job_delay_max));
-        self.tasks += 1;
-        (self.away).insert((network.now + delay, self.tasks), (task, has_run));
+        self.task_number += 1;
+        let key = (network.now + delay, self.task_number);
+        self.pending.insert(key, (task, has_run));
     }
 
-    fn turn(&mut self, network: &mut Network, step: u64) -> Result<(), Stop> {
+    /// Lets the node handle its mail, timeouts and finished tasks, and schedules its next turn.
+    /// `clock_step` microseconds pass whenever the node reads its clock.
+    fn turn(&mut self, network: &mut Network, clock_step: u64) -> Result<(), Stop> {
+        // A task waits before it runs and again before its result arrives.
         while let Some(first) = self
-            .away
+            .pending
             .first_entry()
-            .filter(|it| it.key().0 <= network.now)
+            .filter(|entry| entry.key().0 <= network.now)
         {
             match first.remove() {
                 (task, true) => self.node.board().post_done(task),
-                (task, false) => self.give_out(task.run(), true, network),
+                (task, false) => self.schedule(task.run(), true, network),
             }
         }
+
         let now = Cell::new(network.now);
         network.is_congested = network.random.happens(network.chaos.congestion);
         self.node.collect();
-        let clock = || Instant::from_micros(now.replace(now.get() + step) - self.began);
+        let clock = || Instant::from_micros(now.replace(now.get() + clock_step) - self.started_at);
         self.node.serve(&clock, network)?;
         self.busy_until = now.get();
+
         while let Some(task) = self.node.poll_task() {
-            let is_hung = task.seat().is_some_and(|it| self.hung.0.contains(&it));
-            match is_hung && matches!(task.lane(), Lane::Apply | Lane::Open) {
-                true => self.hung.1.push(task),
-                false => self.give_out(task, false, network),
+            let is_hung = task
+                .seat()
+                .is_some_and(|replica| self.hung_replicas.contains(&replica));
+            if is_hung && matches!(task.lane(), Lane::Apply | Lane::Open) {
+                self.hung_tasks.push(task);
+            } else {
+                self.schedule(task, false, network);
             }
         }
-        let timeout = (self.node.poll_timeout().as_micros()).saturating_add(self.began);
-        self.spins = (self.spins + 1) * u32::from(timeout <= network.now && step == 0);
+
+        let timeout = self.node.poll_timeout().as_micros();
+        let timeout = timeout.saturating_add(self.started_at);
+        // A host that is slowed down may always have work left, which is no busy loop.
+        self.spins = (self.spins + 1) * u32::from(timeout <= network.now && clock_step == 0);
         assert!(self.spins < SPINS_MAX, "{:?} never waits", self.host);
-        let task = self.away.first_key_value().map_or(u64::MAX, |it| it.0.0);
-        self.due = timeout.min(task).max(network.now + 1);
+
+        // The next turn is at least a microsecond later, so that virtual time always advances.
+        let task_due = self
+            .pending
+            .first_key_value()
+            .map_or(u64::MAX, |(key, _)| key.0);
+        self.due = timeout.min(task_due).max(network.now + 1);
         Ok(())
     }
 
+    /// Halts the node, and completes the pending tasks before it finishes.
     fn end(mut self, stop: &Stop) {
         let life = Arc::clone(&self.node.board().life);
         self.node.halt(stop);
-        for (task, has_run) in self.away.into_values() {
-            (self.node.board()).post_done(if has_run { task } else { task.run() });
+        for (task, has_run) in self.pending.into_values() {
+            let task = if has_run { task } else { task.run() };
+            self.node.board().post_done(task);
         }
         self.node.finish();
         life.finish();
     }
 }
 
+/// A simulated machine. Its directory outlives the processes that run on it.
 #[derive(Default)]
 struct Machine {
     directory: SimulatedDirectory,
     process: Option<Box<Process>>,
+    /// Why its last process has ended, unless one runs.
     stop: Option<Stop>,
 }
 
@@ -115,21 +150,24 @@ impl Machine {
     }
 }
 
-/// [Hosts of many groups](crate::server::host) in one thread, with virtual time, a simulated network
-/// and simulated disks. It is driven like a [`Cluster`](super::Cluster), and panics in the same cases.
+/// [Hosts of many groups](crate::server::host) in one thread, with virtual time, a simulated
+/// network and simulated disks. It is driven like a [`Cluster`](super::Cluster), and panics in the
+/// same cases.
 pub struct Hosts {
     machines: BTreeMap<u64, Machine>,
     network: Network,
     make: Box<dyn Fn(u64) -> Builder>,
-    /// The hosts from 1 to this one bootstrap, and all others join.
+    /// The hosts `1..=initial` bootstrap, and all others join.
     initial: u64,
     /// The microseconds that pass on a host whenever it reads its clock.
-    steps: BTreeMap<u64, u64>,
+    clock_steps: BTreeMap<u64, u64>,
 }
 
 impl Hosts {
-    /// Starts the hosts 1 to `hosts`, and runs until all are ready. `make` describes a host at each of
-    /// its starts; its directory and its addresses are not used. The seed decides all that is random.
+    /// Starts the hosts 1 to `hosts`, and runs until all are ready.
+    ///
+    /// `make` returns a host's builder at each of its starts. The builder's directory and addresses
+    /// are not used. The seed decides every random choice.
     #[track_caller]
     pub fn new(hosts: u64, seed: u64, make: impl Fn(u64) -> Builder + 'static) -> Self {
         CLUSTERS.set(CLUSTERS.get() + 1);
@@ -138,7 +176,7 @@ impl Hosts {
             network: Network::new(seed),
             make: Box::new(make),
             initial: hosts,
-            steps: BTreeMap::new(),
+            clock_steps: BTreeMap::new(),
         };
         (1..=hosts).for_each(|id| all.restart(id));
         all.run_until(|all| (1..=hosts).all(|id| all.host(id).status().is_ready()));
@@ -149,17 +187,21 @@ impl Hosts {
     #[must_use]
     #[track_caller]
     pub fn host(&self, id: u64) -> Host {
-        match self.machines.get(&id).and_then(|it| it.process.as_ref()) {
+        let machine = self.machines.get(&id);
+        match machine.and_then(|machine| machine.process.as_ref()) {
             Some(process) => process.host.clone(),
             None => panic!("host {id} is not running; call `restart({id})` first\n{self:?}"),
         }
     }
 
-    /// The ids of the hosts that run.
+    /// The ids of the running hosts.
     #[must_use]
     pub fn running(&self) -> Vec<u64> {
-        let running = self.machines.iter().filter(|(_, it)| it.process.is_some());
-        running.map(|(id, _)| *id).collect()
+        self.machines
+            .iter()
+            .filter(|(_, machine)| machine.process.is_some())
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// Why this host has stopped, or `None` while it runs.
@@ -168,7 +210,7 @@ impl Hosts {
         self.machines.get(&id)?.stop.clone()
     }
 
-    /// The host's data directory, to fill it up or to let one of its operations fail.
+    /// The host's data directory, through which a test can fill the disk or inject an I/O error.
     #[must_use]
     #[track_caller]
     pub fn directory(&self, id: u64) -> SimulatedDirectory {
@@ -181,16 +223,17 @@ impl Hosts {
         Duration::from_micros(self.network.now)
     }
 
-    /// Runs the hosts until the future ends. It may await only calls of these hosts and their groups.
+    /// Runs the hosts until the future ends. It may await only calls of these hosts and their
+    /// groups.
     #[track_caller]
     pub fn block_on<F: IntoFuture>(&mut self, future: F) -> F::Output {
-        let (mut future, mut output) = (pin!(future.into_future()), None);
+        let mut future = pin!(future.into_future());
+        let mut output = None;
         self.run_until(|_| {
-            if let Poll::Ready(it) = future
-                .as_mut()
-                .poll(&mut Context::from_waker(Waker::noop()))
-            {
-                output = Some(it);
+            // The future is polled after every event, so it needs no waker.
+            let mut context = Context::from_waker(Waker::noop());
+            if let Poll::Ready(value) = future.as_mut().poll(&mut context) {
+                output = Some(value);
             }
             output.is_some()
         });
@@ -203,7 +246,7 @@ impl Hosts {
         while self.step(until) {}
     }
 
-    /// Runs the hosts until the condition holds, which is looked at after each event.
+    /// Runs the hosts until the condition holds. It is checked after each event.
     #[track_caller]
     pub fn run_until(&mut self, mut condition: impl FnMut(&Self) -> bool) {
         let until = self.network.now + micros(TIME_LIMIT);
@@ -212,9 +255,10 @@ impl Hosts {
         }
     }
 
-    /// Cuts the host's power. What it had not synced is lost, kept or torn, and its calls fail.
+    /// Cuts the host's power. Its unsynced writes are lost, kept or torn, and its calls fail.
     pub fn kill(&mut self, id: u64) {
         let machine = self.machines.entry(id).or_default();
+        // The disk fails first, so that the tasks that `end` completes can sync nothing.
         machine.directory.inject(0, Fault::PowerCut);
         let why = "the test has cut its power".into();
         machine.end(Stop::Storage(ErrorKind::Other, why));
@@ -251,31 +295,38 @@ impl Hosts {
         if self.running().contains(&id) {
             self.kill(id);
         }
-        let seeds = self.machines.keys().filter(|seed| match id > self.initial {
-            true => **seed != id,
-            false => **seed <= self.initial,
+
+        // A host that is missing from its own list joins. Any other gets the bootstrap list.
+        let seeds = self.machines.keys().filter(|seed| {
+            if id > self.initial {
+                **seed != id
+            } else {
+                **seed <= self.initial
+            }
         });
-        let listed = seeds.map(|it| (NodeId::new(*it), format!("host-{it}:1")));
+        let listed = seeds.map(|seed| (NodeId::new(*seed), format!("host-{seed}:1")));
         let setup = Arc::new((self.make)(id).into_setup(listed.collect())?);
         assert_eq!(setup.id.value(), id, "`make` must use the id that it gets");
-        let (machine, began) = (self.machines.entry(id).or_default(), self.network.now);
-        let (storage, seed) = (
-            Storage::new(machine.directory.clone()),
-            self.network.random.next(),
-        );
+
+        let machine = self.machines.entry(id).or_default();
+        let started_at = self.network.now;
+        let storage = Storage::new(machine.directory.clone());
+        let seed = self.network.random.next();
         let mut node = Node::open(Arc::clone(&setup), storage, seed)?;
-        let wall = SystemTime::UNIX_EPOCH + WALL_CLOCK_START + Duration::from_micros(began);
+        let wall = SystemTime::UNIX_EPOCH + WALL_CLOCK_START + Duration::from_micros(started_at);
         node.set_wall_clock(Instant::ZERO, wall);
+
         machine.stop = None;
         machine.process = Some(Box::new(Process {
             host: Host::new(setup, Arc::clone(node.board()), None),
             node,
-            away: BTreeMap::new(),
-            tasks: 0,
-            hung: Default::default(),
-            began,
-            due: began,
-            busy_until: began,
+            pending: BTreeMap::new(),
+            task_number: 0,
+            hung_replicas: BTreeSet::new(),
+            hung_tasks: Vec::new(),
+            started_at,
+            due: started_at,
+            busy_until: started_at,
             spins: 0,
         }));
         Ok(())
@@ -292,16 +343,17 @@ impl Hosts {
         self.network.partitions.clear();
     }
 
-    /// Goes to the next moment at which something happens, and lets it happen. If that is after
-    /// `until`, it goes there instead, and returns `false`.
+    /// Advances virtual time to the next event, and handles all that is due then. If there is no
+    /// event up to `until`, it advances to `until` and returns `false`.
     fn step(&mut self, until: u64) -> bool {
         let network = &mut self.network;
         let mut next = network.next_arrival().min(network.next_contact);
         for process in self
             .machines
             .values_mut()
-            .filter_map(|it| it.process.as_mut())
+            .filter_map(|machine| machine.process.as_mut())
         {
+            // A host with mail is due at once, but not before its last turn has ended.
             if !process.node.board().fall_asleep() {
                 process.due = network.now;
             }
@@ -312,31 +364,41 @@ impl Hosts {
         if next > until {
             return false;
         }
+
+        // Tell both ends of each long transfer that it advances, as the TCP transport does.
         for (from, to) in network.poll_contacts() {
-            for (id, peer, contact) in
-                [(to, from, Contact::Sending), (from, to, Contact::Receiving)]
-            {
+            let ends = [(to, from, Contact::Sending), (from, to, Contact::Receiving)];
+            for (id, peer, contact) in ends {
                 let machine = self.machines.get_mut(&id.value());
-                if let Some(process) = machine.and_then(|it| it.process.as_mut()) {
+                if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
                     let now = process.clock(network.now);
                     process.node.handle_contact(now, peer, contact);
                 }
             }
         }
+
+        // A frame for a host that is down is lost.
         while let Some(frame) = network.poll() {
             let machine = self.machines.get_mut(&frame.to.value());
-            if let Some(process) = machine.and_then(|it| it.process.as_mut()) {
-                (network.sender, process.due) = (frame.to, network.now.max(process.busy_until));
+            if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
+                // The node may reply at once, so the network has to know who is sending.
+                network.sender = frame.to;
+                process.due = network.now.max(process.busy_until);
                 let now = process.clock(network.now);
-                (process.node).handle_packet(now, frame.from, &frame.bytes, network);
+                process
+                    .node
+                    .handle_packet(now, frame.from, &frame.bytes, network);
             }
             network.recycle(frame);
         }
+
         for (id, machine) in &mut self.machines {
-            if let Some(process) = machine.process.as_mut().filter(|it| it.due <= network.now) {
+            if let Some(process) = &mut machine.process
+                && process.due <= network.now
+            {
                 network.sender = NodeId::new(*id);
-                let step = self.steps.get(id).copied().unwrap_or(0);
-                if let Err(stop) = process.turn(network, step) {
+                let clock_step = self.clock_steps.get(id).copied().unwrap_or(0);
+                if let Err(stop) = process.turn(network, clock_step) {
                     machine.end(stop);
                 }
             }
@@ -345,74 +407,14 @@ impl Hosts {
     }
 }
 
-/// For the tests of the host itself.
-#[doc(hidden)]
-impl Hosts {
-    /// The least and the most latency, the share of lost frames, and bytes per second on each link.
-    pub fn set_links(&mut self, latency: (Duration, Duration), loss: f64, bandwidth: Option<u64>) {
-        self.network.latency = (micros(latency.0), micros(latency.1));
-        (self.network.loss, self.network.bandwidth) = (loss, bandwidth);
-    }
-
-    pub const fn set_chaos(&mut self, chaos: Chaos) {
-        self.network.chaos = chaos;
-    }
-
-    /// From now on each turn of a replica on this host takes this long, also after a restart.
-    pub fn set_turn_time(&mut self, id: u64, time: Duration) {
-        self.steps.insert(id, micros(time));
-    }
-
-    /// The replicas with these numbers are not opened and apply nothing more, and all others go on.
-    pub fn hang(&mut self, id: u64, replicas: &[u32]) {
-        if let Some(process) = self
-            .machines
-            .get_mut(&id)
-            .and_then(|it| it.process.as_mut())
-        {
-            process.hung.0 = replicas.iter().copied().collect();
-            for task in mem::take(&mut process.hung.1) {
-                process.give_out(task, false, &mut self.network);
-            }
-            process.due = self.network.now;
-        }
-    }
-
-    /// Tells a host, if it runs, what TCP reports when the process of `peer` has ended.
-    pub fn report_down(&mut self, id: u64, peer: u64) {
-        if let Some(process) = self
-            .machines
-            .get_mut(&id)
-            .and_then(|it| it.process.as_mut())
-        {
-            let now = process.clock(self.network.now);
-            process.node.handle_peer_down(now, NodeId::new(peer));
-            process.due = self.network.now;
-        }
-    }
-
-    /// The frames on their way, each with its sender and receiver.
-    pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
-        let frames = self.network.in_flight.iter();
-        frames.map(|it| (it.0.from.value(), it.0.to.value(), it.0.bytes.as_slice()))
-    }
-
-    #[must_use]
-    pub fn connects(&self, from: u64, to: u64) -> bool {
-        self.network.connects(NodeId::new(from), NodeId::new(to))
-    }
-
-    pub fn inject(&mut self, from: u64, to: u64, frame: &[u8]) {
-        (self.network).push(NodeId::new(from), NodeId::new(to), frame, 0);
-    }
-}
-
 impl Drop for Hosts {
     /// Handles that outlive the hosts get errors, and do not wait for ever.
     fn drop(&mut self) {
         CLUSTERS.set(CLUSTERS.get() - 1);
         let stop = Stop::Network("the test's hosts were dropped".into());
-        (self.machines.values_mut()).for_each(|machine| machine.end(stop.clone()));
+        for machine in self.machines.values_mut() {
+            machine.end(stop.clone());
+        }
     }
 }
 
@@ -424,28 +426,35 @@ impl fmt::Debug for Hosts {
                 write!(f, "\n  host {id} is down: {:?}", machine.stop)?;
                 continue;
             };
-            let it = host.status();
+            let status = host.status();
             write!(
                 f,
                 "\n  host {id}: ready {}, {} asleep, {} of {} replicas run",
-                it.is_ready(),
-                it.asleep,
-                it.running,
-                it.replicas
+                status.is_ready(),
+                status.asleep,
+                status.running,
+                status.replicas
             )?;
-            if let Some(own) = it.catalog.filter(|own| !own.is_ready() || !it.is_settled) {
+
+            // Only the groups that are not ready or not settled get a line.
+            if let Some(own) = status
+                .catalog
+                .filter(|own| !own.is_ready() || !status.is_settled)
+            {
                 write!(f, "\n    the catalog: {own:?}")?;
             }
             for group in host.groups() {
-                if let Some(it) = group
+                if let Some(replica) = group
                     .status
-                    .filter(|it| !it.is_ready() || !group.is_settled)
+                    .filter(|replica| !replica.is_ready() || !group.is_settled)
                 {
-                    let (name, hosts, why) = (group.name, group.hosts, (it.stop, it.waiting));
+                    let name = group.name;
+                    let hosts = group.hosts;
+                    let why = (replica.stop, replica.waiting);
                     write!(
                         f,
                         "\n    {name} on {hosts:?}: {:?} in term {}, {why:?}",
-                        it.role, it.term
+                        replica.role, replica.term
                     )?;
                 }
             }

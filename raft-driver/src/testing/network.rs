@@ -1,4 +1,8 @@
-//! The simulated network, with the virtual clock and the random numbers of a cluster.
+//! The simulated network, which also holds a cluster's virtual clock and random number generator.
+//!
+//! Frames wait in a heap, ordered by their time of arrival. A frame can be lost, duplicated,
+//! delayed by latency, or queued behind others on a link of limited bandwidth. Partitions are
+//! checked both when a frame is sent and when it arrives.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -9,13 +13,13 @@ use quorum::NodeId;
 use crate::network::Link;
 use crate::server::prelude::*;
 
-/// A link with this much to send is busy, as one of `node_io::peer::tcp` is.
+/// A link with this backlog is busy, like a link of `node_io::peer::tcp`.
 const BUSY_BYTES: usize = 2 << 20;
 
 /// How often both ends of a link learn that a long transfer advances.
 const CONTACT_INTERVAL_MICROS: u64 = 50_000;
 
-/// Disturbances for the tests of the engine itself. The default has none.
+/// Additional faults for the tests of the engine itself. The default has none.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Chaos {
     /// A job waits for up to this long before it runs, and again before its result arrives.
@@ -28,7 +32,7 @@ pub struct Chaos {
     pub congestion: f64,
 }
 
-/// SplitMix64.
+/// The SplitMix64 random number generator.
 pub(super) struct Random(pub(super) u64);
 
 impl Random {
@@ -39,20 +43,23 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    const fn up_to(&mut self, most: u64) -> u64 {
-        match most {
+    /// A number in `0..=max`.
+    const fn up_to(&mut self, max: u64) -> u64 {
+        match max {
             0 => 0,
-            _ => self.next() % most.saturating_add(1),
+            _ => self.next() % max.saturating_add(1),
         }
     }
 
-    /// Mostly far less than `most`, as the times of a disk are.
-    pub(super) const fn skewed(&mut self, most: u64) -> u64 {
-        self.up_to(most) >> self.up_to(10)
+    /// A number in `0..=max` that is usually far below `max`, like the latency of a disk.
+    pub(super) const fn skewed(&mut self, max: u64) -> u64 {
+        self.up_to(max) >> self.up_to(10)
     }
 
+    /// Returns `true` with the probability `share`.
     #[allow(clippy::float_arithmetic, reason = "users give shares as floats")]
     pub(super) fn happens(&mut self, share: f64) -> bool {
+        // An `f64` holds 53 bits exactly.
         share > 0.0 && ((self.next() >> 11) as f64) < share * (1u64 << 53) as f64
     }
 }
@@ -61,28 +68,31 @@ pub(super) fn micros(duration: Duration) -> u64 {
     clocks::Duration::from(duration).as_micros()
 }
 
-/// Ordered by arrival, and then by departure.
+/// A frame in flight. Frames are ordered by their time of arrival, and then by `number`.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Frame {
     due: u64,
+    /// Counts up in the order of sending.
     number: u64,
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) bytes: Vec<u8>,
 }
 
-/// All times are in microseconds.
+/// The links between all nodes. All times are in microseconds.
 pub(super) struct Network {
     pub(super) now: u64,
     pub(super) random: Random,
+    /// The minimum and the maximum latency.
     pub(super) latency: (u64, u64),
+    /// The share of frames that are lost.
     pub(super) loss: f64,
     pub(super) chaos: Chaos,
-    /// Of each link, in bytes per second.
+    /// The bandwidth of each link in bytes per second, if it is limited.
     pub(super) bandwidth: Option<u64>,
-    /// When each link will have sent all that it has been given.
+    /// When each link, by sender and receiver, will have sent its backlog.
     idle_at: BTreeMap<(NodeId, NodeId), u64>,
-    /// When the links are next looked at, while any is sending.
+    /// When `poll_contacts` is next due, or `u64::MAX` while no link is sending.
     pub(super) next_contact: u64,
     /// Each set is cut off from all other nodes.
     pub(super) partitions: Vec<Vec<NodeId>>,
@@ -90,12 +100,13 @@ pub(super) struct Network {
     pub(super) cuts: BTreeSet<(NodeId, NodeId)>,
     /// A node whose frames with this first byte are dropped.
     pub(super) dropped: Option<(NodeId, u8)>,
-    /// The node whose turn it is.
+    /// The node whose turn it is. The methods of `Link` act on its behalf.
     pub(super) sender: NodeId,
+    /// Whether all links report that they are busy. It is drawn again for each turn.
     pub(super) is_congested: bool,
     pub(super) in_flight: BinaryHeap<Reverse<Frame>>,
     sent: u64,
-    /// Buffers of frames that have arrived.
+    /// The buffers of delivered frames, for reuse.
     spare: Vec<Vec<u8>>,
 }
 
@@ -130,7 +141,7 @@ impl Network {
         self.in_flight.peek().map_or(u64::MAX, |frame| frame.0.due)
     }
 
-    /// The next frame that has arrived.
+    /// The next frame that has arrived. Frames whose link was cut while they travelled are dropped.
     pub(super) fn poll(&mut self) -> Option<Frame> {
         while self.next_arrival() <= self.now {
             let Reverse(frame) = self.in_flight.pop()?;
@@ -152,16 +163,19 @@ impl Network {
         *idle_at - self.now
     }
 
-    /// The sender and the receiver of each transfer in flight, once per interval.
+    /// The sender and the receiver of each link that is still transmitting, once per interval.
     pub(super) fn poll_contacts(&mut self) -> Vec<(NodeId, NodeId)> {
         if self.now < self.next_contact {
             return Vec::new();
         }
+
         self.idle_at.retain(|_, idle_at| *idle_at > self.now);
-        self.next_contact = match self.idle_at.is_empty() {
-            true => u64::MAX,
-            false => self.now + CONTACT_INTERVAL_MICROS,
+        self.next_contact = if self.idle_at.is_empty() {
+            u64::MAX
+        } else {
+            self.now + CONTACT_INTERVAL_MICROS
         };
+
         let links = self.idle_at.keys().copied();
         links
             .filter(|(from, to)| self.connects(*from, *to))
@@ -172,6 +186,7 @@ impl Network {
         self.spare.push(frame.bytes);
     }
 
+    /// Schedules a frame to arrive after `delay`, without random loss or latency.
     pub(super) fn push(&mut self, from: NodeId, to: NodeId, frame: &[u8], delay: u64) {
         let mut bytes = self.spare.pop().unwrap_or_default();
         frame.clone_into(&mut bytes);
@@ -185,7 +200,7 @@ impl Network {
         }));
     }
 
-    /// The frame leaves after `wait`.
+    /// Sends a frame that leaves the sender after `wait`, subject to loss, latency and duplication.
     fn carry(&mut self, to: NodeId, frame: &[u8], wait: u64) {
         let is_dropped = self
             .dropped
@@ -193,6 +208,7 @@ impl Network {
         if is_dropped || !self.connects(self.sender, to) || self.random.happens(self.loss) {
             return;
         }
+
         let delay = self.latency.0 + self.random.up_to(self.latency.1 - self.latency.0);
         let delay = delay.saturating_add(wait);
         self.push(self.sender, to, frame, delay);
@@ -210,6 +226,7 @@ impl Link for Network {
     }
 
     fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        // An urgent frame overtakes the link's backlog.
         self.carry(to, frame, 0);
     }
 

@@ -1,4 +1,4 @@
-//! What only the tests of the engine itself need of a cluster. None of it is a stable API.
+//! Hooks into a cluster for the tests of the engine itself. None of them is a stable API.
 
 use std::io;
 use std::path::Path;
@@ -23,14 +23,16 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.host.network.chaos = chaos;
     }
 
-    /// Limits each link, in each direction. By default there is no limit.
+    /// Limits the bandwidth of each link, in each direction. By default there is no limit.
     pub const fn set_bandwidth(&mut self, bytes_per_second: Option<u64>) {
         self.host.network.bandwidth = bytes_per_second;
     }
 
-    /// Starts a node that is down, with arguments of its own and any program. It restores a
-    /// `backup`, or recovers from the cluster `lost`; else it bootstraps if it is one of the
-    /// `members`, and joins if not. Only the returned handle can read the state.
+    /// Starts a node that is down, with its own settings and a state machine of any type.
+    ///
+    /// It restores a `backup`, or recovers from the cluster `lost`. Without either, it bootstraps
+    /// if it is one of the `members`, and joins if not. Only the returned handle can read the
+    /// state.
     pub fn start<T: StateMachine>(
         &mut self,
         id: u64,
@@ -41,6 +43,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     ) -> io::Result<Handle<T>> {
         assert!(!self.node(id).is_running(), "node {id} runs already");
         settings.check()?;
+
         let begin = match (backup, lost) {
             (Some(backup), _) => Begin::Restore(backup.to_owned()),
             (None, Some(lost)) => Begin::Recover(lost),
@@ -48,7 +51,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         };
         let listed = members
             .iter()
-            .map(|(id, at)| (NodeId::new(*id), at.clone()));
+            .map(|(id, address)| (NodeId::new(*id), address.clone()));
         let shared = self.launch(id, settings, listed.collect(), begin, state)?;
         Ok(handle_of(&shared, settings))
     }
@@ -67,36 +70,37 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
             .connects(NodeId::new(from), NodeId::new(to))
     }
 
-    /// Drops a node's frames of one kind, as if it ran a release without them.
+    /// Drops the frames of one kind that a node sends, as if it ran a release without them.
     pub const fn drop_frames(&mut self, id: u64, kind: u8) {
         self.host.network.dropped = Some((NodeId::new(id), kind));
     }
 
-    /// Gives a node these bytes as a frame from another, when the cluster runs next.
+    /// Delivers these bytes to a node as a frame from another, when the cluster runs next.
     pub fn inject(&mut self, from: u64, to: u64, frame: &[u8]) {
-        (self.host.network).push(NodeId::new(from), NodeId::new(to), frame, 0);
+        let network = &mut self.host.network;
+        network.push(NodeId::new(from), NodeId::new(to), frame, 0);
     }
 
-    /// Tells a node, if it runs, what TCP reports when the process of `peer` has ended.
+    /// Tells a node, if it runs, that the process of `peer` has ended, as the TCP transport would.
     pub fn report_down(&mut self, id: u64, peer: u64) {
-        let (position, now) = (self.position(id), self.host.network.now);
+        let position = self.position(id);
+        let now = self.host.network.now;
         self.host.nodes[position].report_down(NodeId::new(peer), now);
     }
 
-    /// The frames on their way, each with its sender and receiver.
+    /// The frames in flight, each with its sender and receiver.
     pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
-        let frames = self.host.network.in_flight.iter();
-        frames.map(|it| (it.0.from.value(), it.0.to.value(), &it.0.bytes[..]))
+        let frames = self.host.network.in_flight.iter().map(|entry| &entry.0);
+        frames.map(|frame| (frame.from.value(), frame.to.value(), &frame.bytes[..]))
     }
 
-    /// Lets a node's jobs of one kind take this much longer: `journal`, `apply`, `save`, `receive`
-    /// or `fetch`. With `Duration::MAX` they hang until the next call.
+    /// Delays a node's jobs of one kind: `journal`, `apply`, `save`, `receive` or `fetch`. With
+    /// `Duration::MAX` they hang until this method sets another delay.
     pub fn delay_jobs(&mut self, id: u64, kind: &str, delay: Duration) {
-        let (position, kind) = (
-            self.position(id),
-            Job::KINDS.iter().position(|it| *it == kind),
-        );
-        let (kind, now) = (kind.expect("a kind of job"), self.host.network.now);
+        let position = self.position(id);
+        let kind = Job::KINDS.iter().position(|name| *name == kind);
+        let kind = kind.expect("a kind of job");
+        let now = self.host.network.now;
         self.host.nodes[position].delay_jobs(kind, micros(delay), now);
     }
 }

@@ -1,0 +1,70 @@
+//! Hooks into the simulated hosts for the tests of the engine itself. None of them is a stable API.
+
+use std::mem;
+use std::time::Duration;
+
+use quorum::NodeId;
+
+use super::Hosts;
+use crate::testing::network::{Chaos, micros};
+
+/// For the tests of the host itself.
+#[doc(hidden)]
+impl Hosts {
+    /// Sets the latency range, the share of lost frames, and each link's bytes per second.
+    pub fn set_links(&mut self, latency: (Duration, Duration), loss: f64, bandwidth: Option<u64>) {
+        self.network.latency = (micros(latency.0), micros(latency.1));
+        self.network.loss = loss;
+        self.network.bandwidth = bandwidth;
+    }
+
+    pub const fn set_chaos(&mut self, chaos: Chaos) {
+        self.network.chaos = chaos;
+    }
+
+    /// From now on each turn of a replica on this host takes this long, also after a restart.
+    pub fn set_turn_time(&mut self, id: u64, time: Duration) {
+        self.clock_steps.insert(id, micros(time));
+    }
+
+    /// Makes the replicas with these numbers hang: they are not opened, and apply nothing more. All
+    /// others go on, and the tasks that an earlier call held back are released.
+    pub fn hang(&mut self, id: u64, replicas: &[u32]) {
+        let machine = self.machines.get_mut(&id);
+        if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
+            process.hung_replicas = replicas.iter().copied().collect();
+            for task in mem::take(&mut process.hung_tasks) {
+                process.schedule(task, false, &mut self.network);
+            }
+            process.due = self.network.now;
+        }
+    }
+
+    /// Tells a host, if it runs, that the process of `peer` has ended, as the TCP transport would.
+    pub fn report_down(&mut self, id: u64, peer: u64) {
+        let machine = self.machines.get_mut(&id);
+        if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {
+            let now = process.clock(self.network.now);
+            process.node.handle_peer_down(now, NodeId::new(peer));
+            process.due = self.network.now;
+        }
+    }
+
+    /// The frames in flight, each with its sender and receiver.
+    pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
+        let frames = self.network.in_flight.iter().map(|entry| &entry.0);
+        frames.map(|frame| (frame.from.value(), frame.to.value(), frame.bytes.as_slice()))
+    }
+
+    /// Whether frames of one host reach the other.
+    #[must_use]
+    pub fn connects(&self, from: u64, to: u64) -> bool {
+        self.network.connects(NodeId::new(from), NodeId::new(to))
+    }
+
+    /// Delivers these bytes to a host as a frame from another, when the hosts run next.
+    pub fn inject(&mut self, from: u64, to: u64, frame: &[u8]) {
+        self.network
+            .push(NodeId::new(from), NodeId::new(to), frame, 0);
+    }
+}
