@@ -1,11 +1,11 @@
 //! The thread of a [`Folder`] that zeroes and frees large files, so that no write waits for that.
 //!
 //! While a file system allocates or frees many blocks, the syncs of other files wait too. So both
-//! are done in steps, each with its own sync. The thread shares nothing but channels. It starts with
-//! its first job, and ends before the directory is unlocked.
+//! are done in steps, each with its own sync. The thread shares nothing but channels. It starts
+//! with its first job, and ends before the directory is unlocked.
 //!
-//! A removed file has lost its name durably before it is shortened, and lives on through its
-//! descriptor. So a crash leaves nothing to clean up, and no hard link can be made meanwhile.
+//! A file's removal is durable before the file is shortened, and only an open descriptor keeps it
+//! alive. So a crash leaves nothing to clean up, and no hard link can be made meanwhile.
 
 use std::collections::VecDeque;
 use std::fs::{File, TryLockError};
@@ -21,10 +21,12 @@ use crate::{Directory, Folder, file};
 
 const ZERO_STEP_BYTES: u64 = 1 << 20;
 const FREE_STEP_BYTES: u64 = 8 << 20;
+/// The pause between two steps of freeing, which leaves the disk to other writes.
 const FREE_PAUSE: Duration = Duration::from_millis(20);
 /// Each removed file takes a descriptor. Those beyond this number are freed at once.
 const REMOVED_MAX: usize = 64;
-/// Removed files may take this much beyond twice the longest. A slow disk would gather ever more.
+/// The removed files may total this much more than twice the longest of them. Without a limit, they
+/// would pile up on a slow disk.
 const BACKLOG_BYTES: u64 = 128 << 20;
 
 /// A file of zeros that is being written under a temporary name.
@@ -42,21 +44,25 @@ impl Zeroing {
         Self { name, len, written }
     }
 
-    /// Takes one step, and returns what is left to do. An error only ends the work: the caller
-    /// meets it again when it zeroes a file by itself.
+    /// Zeroes the next part of the file, or gives the complete file its final name. Returns `None`
+    /// when the work has ended.
+    ///
+    /// An error is not reported: the journal gets it again when it zeroes a file by itself.
     pub(crate) fn step(mut self, directory: &mut dyn Directory) -> Option<Self> {
         let temporary = file::temporary(&self.name);
         // The caller may be about to use an existing file, so that is never replaced.
         if self.written == 0 && !matches!(directory.len(&self.name), Ok(None)) {
             return None;
         }
+
         let part = self.written..self.len.min(self.written + ZERO_STEP_BYTES);
         self.written = part.end;
-        let stepped = match part.is_empty() {
-            true => directory.rename(&temporary, &self.name).map(|()| None),
-            false => file::write_zeros(directory, &temporary, part, BLOCK_BYTES)
+        let stepped = if part.is_empty() {
+            directory.rename(&temporary, &self.name).map(|()| None)
+        } else {
+            file::write_zeros(directory, &temporary, part, BLOCK_BYTES)
                 .and_then(|()| directory.sync(&temporary))
-                .map(|()| Some(self)),
+                .map(|()| Some(self))
         };
         stepped.unwrap_or_else(|_| {
             let _ = directory.remove(&temporary);
@@ -82,8 +88,9 @@ pub(crate) fn is_unlinked(file: &File) -> Result<bool> {
     file.metadata().map(|_| false)
 }
 
-/// Frees the end of a removed file, and says whether to come back to it.
+/// Frees the end of a removed file, and returns whether the file needs another step.
 fn shorten(file: &File) -> Result<bool> {
+    // A file that still has a hard link, such as one in a backup, must stay whole.
     if !is_unlinked(file)? {
         return Ok(false);
     }
@@ -93,6 +100,7 @@ fn shorten(file: &File) -> Result<bool> {
         Err(TryLockError::WouldBlock) => return Ok(true),
         Err(TryLockError::Error(error)) => return Err(error),
     }
+
     let left = file.metadata()?.len().saturating_sub(FREE_STEP_BYTES);
     file.set_len(left)?;
     // Without this, the file system would gather the steps and commit them together.
@@ -100,16 +108,18 @@ fn shorten(file: &File) -> Result<bool> {
     Ok(left > 0)
 }
 
-/// The removed files, which take turns. Closing one frees all of it at once.
+/// The removed files, which are shortened in turn. Dropping one frees all of its space at once.
 #[derive(Default)]
 struct Removed {
     files: VecDeque<File>,
+    /// Whether the directory was synced after the last of these files was removed.
     are_durable: bool,
 }
 
 impl Removed {
+    /// Queues a file. If that would exceed the limits, the file is dropped, and so freed at once.
     fn push(&mut self, file: File) {
-        let len = |file: &File| file.metadata().map_or(0, |it| it.len());
+        let len = |file: &File| file.metadata().map_or(0, |metadata| metadata.len());
         let lens: Vec<u64> = self.files.iter().chain([&file]).map(len).collect();
         let longest = lens.iter().copied().max().unwrap_or(0);
         if lens.len() <= REMOVED_MAX && lens.iter().sum::<u64>() <= 2 * longest + BACKLOG_BYTES {
@@ -118,8 +128,9 @@ impl Removed {
         }
     }
 
+    /// Shortens the next file by one step.
     fn step(&mut self, directory: &mut dyn Directory) {
-        // Otherwise a power cut could bring back the name of a file that is now too short.
+        // Sync the removal first, or a power cut could bring back the name of a shortened file.
         self.are_durable = self.are_durable || directory.sync_names().is_ok();
         let next = self.files.pop_front();
         let unfinished = next.filter(|file| self.are_durable && shorten(file).unwrap_or(false));
@@ -130,21 +141,23 @@ impl Removed {
 pub(crate) enum Job {
     Zero(Zeroing),
     Free(File),
-    /// Ends all earlier jobs, and then drops this sender.
+    /// Ends all earlier jobs, and then drops this sender, which wakes the caller.
     End(SyncSender<()>),
 }
 
 /// The channel to the thread, and the thread if the system could start it.
 type Worker = (SyncSender<Job>, Option<JoinHandle<()>>);
 
+/// The owner's end of the background thread, which is spawned on first use.
 #[derive(Debug, Default)]
 pub(crate) struct Background(AssertUnwindSafe<OnceLock<Worker>>);
 
 impl Background {
-    /// Hands over a job without waiting. It is dropped if there is no thread, or too much to do.
+    /// Queues a job without waiting. It is dropped if there is no thread, or the queue is full.
     pub(crate) fn submit(&self, job: Job, folder: impl FnOnce() -> Folder) {
         let (jobs, _) = self.0.get_or_init(|| {
-            let ((jobs, queue), folder) = (sync_channel(REMOVED_MAX), folder());
+            let (jobs, queue) = sync_channel(REMOVED_MAX);
+            let folder = folder();
             let builder = thread::Builder::new().name("node-io-files".into());
             (jobs, builder.spawn(move || work(folder, &queue)).ok())
         });
@@ -156,6 +169,7 @@ impl Background {
         if let Some((jobs, _)) = self.0.get() {
             let (sender, ended) = sync_channel(0);
             drop(jobs.send(Job::End(sender)));
+            // Nothing is ever sent: this returns when the thread drops the sender.
             let _ = ended.recv();
         }
     }
@@ -170,16 +184,20 @@ impl Background {
     }
 }
 
+/// The thread's loop. New jobs come first, and steps are taken while the queue is empty.
 fn work(mut folder: Folder, queue: &Receiver<Job>) {
-    let (mut zeroing, mut removed) = (None::<Zeroing>, Removed::default());
+    let mut zeroing: Option<Zeroing> = None;
+    let mut removed = Removed::default();
     let mut free_at = Instant::now();
     loop {
+        // The journal will soon need the zeroed file, so only the freeing is paced.
         let pause = match (&zeroing, removed.files.is_empty()) {
             (Some(_), _) => Duration::ZERO,
             (None, false) => free_at.saturating_duration_since(Instant::now()),
             (None, true) => Duration::MAX,
         };
         match queue.recv_timeout(pause) {
+            // One file is zeroed at a time, and a request that arrives meanwhile is ignored.
             Ok(Job::Zero(new)) => zeroing = zeroing.or(Some(new)),
             Ok(Job::Free(file)) => removed.push(file),
             Ok(Job::End(_ended)) => {
@@ -189,7 +207,7 @@ fn work(mut folder: Folder, queue: &Receiver<Job>) {
                 removed.files.clear();
             }
             Err(RecvTimeoutError::Timeout) => {
-                zeroing = zeroing.and_then(|it| it.step(&mut folder));
+                zeroing = zeroing.and_then(|zeroing| zeroing.step(&mut folder));
                 if Instant::now() >= free_at && !removed.files.is_empty() {
                     removed.step(&mut folder);
                     free_at = Instant::now() + FREE_PAUSE;
@@ -212,8 +230,9 @@ mod tests {
     }
 
     #[test]
-    fn a_file_was_shortened_before_its_removal_was_durable() {
-        let (root, mut removed) = (tempfile::tempdir().unwrap(), Removed::default());
+    fn a_file_is_shortened_only_after_its_removal_is_durable() {
+        let root = tempfile::tempdir().unwrap();
+        let mut removed = Removed::default();
         // The names of a missing directory cannot be synced.
         for (path, left) in [(".", 0), ("missing", 5)] {
             let file = sparse(5);
@@ -225,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn old_snapshots_gathered_when_they_came_faster_than_they_were_freed() {
+    fn the_backlog_of_removed_files_is_limited() {
         let mut removed = Removed::default();
         (0..5).for_each(|_| removed.push(sparse(2 * BACKLOG_BYTES)));
         assert_eq!(removed.files.len(), 2);

@@ -20,30 +20,34 @@ pub struct Complaints(Mutex<BTreeMap<(Option<IpAddr>, String), Instant>>);
 impl Complaints {
     /// Warns that a connection from `address` was refused.
     pub fn warn(&self, now: Instant, address: IpAddr, text: &str) {
-        match self.is_news(now, Some(address), text) {
-            true => tracing::warn!("refused {address}: {text}"),
-            false => tracing::debug!("refused {address}: {text}"),
+        if self.should_warn(now, Some(address), text) {
+            tracing::warn!("refused {address}: {text}");
+        } else {
+            tracing::debug!("refused {address}: {text}");
         }
     }
 
     /// Warns of a local problem, whose text remote senders cannot vary.
     pub fn report(&self, now: Instant, text: &str) {
-        match self.is_news(now, None, text) {
-            true => tracing::warn!("{text}"),
-            false => tracing::debug!("{text}"),
+        if self.should_warn(now, None, text) {
+            tracing::warn!("{text}");
+        } else {
+            tracing::debug!("{text}");
         }
     }
 
-    fn is_news(&self, now: Instant, address: Option<IpAddr>, text: &str) -> bool {
-        let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        said.retain(|_, at| now.saturating_duration_since(*at) < QUIET_TIME);
+    /// Whether the rate limits allow this warning. If so, it is recorded as logged.
+    fn should_warn(&self, now: Instant, address: Option<IpAddr>, text: &str) -> bool {
+        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        logged.retain(|_, at| now.saturating_duration_since(*at) < QUIET_TIME);
+
         let line = (address, text.to_owned());
         // Local warnings are exempt from the cap, so remote senders cannot suppress them.
-        let is_too_much = address.is_some() && said.len() >= LINES_MAX;
-        if said.contains_key(&line) || is_too_much {
+        let is_capped = address.is_some() && logged.len() >= LINES_MAX;
+        if logged.contains_key(&line) || is_capped {
             return false;
         }
-        said.insert(line, now);
+        logged.insert(line, now);
         true
     }
 }
@@ -58,16 +62,17 @@ mod tests {
         let complaints = Complaints::default();
         let here = Some(IpAddr::from(Ipv4Addr::LOCALHOST));
         let start = Instant::now();
-        assert!(complaints.is_news(start, here, "a"));
-        assert!(!complaints.is_news(start, here, "a"));
-        assert!(complaints.is_news(start, here, "b"));
-        assert!(complaints.is_news(start, Some(Ipv4Addr::BROADCAST.into()), "a"));
+        assert!(complaints.should_warn(start, here, "a"));
+        assert!(!complaints.should_warn(start, here, "a"));
+        assert!(complaints.should_warn(start, here, "b"));
+        assert!(complaints.should_warn(start, Some(Ipv4Addr::BROADCAST.into()), "a"));
         let later = start + QUIET_TIME;
-        assert!(!complaints.is_news(later - Duration::from_millis(1), here, "a"));
-        assert!(complaints.is_news(later, here, "a"));
-        let news = (0..1000).filter(|number| complaints.is_news(later, here, &number.to_string()));
-        assert_eq!(news.count(), LINES_MAX - 1);
-        assert!(complaints.is_news(later, None, "a"));
-        assert!(!complaints.is_news(later, None, "a"));
+        assert!(!complaints.should_warn(later - Duration::from_millis(1), here, "a"));
+        assert!(complaints.should_warn(later, here, "a"));
+        let warnings =
+            (0..1000).filter(|number| complaints.should_warn(later, here, &number.to_string()));
+        assert_eq!(warnings.count(), LINES_MAX - 1);
+        assert!(complaints.should_warn(later, None, "a"));
+        assert!(!complaints.should_warn(later, None, "a"));
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::background::{Background, Job, Zeroing, is_unlinked};
 
-/// A file of at most this length is freed as quickly as it is handed to another thread.
+/// A file of at most this length is freed at once, because another thread would save no time.
 const SMALL_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A flat directory. Every method returns the operating system's error on failure.
@@ -17,7 +17,8 @@ const SMALL_FILE_BYTES_MAX: u64 = 1 << 20;
 /// A write is durable after [`sync`](Self::sync) of its file. Creating, renaming or removing a file
 /// is durable after [`sync_names`](Self::sync_names).
 ///
-/// The last three methods keep long work away from writes. A wrapper forwards all of them or none.
+/// The last three methods move slow work to the background, so that it does not delay writes. A
+/// wrapper must forward all of them or none.
 #[allow(clippy::missing_errors_doc, reason = "the trait states them once")]
 pub trait Directory {
     /// The names of all files.
@@ -37,7 +38,8 @@ pub trait Directory {
     /// Makes the names of all files durable.
     fn sync_names(&mut self) -> Result<()>;
 
-    /// Removes a file at once, but may free its space later. The default is [`remove`](Self::remove).
+    /// Removes a file at once, but may free its space later. The default calls
+    /// [`remove`](Self::remove).
     fn remove_gradually(&mut self, name: &str) -> Result<()> {
         self.remove(name)
     }
@@ -61,13 +63,13 @@ pub trait Directory {
 /// A locked folder starts one thread when it first has background work, and its last clone joins
 /// that thread. A write that finds the disk full ends that work, and is tried again.
 ///
-/// On Unix, [`remove_gradually`](Directory::remove_gradually) shortens a large file in steps. A file
-/// with another hard link stays whole, and so does one from [`open_file`](Self::open_file) until it
-/// is closed. Another program that still reads the file needs a shared `flock` on it.
+/// On Unix, [`remove_gradually`](Directory::remove_gradually) shortens a large file in steps. A
+/// file with another hard link stays whole, and so does one from [`open_file`](Self::open_file)
+/// until it is closed. Another program that still reads the file needs a shared `flock` on it.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    /// The file that was written last, and those that are not synced yet.
+    /// The files that are kept open: the one that was written last, and those not synced yet.
     files: BTreeMap<String, Open>,
     lock: Option<Arc<Lock>>,
     is_private: bool,
@@ -79,14 +81,16 @@ struct Open {
     is_synced: bool,
 }
 
-/// A locked file. Closing it would not be enough to unlock it: a child process that another thread
-/// is starting holds a copy of the descriptor until it runs its program.
+/// The directory's lock file, and the background thread that may work while it is locked.
+///
+/// The file is unlocked explicitly. Closing it would not be enough: a child process that another
+/// thread is starting holds a copy of the descriptor until it runs its program.
 #[derive(Debug)]
 struct Lock(File, Background);
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // The next owner must not meet this one's thread in the directory.
+        // The thread must have ended before another process can lock the directory.
         self.1.stop();
         // If this fails, the lock ends when the last copy is closed.
         let _ = self.0.unlock();
@@ -102,6 +106,7 @@ impl Folder {
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
         create(&path, sync_names)?;
+
         let mut options = File::options();
         let options = options.create(true).truncate(false).write(true);
         let lock = options.open(path.join("lock"))?;
@@ -146,7 +151,7 @@ impl Folder {
         self
     }
 
-    /// Where the directory is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -167,6 +172,7 @@ impl Folder {
         Ok(file)
     }
 
+    /// Passes a job to the background thread. An unlocked folder has none, and drops the job.
     fn submit(&self, job: Job) {
         if let Some(lock) = &self.lock {
             // The thread's own folder has no lock, which would keep the thread alive.
@@ -177,8 +183,9 @@ impl Folder {
         }
     }
 
-    /// Repeats a change for which the background work may have left no room.
-    fn with_room(&mut self, change: impl Fn(&mut Self) -> Result<()>) -> Result<()> {
+    /// Makes a change. If the disk is full, it ends the background work, which may hold the missing
+    /// space, and tries once more.
+    fn retry_if_full(&mut self, change: impl Fn(&mut Self) -> Result<()>) -> Result<()> {
         match change(self).map_err(|error| (error.kind(), error)) {
             Err((ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _)) if self.lock.is_some() => {
                 self.end_background_work();
@@ -188,15 +195,17 @@ impl Folder {
         }
     }
 
+    /// The open file of this name. It is opened, or created, if it is not open yet.
     fn file(&mut self, name: &str) -> Result<&mut Open> {
         if !self.files.contains_key(name) {
             // An open file would keep its space after a clone has removed it.
             self.files.retain(|_, open| !open.is_synced);
             let mut options = File::options();
             let options = options.read(true).write(true).create(true).truncate(false);
-            let file = match self.is_private {
-                true => open_private(options, &self.path.join(name))?,
-                false => options.open(self.path.join(name))?,
+            let file = if self.is_private {
+                open_private(options, &self.path.join(name))?
+            } else {
+                options.open(self.path.join(name))?
             };
             let is_synced = false;
             self.files.insert(name.to_owned(), Open { file, is_synced });
@@ -217,7 +226,8 @@ impl Clone for Folder {
     }
 }
 
-/// The name of a directory is stored in its parent, so the parent of each new one is synced.
+/// Creates a directory and its missing ancestors, durably. The name of a directory is stored in its
+/// parent, so the parent of each new one is synced.
 fn create(path: &Path, mut sync: impl FnMut(&Path) -> Result<()>) -> Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
@@ -282,12 +292,14 @@ impl Directory for Folder {
     fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()> {
         let mut file = File::open(self.path.join(name))?;
         file.seek(SeekFrom::Start(offset))?;
-        file.read_exact(into)
-            .or_else(|error| match is_unlinked(&file)? {
-                // A clone has removed it meanwhile, and it was shortened.
-                true => Err(ErrorKind::NotFound.into()),
-                false => Err(error),
-            })
+        file.read_exact(into).or_else(|error| {
+            if is_unlinked(&file)? {
+                // A clone has removed the file meanwhile, and it was shortened.
+                Err(ErrorKind::NotFound.into())
+            } else {
+                Err(error)
+            }
+        })
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
@@ -295,7 +307,7 @@ impl Directory for Folder {
             // A clone may have renamed or removed the file that is open under this name.
             self.files.remove(name);
         }
-        self.with_room(|folder| {
+        self.retry_if_full(|folder| {
             let open = folder.file(name)?;
             open.is_synced = false;
             if offset == 0 {
@@ -316,7 +328,7 @@ impl Directory for Folder {
         self.files.remove(from);
         self.files.remove(to);
         let (from, to) = (self.path.join(from), self.path.join(to));
-        self.with_room(|_| rename(from.as_path(), to.as_path()))
+        self.retry_if_full(|_| rename(from.as_path(), to.as_path()))
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
@@ -330,6 +342,7 @@ impl Directory for Folder {
 
     fn remove_gradually(&mut self, name: &str) -> Result<()> {
         let is_large = cfg!(unix) && self.len(name)? > Some(SMALL_FILE_BYTES_MAX);
+        // The open descriptor keeps the file's blocks allocated after its name is gone.
         let file = is_large.then(|| File::options().write(true).open(self.path.join(name)));
         self.remove(name)?;
         if let Some(Ok(file)) = file {
@@ -361,7 +374,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_of_nested_new_directories_was_synced_in_its_parent() {
+    fn each_new_directory_is_synced_in_its_parent() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("cluster/n1");
         let synced = || {
@@ -390,6 +403,6 @@ mod tests {
             Some(_) => Err(ErrorKind::StorageFull.into()),
             None => Ok(()),
         };
-        folder.with_room(change).unwrap();
+        folder.retry_if_full(change).unwrap();
     }
 }

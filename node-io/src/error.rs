@@ -64,7 +64,7 @@ impl Error {
         }
     }
 
-    /// Reports damage, also in a file of the caller's own format.
+    /// An [`Error::Damaged`]. Callers may also use it for files of their own format.
     pub fn damaged(file: &str, offset: u64, cause: &'static str) -> Self {
         let file = file.to_owned();
         Self::Damaged {

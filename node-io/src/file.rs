@@ -1,7 +1,9 @@
 //! Small files that are replaced atomically, with a format version and a checksum.
 //!
-//! A checked file is the line `node-io NAME 1`, the contents, and the line `checksum XXXXXXXX` with
-//! the CRC-32 of all that precedes it.
+//! A file is written under a temporary name, synced, and renamed. [`replace`] does that for plain
+//! bytes. [`store`] and [`load`] handle a *checked file*, which consists of the line
+//! `node-io NAME 1`, the contents, and the line `checksum XXXXXXXX` with the CRC-32 of all that
+//! precedes it.
 
 use std::ops::Range;
 
@@ -81,9 +83,11 @@ pub fn load(directory: &mut dyn Directory, name: &str) -> Result<Option<Vec<u8>>
         return Ok(None);
     };
     check_header(name, name, &bytes)?;
+
     let (checked, found) = bytes.split_at(bytes.len().saturating_sub(TRAILER_BYTES));
     match checked.get(header(name).len()..) {
         Some(contents) if found == trailer(checked).as_bytes() => {
+            // A process that was killed in `store` may have renamed the file without syncing that.
             directory.sync_names().map_err(Error::io(name))?;
             Ok(Some(contents.to_vec()))
         }
@@ -91,6 +95,7 @@ pub fn load(directory: &mut dyn Directory, name: &str) -> Result<Option<Vec<u8>>
     }
 }
 
+/// The last line of a checked file that begins with these bytes.
 fn trailer(bytes: &[u8]) -> String {
     format!("checksum {:08x}\n", crc32fast::hash(bytes))
 }
@@ -107,7 +112,8 @@ pub(crate) fn write_zeros(
     part: Range<u64>,
     step: u64,
 ) -> std::io::Result<()> {
-    let (zeros, end) = (vec![0; step as usize], part.end);
+    let zeros = vec![0; step as usize];
+    let end = part.end;
     part.step_by(step as usize)
         .try_for_each(|at| directory.write(name, at, &zeros[..step.min(end - at) as usize]))
 }
@@ -124,6 +130,7 @@ fn version(kind: &str, bytes: &[u8]) -> Option<u32> {
     str::from_utf8(digits).ok()?.parse().ok()
 }
 
+/// Checks that `bytes` begin with the header of this kind and version. Errors name `file`.
 pub(crate) fn check_header(file: &str, kind: &str, bytes: &[u8]) -> Result<(), Error> {
     match version(kind, bytes) {
         Some(VERSION) => Ok(()),
@@ -135,7 +142,7 @@ pub(crate) fn check_header(file: &str, kind: &str, bytes: &[u8]) -> Result<(), E
     }
 }
 
-/// Enough of a file to hold its first line; nothing if the file is missing.
+/// Reads enough of a file to hold its first line. A missing file gives no bytes.
 pub(crate) fn head(directory: &mut dyn Directory, name: &str) -> Result<Vec<u8>, Error> {
     let Some(len) = directory.len(name).map_err(Error::io(name))? else {
         return Ok(Vec::new());

@@ -1,9 +1,9 @@
 //! The health of a group that decides by majority, with one meaning for all servers.
 //!
 //! A voter is *sound* if its recent progress shows that it stores and applies the log. The caller
-//! judges that, and counts a voter as unsound if it does not know. [`Health`] turns those judgements
-//! into three answers: whether the group can commit, how many more failures it can take, and
-//! whether a node may be stopped.
+//! judges that, and counts a voter as unsound if it does not know. [`Health`] turns those
+//! judgements into three answers: whether the group can commit, how many more failures it can take,
+//! and whether a node may be stopped.
 //!
 //! ```
 //! use node_io::NodeId;
@@ -21,7 +21,8 @@ use std::fmt;
 
 use quorum::NodeId;
 
-/// The voters of a group, and which of them are sound. The default knows none, and answers no.
+/// The voters of a group, and which of them are sound. The default has no voters, so it cannot
+/// commit and lets no node stop.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Health {
     voters: Vec<(NodeId, bool)>,
@@ -50,14 +51,15 @@ pub enum Objection {
 }
 
 impl Health {
-    /// Takes each voter once, with whether it is sound. Without a sound leader, none is.
+    /// Takes each voter once, with whether it is sound. Without a sound leader, the caller must
+    /// report every voter as unsound.
     pub fn new(voters: impl IntoIterator<Item = (NodeId, bool)>) -> Self {
         let mut voters: Vec<_> = voters.into_iter().collect();
         voters.sort_unstable();
         Health { voters }
     }
 
-    /// Each voter by id, with whether it is sound.
+    /// The voters in the order of their ids, each with whether it is sound.
     #[must_use]
     pub fn voters(&self) -> &[(NodeId, bool)] {
         &self.voters
@@ -75,7 +77,8 @@ impl Health {
         self.sound().count().saturating_sub(self.majority())
     }
 
-    /// Succeeds if a majority of the voters is sound without `node`. That reserves nothing.
+    /// Succeeds if a majority of the voters is sound without `node`. This reserves nothing, so two
+    /// nodes that ask at the same time may both be allowed to stop.
     ///
     /// # Errors
     ///
@@ -87,8 +90,10 @@ impl Health {
         if self.sound().next().is_none() {
             return Err(Objection::Unknown);
         }
+
         let unsound = self.voters.iter().filter(|(_, is_sound)| !is_sound);
         let unsound: Vec<NodeId> = unsound.map(|(voter, _)| *voter).collect();
+        // If all voters are sound and the others are still no majority, there are only one or two.
         match small_groups {
             _ if !unsound.is_empty() => Err(Objection::Unsound(unsound)),
             SmallGroups::Protect => Err(Objection::SmallGroup),
@@ -96,7 +101,7 @@ impl Health {
         }
     }
 
-    /// The three answers at `node`.
+    /// The three answers as the metrics of `node`.
     #[must_use]
     pub fn gauges(&self, node: NodeId) -> Gauges {
         Gauges {
@@ -118,7 +123,8 @@ impl Health {
 
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sound, voters) = (self.sound().count(), self.voters.len());
+        let sound = self.sound().count();
+        let voters = self.voters.len();
         write!(
             f,
             "{sound} of {voters} voters are known to be sound, so the group "

@@ -18,7 +18,7 @@ impl ClusterId {
         Self(value)
     }
 
-    /// Its value.
+    /// The plain number.
     pub const fn value(self) -> u64 {
         self.0
     }
@@ -59,8 +59,10 @@ impl Identity {
         })
     }
 
-    /// Returns the stored identity after [checking](Self::check) it against this one. Stores this
-    /// one if the directory has none, and this one's cluster if the stored one has none.
+    /// Returns the directory's identity, after [checking](Self::check) it against `self`.
+    ///
+    /// If the directory has no identity, `self` is stored. If the stored identity has no cluster
+    /// yet, it gets the cluster of `self`.
     ///
     /// # Errors
     ///
@@ -79,8 +81,8 @@ impl Identity {
         }
     }
 
-    /// Checks a stored identity against what the caller was told to be. The incarnation is not
-    /// compared, and the cluster only if both have one.
+    /// Checks a stored identity against the one that the caller was configured with. The
+    /// incarnations are not compared, and the clusters only if both are known.
     ///
     /// # Errors
     ///
@@ -109,7 +111,7 @@ impl Identity {
         parsed.transpose()
     }
 
-    /// Stores it atomically and durably.
+    /// Stores the identity atomically and durably.
     ///
     /// # Errors
     ///
@@ -144,13 +146,15 @@ impl Identity {
     }
 }
 
+/// Checks the name of a program, which has to fit into the identity file and the handshake.
 pub(crate) fn check_program(name: &str) -> Result<(), Error> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-    match (1..=32).contains(&name.len()) && name.bytes().all(is_plain) {
-        true => Ok(()),
-        false => Err(Error::Misuse(
+    if (1..=32).contains(&name.len()) && name.bytes().all(is_plain) {
+        Ok(())
+    } else {
+        Err(Error::Misuse(
             "the name of a program has 1 to 32 ASCII letters, digits and hyphens",
-        )),
+        ))
     }
 }
 

@@ -1,18 +1,23 @@
 //! The write-ahead journal: batches of records in segment files, with one write and one sync each.
 //!
 //! Segments are zeroed ahead of time and recycled, so a sync changes no metadata, and a full disk
-//! shows before a batch is written. A batch begins on a block of its own, so a torn write cannot harm
-//! an acknowledged one. The price is that each batch takes at least [`BLOCK_BYTES`]: decide when to
-//! compact by [`Journal::bytes`], not by the size of the records.
+//! shows before a batch is written. A batch begins on a block of its own, so a torn write cannot
+//! harm an acknowledged one. The price is that each batch takes at least [`BLOCK_BYTES`]: decide
+//! when to compact by [`Journal::bytes`], not by the size of the records.
+//!
+//! The file `journal` is the *manifest*, which records where the journal begins and how far it is
+//! known to be durable. The file `reserve` holds space that can be released on a full disk.
 //!
 //! # What recovery promises
 //!
-//! [`Journal::open`] returns every acknowledged record, or fails with [`Error::Damaged`] and changes
-//! nothing. There is one exception. After a crash, damage to the very end of the journal looks like
-//! a write that the crash has torn, and a node cannot tell the two apart by itself. So recovery
-//! drops an unreadable end, logs that, and says so in [`Recovery`]. One bad block costs at most the
-//! last batch. Peers that have seen the batch can notice its loss. After [`Journal::close`], or the
-//! next start, the exception no longer covers that batch.
+//! [`Journal::open`] returns every acknowledged record, or fails with [`Error::Damaged`] and
+//! changes nothing.
+//!
+//! There is one exception. After a crash, damage to the very end of the journal looks like a write
+//! that the crash has torn, and a node cannot tell the two apart by itself. So recovery drops an
+//! unreadable end, logs that, and says so in [`Recovery`]. One bad block costs at most the last
+//! batch. Peers that have seen the batch can notice its loss. After [`Journal::close`], or the next
+//! start, the exception no longer covers that batch.
 //!
 //! An older copy of the whole directory is a valid journal, and only peers can notice it. After a
 //! crash, the same holds for an older copy of the newest segment, and for a manifest from before a
@@ -35,6 +40,7 @@
 mod batch;
 mod manifest;
 mod options;
+mod read;
 mod recovery;
 mod segments;
 mod spares;
@@ -54,14 +60,16 @@ const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 /// The position of a batch, valid until a restart. Later batches have greater positions.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Position {
+    /// The batch's number. Batches are numbered without gaps.
     sequence: u64,
+    /// The number of the segment that holds it.
     generation: u64,
     offset: u64,
 }
 
 /// A journal in a directory. Its files are `journal`, `segment-*`, `segment.*` and `reserve`.
 ///
-/// A clone can [read](Self::read) what was appended before or later. Only one of the clones may write.
+/// A clone can [read](Self::read) all batches, including later ones. Only one clone may write.
 #[derive(Clone, Debug)]
 pub struct Journal<D = Folder> {
     directory: D,
@@ -73,9 +81,10 @@ pub struct Journal<D = Folder> {
     /// Where the next batch belongs, and the name of that segment.
     end: Position,
     name: String,
-    /// The number of the first batch, as the newest batch has recorded it. `None` if the newest
-    /// batch is a replacement, which counts only with its manifest.
+    /// The number of the first batch, according to the header of the newest batch. `None` if the
+    /// newest batch is a replacement, which takes effect only through the manifest.
     recorded_oldest: Option<u64>,
+    /// Whether `look_ahead` has done its work for the current segment.
     has_looked_ahead: bool,
 }
 
@@ -95,7 +104,7 @@ const START: Position = Position {
 };
 
 impl<D: Directory> Journal<D> {
-    /// Opens the journal in a directory, or creates an empty one, and gives each record to `each`.
+    /// Opens the journal in a directory, or creates an empty one, and passes each record to `each`.
     /// In a directory that had a journal, [`Recovery::Created`] means that all its files were lost.
     ///
     /// # Errors
@@ -151,14 +160,15 @@ impl<D: Directory> Journal<D> {
     pub fn exists(&mut self) -> Result<bool, Error> {
         let has_segments = !segments::generations(&mut self.directory)?.is_empty();
         let has_files = has_segments || self.has(segments::RESERVE)?;
+        // Segments prove that a journal has existed, unless a draft marks them as incomplete.
         Ok((has_files && !self.has(DRAFT)?) || file::is_kind(&mut self.directory, FILE, FILE)?)
     }
 
     /// Creates the journal with the batches that `fill` appends, and leaves it open.
     ///
-    /// This is atomic, which makes it the way to migrate: after a power cut or an error, the journal
-    /// [exists](Self::exists) with all those batches or not at all. A file `journal` of another
-    /// format is replaced in the same step.
+    /// This is atomic, which makes it the way to migrate: after a power cut or an error, the
+    /// journal [exists](Self::exists) with all those batches or not at all. A file `journal` of
+    /// another format is replaced in the same step.
     ///
     /// # Errors
     ///
@@ -183,8 +193,8 @@ impl<D: Directory> Journal<D> {
         created
     }
 
-    /// Opens an existing journal, and gives each record to `each`, the oldest first. If this
-    /// fails, discard what `each` was given. It needs no free space, unless it has to finish an
+    /// Opens an existing journal, and passes each record to `each`, the oldest first. If this
+    /// fails, discard those records. It needs no free space, unless it has to finish an
     /// interrupted [`create`](Self::create).
     ///
     /// # Errors
@@ -201,8 +211,11 @@ impl<D: Directory> Journal<D> {
         self.recorded_oldest = scan
             .last
             .map_or(Some(0), |last| (!last.replaces).then_some(last.oldest));
-        (self.segments, self.end) = (scan.segments, scan.end);
+        self.segments = scan.segments;
+        self.end = scan.end;
         self.name = segments::name(self.end.generation);
+
+        // The scan has found no damage, so from here on files may be changed.
         if self.manifest.revision == 0 {
             // Creation was interrupted, perhaps by a failed sync, which no later one repairs.
             self.manifest.publish(&mut self.directory)?;
@@ -211,8 +224,11 @@ impl<D: Directory> Journal<D> {
         self.directory.sync_names().map_err(Error::io(FILE))?;
         scan.torn.iter().try_for_each(|torn| self.erase(*torn))?;
         segments::remove_next(&mut self.directory);
-        (self.manifest.is_closed, self.has_looked_ahead) = (false, false);
+        self.manifest.is_closed = false;
+        self.has_looked_ahead = false;
         self.state = State::Open;
+
+        // Unless the manifest covers the last batch, it may exist only in the page cache.
         let unsure = scan
             .last
             .filter(|last| last.position.sequence >= self.manifest.durable);
@@ -265,24 +281,6 @@ impl<D: Directory> Journal<D> {
         self.begin_at(position)
     }
 
-    /// Reads a batch again, for example to serve a member that lags.
-    ///
-    /// # Errors
-    ///
-    /// The batch was dropped or is damaged, or the disk failed.
-    pub fn read(&mut self, position: Position) -> Result<Batch, Error> {
-        let dropped = Error::Misuse("the batch at this position was dropped");
-        let is_dropped = |manifest: Manifest| position.sequence < manifest.first.sequence;
-        if is_dropped(self.manifest) {
-            return Err(dropped);
-        }
-        match recovery::read(&mut self.directory, self.manifest.salt, position) {
-            // A clone does not know what the writer has dropped since.
-            Err(_) if Manifest::load(&mut self.directory).is_ok_and(is_dropped) => Err(dropped),
-            read => read,
-        }
-    }
-
     /// The bytes on disk from the oldest batch to the newest, which is what a start has to read.
     pub fn bytes(&self) -> u64 {
         let full: u64 = self.segments.iter().rev().skip(1).sum();
@@ -290,28 +288,17 @@ impl<D: Directory> Journal<D> {
     }
 
     /// Removes the reserve and the spare segments, so that a node on a full disk can write a
-    /// snapshot or deletions. Says whether there was a reserve. It is restored when batches are
+    /// snapshot or deletions. Returns whether there was a reserve. It is restored when batches are
     /// dropped and at each start, if there is room.
     pub fn release_space(&mut self) -> bool {
         // After a failure, the manifest on disk may still need segments that look like spares.
-        let first = match self.check_open().is_ok() {
-            true => self.manifest.first.generation,
-            false => 0,
+        let first = if self.check_open().is_ok() {
+            self.manifest.first.generation
+        } else {
+            0
         };
         segments::release_spares(&mut self.directory, first);
         segments::release_reserve(&mut self.directory)
-    }
-
-    /// Passes the position that the writer's [`replace`](Self::replace) returned to a clone, so
-    /// that its [`release_space`](Self::release_space) frees the earlier segments.
-    pub fn note_first(&mut self, first: Position) {
-        self.manifest.first = self.manifest.first.max(first);
-    }
-
-    /// Creates the reserve if it is missing and the disk has room, and logs nothing. Says whether
-    /// it exists now, or [is not wanted](Options::reserve_bytes).
-    pub fn restore_reserve(&mut self) -> bool {
-        segments::restore_reserve(&mut self.directory, self.options.reserve_bytes).is_ok()
     }
 
     /// Records that the journal is complete, so that damage to its last batch is noticed too.
@@ -352,16 +339,24 @@ impl<D: Directory> Journal<D> {
         }
     }
 
+    /// Refuses all further writes, because the contents of the disk are unknown now.
     fn fail(&mut self, source: std::io::Error) -> Error {
         self.state = State::Failed;
         Error::Failed(Some(source))
     }
 
-    /// The draft of the manifest is durable before any segment, and marks them as incomplete.
+    /// Begins to create the journal. The draft of the manifest is durable before any segment, and
+    /// marks the segments as incomplete.
     fn begin_draft(&mut self) -> Result<(), Error> {
-        (self.manifest.salt, self.manifest.first) = (crate::random()?, START);
-        (self.segments, self.end, self.recorded_oldest) = (Vec::new(), START, Some(0));
-        (self.manifest.revision, self.manifest.is_closed) = (0, false);
+        self.manifest.salt = crate::random()?;
+        self.manifest.first = START;
+        self.segments = Vec::new();
+        self.end = START;
+        self.recorded_oldest = Some(0);
+        self.manifest.revision = 0;
+        self.manifest.is_closed = false;
+
+        // An interrupted creation may have left segments.
         for generation in segments::generations(&mut self.directory)? {
             segments::remove(&mut self.directory, generation)?;
         }
@@ -374,11 +369,13 @@ impl<D: Directory> Journal<D> {
         self.store_manifest()?;
         self.manifest.publish(&mut self.directory)?;
         self.state = State::Open;
+        // This raises the revision above zero, which records that the file's name is durable.
         self.store_manifest()?;
         self.tidy();
         Ok(())
     }
 
+    /// Records the current end in the manifest, and writes the manifest unless it is a draft.
     fn store_manifest(&mut self) -> Result<(), Error> {
         self.check_open()?;
         let len = self.segments.last().copied().unwrap_or(0);
@@ -399,11 +396,13 @@ impl<D: Directory> Journal<D> {
         let len = segments::prepare(&mut self.directory, generations, sizes)?;
         self.segments.push(len);
         self.has_looked_ahead = false;
-        (self.end.generation, self.end.offset) = (generation, BLOCK_BYTES);
+        self.end.generation = generation;
+        self.end.offset = BLOCK_BYTES;
         self.name = segments::name(generation);
         self.store_manifest()
     }
 
+    /// Writes a batch at the end of the journal, in a new segment if it does not fit.
     fn write(&mut self, batch: &mut Batch, effect: Effect) -> Result<Position, Error> {
         self.check_open()?;
         if batch.len() > BATCH_BYTES_MAX {
@@ -413,6 +412,7 @@ impl<D: Directory> Journal<D> {
         if self.end.offset + bytes > self.segments.last().copied().unwrap_or(0) {
             self.add_segment(self.end.generation + 1, bytes)?;
         }
+
         let position = self.end;
         self.write_at(position, batch, effect)?;
         self.recorded_oldest = (effect == Effect::Extend).then_some(self.manifest.first.sequence);
@@ -456,10 +456,11 @@ impl<D: Directory> Journal<D> {
         synced.map_err(|source| self.fail(source))
     }
 
-    /// Stores the last batch once more, under the same number. A sync would not do: after a failed
-    /// sync, Linux shows data that it will never write. A copy leaves the original whole, which may
-    /// have been acknowledged. Only a full disk forces a write in place. If a power cut tears that
-    /// write, the batch is lost as the last one after a crash.
+    /// Makes the last batch durable by appending a copy of it, under the same number.
+    ///
+    /// A sync would not do: after a failed sync, Linux shows data that it will never write. A copy
+    /// leaves the original whole, which may have been acknowledged. Only a full disk forces a write
+    /// in place. If a power cut tears that write, the batch is lost as the last one after a crash.
     fn repeat(&mut self, last: Header) -> Result<(), Error> {
         let mut batch = self.read(last.position)?;
         self.end.sequence -= 1;
@@ -475,6 +476,7 @@ impl<D: Directory> Journal<D> {
         }
     }
 
+    /// Makes the batch at `position` the first one. The segments before its own become spares.
     fn begin_at(&mut self, position: Position) -> Result<(), Error> {
         let dropped = position.generation - self.manifest.first.generation;
         self.segments.drain(..dropped as usize);
@@ -485,6 +487,7 @@ impl<D: Directory> Journal<D> {
     }
 }
 
+/// Whether a batch follows the earlier ones, or replaces them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Effect {
     Extend,

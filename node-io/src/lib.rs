@@ -47,7 +47,7 @@ pub use rustls;
 #[cfg(feature = "tokio")]
 pub use tokio;
 
-/// A number from the operating system's generator that is not zero, for incarnations and ids.
+/// A nonzero random number from the operating system's generator, for incarnations and ids.
 /// On WebAssembly it comes from the keys of `std`'s hasher, which are fixed in a browser.
 ///
 /// # Errors
@@ -61,9 +61,8 @@ pub fn random() -> Result<u64, Error> {
     ));
     #[cfg(not(target_family = "wasm"))]
     let drawn = getrandom::u64().map_err(|error| std::io::Error::other(error.to_string()));
-    Ok(drawn
-        .map_err(Error::io("the random number generator"))?
-        .max(1))
+    let number = drawn.map_err(Error::io("the random number generator"))?;
+    Ok(number.max(1))
 }
 
 #[cfg(all(doctest, feature = "tcp"))]

@@ -5,16 +5,17 @@
 //! record:  stream u32 | length u32 | bytes
 //! ```
 //!
-//! Numbers are little endian, and zeros fill the last block. The seal is the CRC-32 of the journal's
-//! random salt, the segment's generation, the offset and the rest of the header. So neither the old
-//! contents of a recycled segment nor a record that imitates a header is taken for a batch.
+//! Numbers are little endian, and zeros fill the last block. The seal is the CRC-32 of the
+//! journal's random salt, the segment's generation, the offset and the rest of the header. So
+//! neither the old contents of a recycled segment nor a record that imitates a header is taken for
+//! a batch.
 
 use super::{BLOCK_BYTES, Position};
 use crate::file::take;
 
 const MAGIC: [u8; 4] = *b"btch";
 pub(super) const HEADER_BYTES: usize = 36;
-/// The most bytes in one batch, with 8 for each record.
+/// The maximum size of a batch in bytes, including 8 bytes of overhead for each record.
 pub const BATCH_BYTES_MAX: usize = 1 << 30;
 /// An emptied batch keeps at most this much memory.
 const KEPT_BYTES_MAX: usize = 4 << 20;
@@ -32,7 +33,7 @@ pub struct Batch {
 pub struct Record<'a> {
     /// The stream that it was pushed to.
     pub stream: u32,
-    /// Its contents.
+    /// The parts that were pushed, concatenated.
     pub bytes: &'a [u8],
 }
 
@@ -49,8 +50,8 @@ impl Batch {
         Self::default()
     }
 
-    /// Adds one record, which consists of these parts. The stream number is the caller's: it lets
-    /// several logs share one journal, and so one sync.
+    /// Adds one record, which consists of these parts. The caller chooses the stream number, which
+    /// lets several logs share one journal, and so one sync.
     pub fn push(&mut self, stream: u32, parts: &[&[u8]]) {
         let len: usize = parts.iter().map(|part| part.len()).sum();
         self.bytes.extend(stream.to_le_bytes());
@@ -62,7 +63,7 @@ impl Batch {
         }
     }
 
-    /// The size of its records in bytes, with 8 for each.
+    /// The size of the records in bytes, including 8 bytes of overhead for each.
     pub fn len(&self) -> usize {
         self.bytes.len() - HEADER_BYTES
     }
@@ -78,12 +79,13 @@ impl Batch {
         self.bytes.shrink_to(KEPT_BYTES_MAX);
     }
 
-    /// Its records, in order.
+    /// The records, in the order in which they were pushed.
     pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
         records(&self.bytes[HEADER_BYTES..])
     }
 }
 
+/// Splits the bytes that follow a header into records.
 pub(super) fn records(mut rest: &[u8]) -> impl Iterator<Item = Record<'_>> {
     std::iter::from_fn(move || {
         let stream = u32::from_le_bytes(take(&mut rest)?);
@@ -105,7 +107,9 @@ pub(super) struct Header {
     pub(super) position: Position,
     /// The number of the journal's first batch at the time. It exposes an outdated manifest.
     pub(super) oldest: u64,
+    /// The size of the records in bytes, without padding.
     pub(super) len: usize,
+    /// The CRC-32 of the records.
     pub(super) checksum: u32,
 }
 
@@ -118,6 +122,8 @@ impl Header {
         bytes[16..24].copy_from_slice(&self.oldest.to_le_bytes());
         bytes[24..28].copy_from_slice(&(self.len as u32).to_le_bytes());
         bytes[28..32].copy_from_slice(&self.checksum.to_le_bytes());
+
+        // The seal also covers the salt and the batch's location, which are not stored here.
         let mut sealed = [0; 56];
         sealed[..8].copy_from_slice(&salt.to_le_bytes());
         sealed[8..16].copy_from_slice(&self.position.generation.to_le_bytes());
@@ -142,6 +148,7 @@ impl Header {
             len: u32::from_le_bytes(take(&mut rest)?) as usize,
             checksum: u32::from_le_bytes(take(&mut rest)?),
         };
+        // Encoding the header again verifies the seal.
         let is_sound = header.len <= BATCH_BYTES_MAX && bytes.starts_with(&header.encode(salt));
         is_sound.then_some(header)
     }

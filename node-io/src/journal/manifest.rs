@@ -5,8 +5,9 @@
 //! overwritten in place, one after the other. So an update needs no free space, a power cut leaves
 //! one of them whole, and the loss of one copy loses nothing.
 //!
-//! An update begins with the copy that is wrong, or else with the one that was written last. That
-//! one may be in the system's cache only, after a kill or a failed sync, while the other is durable.
+//! An update begins with the copy that is damaged, or else with the one that was written last.
+//! After a kill or a failed sync, that copy may be in the page cache only, while the other is
+//! durable.
 
 use super::{BLOCK_BYTES, Position};
 use crate::file::{self, take};
@@ -23,6 +24,7 @@ pub(super) struct Manifest {
     /// Incremented with each write of a copy; the copy with the higher revision wins. It is zero
     /// until the file's name is known to be durable.
     pub(super) revision: u64,
+    /// A random number, chosen at creation, that is part of the seal of every batch.
     pub(super) salt: u64,
     /// The oldest batch that was not dropped.
     pub(super) first: Position,
@@ -32,7 +34,8 @@ pub(super) struct Manifest {
     pub(super) durable: u64,
     /// Nothing was appended after `durable`.
     pub(super) is_closed: bool,
-    /// The copy that is overwritten first, because the other one is known to be whole.
+    /// The copy, 1 or 2, that is overwritten first, because the other one is known to be whole.
+    /// Subtracting it from 3 gives the other one. This field is not stored.
     pub(super) unsure_copy: u64,
 }
 
@@ -78,7 +81,8 @@ impl Manifest {
             is_closed: word()? != 0,
             unsure_copy,
         };
-        // No counter gets near this, so that arithmetic on them cannot overflow.
+
+        // Every word but the salt is far below 2^62. Checking that rules out overflows later.
         let counters = [&manifest.words()[..1], &manifest.words()[2..]].concat();
         let is_sound = counters.iter().all(|word| *word < 1 << 62)
             && manifest.first.generation <= manifest.last.0
@@ -87,6 +91,7 @@ impl Manifest {
         is_sound.then_some(manifest)
     }
 
+    /// Reads the newer of the two copies, or the only one that is whole.
     pub(super) fn load(directory: &mut dyn Directory) -> Result<Self, Error> {
         let bytes = file::read(directory, FILE)?;
         let bytes = bytes.ok_or_else(|| Error::damaged(FILE, 0, "it is missing"))?;
@@ -96,6 +101,7 @@ impl Manifest {
         if padding.is_none_or(|padding| padding.iter().any(|byte| *byte != 0)) {
             return Err(Error::damaged(FILE, 0, "its length is wrong"));
         }
+
         match [1, 2].map(|copy| Self::decode(&bytes[copy * BLOCK..], copy as u64)) {
             [Some(one), Some(two)] => Ok(std::cmp::max_by_key(one, two, |copy| copy.revision)),
             [Some(whole), None] | [None, Some(whole)] => Ok(Self {
@@ -121,6 +127,7 @@ impl Manifest {
         file::publish(directory, DRAFT, FILE)
     }
 
+    /// Overwrites both copies in place. The first is synced before the second is touched.
     pub(super) fn update(&mut self, directory: &mut dyn Directory) -> std::io::Result<()> {
         for copy in [self.unsure_copy, 3 - self.unsure_copy] {
             self.revision += 1;

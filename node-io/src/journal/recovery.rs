@@ -1,9 +1,9 @@
 //! Reading a journal, and telling a torn write from damage. Nothing here changes a file.
 //!
-//! Batches are numbered without gaps, and one is written only when all before it are durable. So a
-//! block that does not begin a sound batch proves nothing by itself, and the scan goes on to the end
-//! of the last segment. The journal is damaged if a number is missing before a later header, or
-//! before the number that the manifest calls durable.
+//! A block that does not begin a valid batch proves nothing by itself: it may be unused, torn or
+//! damaged. So the scan goes on to the end of the last segment. Batches are numbered without gaps,
+//! and one is written only when all before it are durable. The journal is therefore damaged if a
+//! number is missing before a later header, or before the number that the manifest calls durable.
 
 use std::ops::Range;
 
@@ -12,14 +12,14 @@ use super::manifest::{self, Manifest};
 use super::{BLOCK_BYTES, Position, segments};
 use crate::{Directory, Error};
 
-/// Small enough to stay in the processor's cache between the read and the checksum.
+/// The size of a scan's reads: small enough to stay in the CPU's cache until it is checksummed.
 const READ_BYTES: u64 = 256 << 10;
 
 /// The state in which recovery found the journal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Recovery {
-    /// There was none.
+    /// There was no journal, so an empty one was created.
     Created,
     /// It was closed, and is whole.
     Closed,
@@ -30,12 +30,13 @@ pub enum Recovery {
     Torn,
 }
 
-/// What a scan has found.
+/// The result of reading all segments.
 pub(super) struct Scan {
     /// The lengths of the segments, from the first on.
     pub(super) segments: Vec<u64>,
     /// Where the next batch belongs.
     pub(super) end: Position,
+    /// The header of the last complete batch.
     pub(super) last: Option<Header>,
     /// Incomplete batches after the last one. There are several if recovery was interrupted while
     /// it copied one.
@@ -44,8 +45,10 @@ pub(super) struct Scan {
 
 /// Buffered reads of one segment.
 struct Window {
+    /// The segment's file name, and its length.
     name: String,
     len: u64,
+    /// The minimum size of a read, unless the segment ends first.
     read_bytes: u64,
     /// The part of the segment that is at the front of `bytes`.
     buffered: Range<u64>,
@@ -53,14 +56,16 @@ struct Window {
 }
 
 impl Window {
+    /// Moves the window to another segment, and keeps the buffer's memory.
     fn open(&mut self, directory: &mut dyn Directory, generation: u64) -> Result<(), Error> {
         self.name = segments::name(generation);
         let len = directory.len(&self.name).map_err(Error::io(&self.name))?;
         self.len = len.ok_or_else(|| Error::damaged(&self.name, 0, "it is missing"))?;
         self.buffered = 0..0;
-        match self.len >= BLOCK_BYTES && self.len.is_multiple_of(BLOCK_BYTES) {
-            true => Ok(()),
-            false => Err(Error::damaged(&self.name, self.len, "it is cut off")),
+        if self.len >= BLOCK_BYTES && self.len.is_multiple_of(BLOCK_BYTES) {
+            Ok(())
+        } else {
+            Err(Error::damaged(&self.name, self.len, "it is cut off"))
         }
     }
 
@@ -74,7 +79,7 @@ impl Window {
         }
     }
 
-    /// `None` if the segment ends before these bytes do.
+    /// The `len` bytes at `offset`, or `None` if the segment ends before they do.
     fn at(
         &mut self,
         directory: &mut dyn Directory,
@@ -85,12 +90,14 @@ impl Window {
         if end > self.len {
             return Ok(None);
         }
+
         if !self.buffered.contains(&offset) {
             self.buffered = offset..offset;
         }
         if end > self.buffered.end {
-            // What is there already is not read again.
-            let [from, to] = [offset, self.buffered.end].map(|it| it - self.buffered.start);
+            // Move the bytes that are buffered already to the front, and read only the rest.
+            let from = offset - self.buffered.start;
+            let to = self.buffered.end - self.buffered.start;
             self.bytes.copy_within(from as usize..to as usize, 0);
             let wanted = self.read_bytes.max(len as u64).min(self.len - offset);
             self.bytes.resize(self.bytes.len().max(wanted as usize), 0);
@@ -99,10 +106,12 @@ impl Window {
             read.map_err(Error::io(&self.name))?;
             self.buffered = offset..offset + wanted;
         }
+
         let from = (offset - self.buffered.start) as usize;
         Ok(Some(&self.bytes[from..][..len]))
     }
 
+    /// The header at this offset, if a valid one was written there.
     fn header(
         &mut self,
         directory: &mut dyn Directory,
@@ -130,15 +139,18 @@ fn damaged(at: Position, cause: &'static str) -> Error {
     Error::damaged(&segments::name(at.generation), at.offset, cause)
 }
 
+/// Reads the whole journal, and passes the records of each complete batch to `each`.
 pub(super) fn scan(
     directory: &mut dyn Directory,
     manifest: &Manifest,
     each: &mut dyn FnMut(Position, Record<'_>),
 ) -> Result<Scan, Error> {
     let Manifest { first, last, .. } = *manifest;
-    // These are left from failed attempts and hold no batch, unless the manifest is an older copy.
+    // Segments beyond the manifest's last one are left from failed attempts to add one. They hold
+    // no batch, unless the manifest is an older copy.
     let mut unknown = segments::generations(directory)?;
     unknown.retain(|generation| *generation > last.0);
+
     let mut scan = Scan {
         segments: Vec::new(),
         end: first,
@@ -148,17 +160,22 @@ pub(super) fn scan(
     let mut window = Window::new(READ_BYTES);
     for generation in (first.generation..=last.0).chain(unknown) {
         window.open(directory, generation)?;
-        let mut offset = match generation == first.generation {
-            true => first.offset,
-            false => BLOCK_BYTES,
+        let mut offset = if generation == first.generation {
+            first.offset
+        } else {
+            BLOCK_BYTES
         };
         if window.len < offset || (generation == last.0 && window.len < last.1) {
             return Err(Error::damaged(&window.name, window.len, "it is cut off"));
         }
+
+        // A segment that follows a gap in the generations is harmless only if it has no batch.
         let expected = first.generation + scan.segments.len() as u64;
         if generation == expected {
             scan.segments.push(window.len);
         }
+
+        // Skip a complete batch as a whole. Anywhere else, each block may begin a batch.
         while offset < window.len {
             let header = window.header(directory, manifest.salt, (generation, offset))?;
             let mut step = BLOCK_BYTES;
@@ -175,11 +192,14 @@ pub(super) fn scan(
             offset += step;
         }
     }
+
     if scan.end.sequence < manifest.durable {
         return Err(scan.gap("a batch that was durable is wrong or missing"));
     }
+    // The manifest's newest segment has no batch yet, so the next batch goes to its start.
     if scan.end.generation < last.0 {
-        (scan.end.generation, scan.end.offset) = (last.0, BLOCK_BYTES);
+        scan.end.generation = last.0;
+        scan.end.offset = BLOCK_BYTES;
     }
     let used = scan.end.generation - first.generation + 1;
     scan.segments.truncate(used as usize);
@@ -187,16 +207,18 @@ pub(super) fn scan(
 }
 
 impl Scan {
-    /// Says how the journal was found, and logs it if its last batch may be gone.
+    /// Returns the state in which the journal was found, and warns if its last batch may be gone.
     pub(super) fn report(&self, manifest: &Manifest) -> Recovery {
         let at = self.torn.first().unwrap_or(&self.end);
-        let (name, offset) = (segments::name(at.generation), at.offset);
+        let name = segments::name(at.generation);
+        let offset = at.offset;
         if !self.torn.is_empty() {
             tracing::warn!(
                 "dropped the journal's incomplete last batch, at byte {offset} of {name}"
             );
             return Recovery::Torn;
         }
+        // The flag alone could come from an older copy of the manifest, which later batches expose.
         if manifest.is_closed && self.end.sequence == manifest.durable {
             return Recovery::Closed;
         }
@@ -213,6 +235,7 @@ impl Scan {
     }
 
     /// Checks a batch whose header is valid, and returns whether it belongs to the journal.
+    /// `records` is `None` if they are incomplete or fail their checksum.
     fn take(
         &mut self,
         first: Position,
@@ -221,6 +244,7 @@ impl Scan {
         each: &mut dyn FnMut(Position, Record<'_>),
     ) -> Result<bool, Error> {
         let Header { position, .. } = header;
+        // The batch was written after a drop that the manifest does not know.
         if header.oldest > first.sequence {
             let cause = "it is older than the segments";
             return Err(Error::damaged(manifest::FILE, BLOCK_BYTES, cause));
@@ -228,12 +252,15 @@ impl Scan {
         if position.sequence > self.end.sequence {
             return Err(self.gap("a batch is wrong, and later ones follow it"));
         }
+
         let is_next = position.sequence == self.end.sequence;
+        // A replacement that the manifest does not name was interrupted, and is treated as torn.
         let counts = !header.replaces || position == first;
         let Some(records) = records.filter(|_| counts) else {
             self.torn.extend(is_next.then_some(position));
             return Ok(false);
         };
+
         if is_next {
             batch::records(records).for_each(|record| each(position, record));
             self.last = Some(header);
@@ -241,7 +268,7 @@ impl Scan {
             self.end.sequence += 1;
         } else {
             // A sequence number repeats only in the copy that recovery makes of the last batch.
-            let key = |it: Header| (it.position.sequence, it.len, it.checksum);
+            let key = |batch: Header| (batch.position.sequence, batch.len, batch.checksum);
             if self.last.map(key) != Some(key(header)) {
                 return Err(damaged(position, "two different batches have one number"));
             }
@@ -262,7 +289,7 @@ pub(super) fn read(
     let mut window = Window::new(BLOCK_BYTES);
     window.open(directory, position.generation)?;
     let header = window.header(directory, salt, (position.generation, position.offset))?;
-    let header = header.filter(|it| it.position == position);
+    let header = header.filter(|header| header.position == position);
     let records = window.records(directory, &header.ok_or_else(wrong)?)?;
     let mut batch = Batch::new();
     batch.bytes.extend_from_slice(records.ok_or_else(wrong)?);

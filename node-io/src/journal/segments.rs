@@ -4,7 +4,7 @@
 //! spare. The first block of a segment stays empty, because a write at offset zero empties a file.
 //!
 //! While there are no spares, the directory zeroes [`NEXT`] in the background. That name has no
-//! generation, so the recovery of every release ignores it. It lasts only while the journal is open.
+//! generation, so every release ignores it in recovery. It exists only while the journal is open.
 
 use std::cmp::Reverse;
 
@@ -12,6 +12,7 @@ use super::{BLOCK_BYTES, SEGMENT_BYTES_MIN};
 use crate::{Directory, Error, file};
 
 const PREFIX: &str = "segment-";
+/// The temporary name of a segment that the writer zeroes by itself.
 const NEW_SEGMENT: &str = "segment.tmp";
 const NEXT: &str = "segment.next";
 pub(super) const RESERVE: &str = "reserve";
@@ -25,6 +26,7 @@ pub(super) fn generations(directory: &mut dyn Directory) -> Result<Vec<u64>, Err
     let names = directory.names().map_err(Error::io("the directory"))?;
     let generation = |file: &String| {
         let generation = file.strip_prefix(PREFIX)?.parse().ok()?;
+        // Other spellings of the number, such as `segment-1`, are not the journal's files.
         (*file == name(generation)).then_some(generation)
     };
     let mut generations: Vec<u64> = names.iter().filter_map(generation).collect();
@@ -41,7 +43,7 @@ pub(super) fn remove(directory: &mut dyn Directory, generation: u64) -> Result<(
     }
 }
 
-/// The names and lengths of the spares, the longest first.
+/// The names and lengths of the segments before the generation `first`, the longest first.
 fn spares(directory: &mut dyn Directory, first: u64) -> Result<Vec<(String, u64)>, Error> {
     let mut spares = Vec::new();
     for generation in generations(directory)? {
@@ -63,6 +65,7 @@ pub(super) fn request_next(directory: &mut dyn Directory, first: u64, wanted: u6
     if spares.first().is_some_and(|(_, len)| is_useful(*len)) {
         return;
     }
+
     match directory.len(NEXT) {
         Ok(Some(len)) if is_useful(len) => return,
         Ok(Some(_)) => drop(directory.remove_gradually(NEXT)),
@@ -81,16 +84,19 @@ pub(super) fn remove_next(directory: &mut dyn Directory) {
     }
 }
 
-/// Makes a segment durable that has at least `needed` bytes, and returns its length. It recycles a
-/// spare, or takes the next segment, or else zeroes a file of at most `wanted` bytes.
+/// Durably creates the segment `generation` with at least `needed` bytes, and returns its length.
+///
+/// It recycles a spare, or takes the segment that was zeroed in the background. Otherwise it zeroes
+/// a new file, of at most `wanted` bytes unless more are needed.
 pub(super) fn prepare(
     directory: &mut dyn Directory,
     (first, generation): (u64, u64),
     (needed, wanted): (u64, u64),
 ) -> Result<u64, Error> {
-    // An earlier attempt may have left one, whose name is perhaps not durable.
+    // An earlier attempt may have left this segment, under a name that is perhaps not durable.
     remove(directory, generation)?;
     let name = name(generation);
+
     // The next segment may be renamed at any moment, so its temporary name is looked up first.
     let is_next_late = matches!(directory.len(&file::temporary(NEXT)), Ok(Some(_)));
     let next = directory.len(NEXT).map_err(Error::io(NEXT))?;
@@ -101,11 +107,13 @@ pub(super) fn prepare(
         file::publish(directory, &spare, &name)?;
         return Ok(len);
     }
+
     let mut len = wanted.max(needed);
     if is_next_late {
-        // This one has to last only for a few batches.
+        // The background thread is still zeroing, so this segment has to last only a few batches.
         len = len.min(4 * needed.max(SEGMENT_BYTES_MIN / 2));
     }
+    // On a full disk, try smaller sizes down to the one that is needed.
     loop {
         match zero(directory, NEW_SEGMENT, &name, len, BLOCK_BYTES) {
             Err(error) if error.is_full() && len > needed => {
@@ -134,7 +142,7 @@ fn zero(
     published
 }
 
-/// Keeps spares of at most `bytes_max` in all. What cannot be removed now is removed next time.
+/// Keeps spares of at most `bytes_max` in all. A removal that fails is retried by the next call.
 pub(super) fn trim_spares(directory: &mut dyn Directory, first: u64, bytes_max: u64) {
     let mut left = bytes_max;
     for (name, len) in spares(directory, first).unwrap_or_default() {
@@ -168,7 +176,7 @@ pub(super) fn restore_reserve(directory: &mut dyn Directory, len: u64) -> Result
     )
 }
 
-/// Removes the reserve, and says whether there was one.
+/// Removes the reserve and any half-zeroed segment, and returns whether there was a reserve.
 pub(super) fn release_reserve(directory: &mut dyn Directory) -> bool {
     let _ = directory.remove(NEW_SEGMENT);
     let is_released = directory.remove(RESERVE).is_ok();
