@@ -1,11 +1,12 @@
 //! Connections between the nodes of a cluster: handshake, framing, liveness and redial.
 //!
-//! Each node dials every member and sends only on what it has dialled, so no two nodes have to agree
-//! on which connection to keep. Frames may be lost when a connection ends, and are never repeated.
+//! Each node dials every member, and sends frames only on the connections that it has dialled. So
+//! no two nodes have to agree on which connection to keep. Frames may be lost when a connection
+//! ends, and are never repeated.
 //!
-//! The protocol does no I/O. [`Peers`] holds what a node knows, [`Connection`] is one end of one
-//! connection, and [`Dialer`] says when to dial again. The modules `tcp`, [`udp`] and `tokio` drive
-//! them over sockets.
+//! The protocol does no I/O. [`Peers`] holds the state that a node's connections share,
+//! [`Connection`] is one end of one connection, and [`Dialer`] says when to dial again. The modules
+//! `tcp`, [`udp`] and `tokio` drive them over sockets.
 //!
 //! # Slow links
 //!
@@ -32,17 +33,20 @@
 //!
 //! Each start of a node draws a random start number, and so does each hour that it runs. The node
 //! stores all of its numbers before it announces one, and its peers store the latest that they have
-//! seen. A directory that was put back from a copy lacks that number, so the node stops at its first
-//! handshake with a peer that has seen it. Until then it talks to peers that have not, such as one
-//! that was down meanwhile. The numbers also miss a copy that was taken while the node ran, within
-//! the hour before it stopped. Only the protocol above can notice these, by what the node had
-//! acknowledged.
+//! seen. A directory that was put back from a copy lacks that number, so the node stops at its
+//! first handshake with a peer that has seen it.
+//!
+//! There are two gaps. Until that handshake, the node talks to peers that have not seen the number,
+//! such as one that was down meanwhile. And a copy that was taken while the node ran, within the
+//! hour before it stopped, may have all the numbers. Only the consensus protocol can notice these
+//! cases, because the node lacks entries that it had acknowledged.
 //!
 //! # Restored and recovered clusters
 //!
 //! Such a cluster has a [`Lineage`]: the cluster that it replaces, and the addresses of that
-//! cluster's members. A copy for staging has one too, and must stop nothing. So a node stops only if
-//! it has dialled one of those addresses, and a successor has answered there. Only after
+//! cluster's members. The nodes of the old cluster should stop when they meet this *successor*. But
+//! a copy for staging has a lineage too, and must stop nothing. So a node stops only if it has
+//! dialled one of those addresses, and a successor has answered there. Only after
 //! [`Lineage::replace_explicitly`] does the successor's own dial count.
 //!
 //! Nodes at those addresses also probe the other ones each second, to find a second successor. Of

@@ -10,9 +10,9 @@ use crate::ClusterId;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Stop {
-    /// The data directory is older than what a peer has seen of this node.
+    /// The data directory is an older copy: a peer remembers a start of this node that it lacks.
     RolledBack {
-        /// The peer.
+        /// The peer that remembers that start.
         peer: NodeId,
     },
     /// Another process with this node's id is running.
@@ -28,7 +28,7 @@ pub enum Stop {
         /// That cluster.
         cluster: ClusterId,
     },
-    /// A restored or recovered cluster has taken the place of this node's. The stop is stored, until
+    /// A restored or recovered cluster has replaced this node's cluster. The stop is stored, until
     /// [`resume`](super::resume) undoes it.
     Replaced {
         /// A member of the successor.
@@ -110,10 +110,10 @@ pub enum Refusal {
         /// This node's cluster.
         ours: ClusterId,
     },
-    /// It belongs to this cluster, which this node's has replaced.
+    /// It belongs to the given cluster, which this node's cluster has replaced.
     Replaced(ClusterId),
-    /// One of the two is about to restore a [backup](super::Settings::backup) that the other has
-    /// not begun with.
+    /// One of the two nodes is about to restore a [backup](super::Settings::backup), and the other
+    /// does not come from the same backup.
     Backup,
     /// The dialer wants another node than the one at this address.
     Address {
@@ -124,7 +124,8 @@ pub enum Refusal {
     },
     /// It has this node's id.
     OwnId,
-    /// Another process with its id is connected, and has not answered since. It may try again.
+    /// Another process with its id is connected, but has not yet shown that it still runs. The
+    /// refused process may try again.
     Busy,
     /// Another process with its id is connected, and answers.
     Duplicate,
@@ -217,10 +218,10 @@ pub enum Closed {
     Unanswered,
     /// The other end is still connected to an earlier process with this node's id.
     Deferred,
-    /// This node refuses the other end. That was logged.
+    /// This node refuses the other end. The refusal is already logged.
     Refused(Refusal),
-    /// The other end refuses this node for this reason, whose control characters are escaped. That
-    /// was logged.
+    /// The other end refuses this node for this reason, whose control characters are escaped. The
+    /// refusal is already logged.
     RefusedByPeer(String),
     /// This node has to stop.
     Stop(Stop),

@@ -1,4 +1,9 @@
 //! One end of one connection, as a state machine: bytes and time go in, bytes and frames come out.
+//!
+//! The *dialer* sends a hello, and the *acceptor* answers it. After that, frames go only from the
+//! dialer to the acceptor. Pings go both ways: they show that an end is alive, and carry the facts
+//! that can change after the handshake, such as its cluster. A periodic tick sends the pings and
+//! enforces the timeouts.
 
 mod bulk;
 mod channel;
@@ -30,30 +35,31 @@ const LEGACY_TICKS: u32 = 16 * TICKS_PER_TIMEOUT;
 pub enum Phase {
     /// The other end has not identified itself yet.
     Handshake,
-    /// A dialer has passed all checks, and waits for [`Connection::accept`] or [`Connection::refuse`].
+    /// A dialer has passed all checks, and waits for [`Connection::accept`] or
+    /// [`Connection::refuse`].
     Asked,
     /// Frames go from the dialer to the acceptor.
     Open,
-    /// It has ended: send what [`Connection::poll_output`] still has, and close the socket.
+    /// The connection has ended: send the rest of [`Connection::poll_output`], and close the
+    /// socket.
     Closed,
 }
 
 #[derive(Debug)]
 enum Role {
-    Dialer {
-        own: Box<Greeting>,
-    },
-    /// The ticket identifies this as the peer's current connection.
-    Acceptor {
-        ticket: Option<u64>,
-    },
+    /// `own` is the hello that this end has sent.
+    Dialer { own: Box<Greeting> },
+    /// The ticket identifies this as the peer's current connection. It is `None` until the hello
+    /// has passed all checks.
+    Acceptor { ticket: Option<u64> },
 }
 
 /// One end of a connection. A [`Dialer`](super::Dialer) makes the end that sends frames, and
 /// [`incoming`](Self::incoming) the end that receives them.
 ///
-/// After each [`handle_input`](Self::handle_input), call [`poll_frames`](Self::poll_frames) until it
-/// has nothing, at both ends. After any call, send [`poll_output`](Self::poll_output).
+/// At both ends, follow each [`handle_input`](Self::handle_input) by calling
+/// [`poll_frames`](Self::poll_frames) until it returns `None`. After any call, send
+/// [`poll_output`](Self::poll_output).
 #[derive(Debug)]
 pub struct Connection {
     peers: Peers,
@@ -66,9 +72,10 @@ pub struct Connection {
     receiving: Receiving,
     /// Whether bytes have got from the dialer to the acceptor since the last `poll_contact`.
     has_advanced: bool,
+    /// Set if this connection uses the handshake of an earlier release.
     legacy: Option<Arc<dyn Legacy>>,
     peer: Option<Greeting>,
-    /// It ends after the acceptor's greeting, and its failures are no refusals.
+    /// A probe ends after the acceptor's greeting, and its failures do not count as refusals.
     is_probe: bool,
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
     /// after a tick counts as a ping, since a dialer that sends frames leaves its pings out.
@@ -77,11 +84,14 @@ pub struct Connection {
     heard_in: Option<crate::ClusterId>,
     /// Whether frames were sent since the last tick.
     has_sent: bool,
-    /// The latest ping that was sent, and the latest challenge that arrived.
+    /// The latest ping that was sent.
     pinged: Option<Ping>,
+    /// The highest challenge that has arrived. A dialer echoes it to prove that it still runs.
     challenge: u64,
     next_tick: Instant,
+    /// The ticks since input last arrived on the open connection, or since the handshake began.
     silent_ticks: u32,
+    /// The ticks at which output was waiting, since the socket last took some.
     stalled_ticks: u32,
 }
 
@@ -90,10 +100,11 @@ impl Connection {
     pub fn incoming(now: Instant, peers: &Peers, remote: SocketAddr) -> Self {
         let mut connection = Self::new(now, peers, remote, Role::Acceptor { ticket: None });
         let secured = connection.channel.secure(peers, None);
-        connection.conclude(now, secured.map_err(Closed::from));
+        connection.close_on_error(now, secured.map_err(Closed::from));
         connection
     }
 
+    /// The dialer's end of a connection to `remote`, with its hello already in the output.
     pub(super) fn dial(
         now: Instant,
         peers: &Peers,
@@ -105,7 +116,7 @@ impl Connection {
         let own = Box::new(hello.clone());
         let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
         connection.legacy = legacy;
-        connection.say_hello(now, &hello);
+        connection.send_hello(now, &hello);
         connection
     }
 
@@ -117,17 +128,20 @@ impl Connection {
         let own = Box::new(hello.clone());
         let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
         connection.is_probe = true;
-        connection.say_hello(now, &hello);
+        connection.send_hello(now, &hello);
         connection
     }
 
-    fn say_hello(&mut self, now: Instant, hello: &Greeting) {
+    fn send_hello(&mut self, now: Instant, hello: &Greeting) {
         let peers = self.peers.clone();
-        let begun = (peers.stop().map_or(Ok(()), |stop| Err(Closed::Stop(stop))))
+        // A node that has stopped sends no hello.
+        let running = peers.stop().map_or(Ok(()), |stop| Err(Closed::Stop(stop)));
+        let begun = running
             .and_then(|()| Ok(self.channel.secure(&peers, Some(hello.to))?))
-            .and_then(|()| self.greet(hello))
+            .and_then(|()| self.send_greeting(hello))
+            // A legacy handshake may have no answer, and then it is complete already.
             .and_then(|()| self.shake_hands());
-        self.conclude(now, begun);
+        self.close_on_error(now, begun);
     }
 
     fn new(now: Instant, peers: &Peers, remote: SocketAddr, role: Role) -> Self {
@@ -160,7 +174,7 @@ impl Connection {
         self.phase
     }
 
-    /// Why it has ended, if it has.
+    /// Why the connection has ended, if it has.
     pub fn closed(&self) -> Option<&Closed> {
         self.closed.as_ref()
     }
@@ -175,23 +189,24 @@ impl Connection {
         self.remote
     }
 
-    /// Bytes have arrived. Pass at most 256 KiB at a time, and none in the phase `Asked`.
+    /// Handles bytes from the socket. Pass at most 256 KiB at a time, and none in phase `Asked`.
     pub fn handle_input(&mut self, now: Instant, bytes: &[u8]) {
         if self.phase == Phase::Closed {
             return;
         }
+        // Input does not extend the handshake's deadline, so a slow sender cannot keep it open.
         if self.phase == Phase::Open {
             self.silent_ticks = 0;
             self.has_advanced |= !self.is_dialer();
         }
         self.receiving.arrived += bytes.len() as u64;
-        self.confirm_many();
+        self.send_receipt_if_due();
         let received = self.channel.receive(bytes).map_err(Closed::from);
         let handled = received.and_then(|()| self.shake_hands());
-        self.conclude(now, handled);
+        self.close_on_error(now, handled);
     }
 
-    /// The socket has ended or failed.
+    /// Reports that the socket was closed or has failed.
     pub fn handle_lost(&mut self, now: Instant, kind: io::ErrorKind) {
         let closed = match (&self.role, self.phase) {
             (Role::Dialer { .. }, Phase::Handshake) if self.channel.is_securing() => {
@@ -201,10 +216,10 @@ impl Connection {
             (Role::Dialer { .. }, Phase::Handshake) => Closed::Unanswered,
             _ => Closed::Lost(kind),
         };
-        self.conclude(now, Err(closed));
+        self.close_on_error(now, Err(closed));
     }
 
-    /// This many bytes of [`poll_output`](Self::poll_output) were sent.
+    /// Reports that the socket has taken `len` bytes of [`poll_output`](Self::poll_output).
     pub fn handle_sent(&mut self, len: usize) {
         let len = self.channel.output.take(len).len();
         if len > 0 {
@@ -213,12 +228,12 @@ impl Connection {
         }
     }
 
-    /// The time of [`poll_timeout`](Self::poll_timeout) may have come.
+    /// Sends pings and checks the timeouts, if [`poll_timeout`](Self::poll_timeout) has passed.
     pub fn handle_timeout(&mut self, now: Instant) {
         if now >= self.next_tick && self.phase != Phase::Closed {
             self.next_tick = now + self.peers.settings().tick();
             let ticked = self.tick();
-            self.conclude(now, ticked);
+            self.close_on_error(now, ticked);
         }
     }
 
@@ -242,11 +257,12 @@ impl Connection {
         frames.clear();
     }
 
-    /// Says whether frames may be sent. A change of cluster precedes the first frame of that cluster.
+    /// Returns whether frames may be sent. If this node's cluster has changed, it first sends a
+    /// ping, so that the peer learns of the change before the first frame of that cluster.
     fn prepare_to_send(&mut self, now: Instant) -> bool {
         if self.phase == Phase::Open && self.is_dialer() {
             let checked = self.ping_if_changed();
-            self.conclude(now, checked);
+            self.close_on_error(now, checked);
         }
         self.phase == Phase::Open && self.is_dialer()
     }
@@ -265,8 +281,9 @@ impl Connection {
         self.pinged = None;
     }
 
-    /// The peer has sent a ping or its first frame, so it has accepted this node.
-    fn hear(&mut self, ping: Option<Ping>) -> Result<(), Closed> {
+    /// Handles a ping, or a frame that stands in for one. Either shows that the peer has accepted
+    /// this node.
+    fn note_activity(&mut self, ping: Option<Ping>) -> Result<(), Closed> {
         self.is_heard = true;
         if let (Some(peer), Some(ping)) = (&mut self.peer, ping) {
             peer.identity.cluster = ping.cluster.or(peer.identity.cluster);
@@ -277,6 +294,7 @@ impl Connection {
         let Some(peer) = &self.peer else {
             return Ok(());
         };
+
         let mut state = self.peers.state();
         state.note_protocol(peer);
         match self.role {
@@ -306,7 +324,8 @@ impl Connection {
         state.check(peer)?;
         match &self.role {
             Role::Acceptor { ticket } => {
-                let challenge = ticket.and_then(|it| state.speakers.challenge(peer.node(), it));
+                let challenge =
+                    ticket.and_then(|ticket| state.speakers.challenge(peer.node(), ticket));
                 ping.challenge = challenge.ok_or(Closed::Replaced)?;
             }
             // Without pings, only a new handshake can tell the peer of a change.
@@ -315,6 +334,7 @@ impl Connection {
                     return Err(Closed::Replaced);
                 }
             }
+            // Pings do not carry the lineage, so one that was set late needs a new handshake.
             Role::Dialer { own } => {
                 if state.is_lineage_late && own.lineage.is_none() {
                     return Err(Closed::Replaced);
@@ -329,10 +349,12 @@ impl Connection {
     }
 
     fn ping_if_changed(&mut self) -> Result<(), Closed> {
-        self.check().map(|ping| match self.pinged == Some(ping) {
-            true => {}
-            false => self.send_ping(ping),
-        })
+        let ping = self.check()?;
+        let is_unchanged = self.pinged == Some(ping);
+        if !is_unchanged {
+            self.send_ping(ping);
+        }
+        Ok(())
     }
 
     fn send_ping(&mut self, ping: Ping) {
@@ -342,6 +364,7 @@ impl Connection {
         }
     }
 
+    /// Enforces the timeouts, and sends the receipt and the ping that are due.
     fn tick(&mut self) -> Result<(), Closed> {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
         self.stalled_ticks += u32::from(!self.poll_output().is_empty());
@@ -361,10 +384,11 @@ impl Connection {
         if is_silent || self.stalled_ticks > STALL_TICKS {
             return Err(Closed::Silent);
         }
+
         self.is_heard = false;
         // Frames show the acceptor that the dialer runs. The dialer has only the acceptor's pings.
         let is_sending = std::mem::take(&mut self.has_sent) || !self.poll_output().is_empty();
-        self.confirm_all();
+        self.flush_receipt();
         match self.phase {
             Phase::Open if is_sending => self.ping_if_changed(),
             Phase::Open => self.ping(),
@@ -372,24 +396,28 @@ impl Connection {
         }
     }
 
-    /// Ends the connection after an error.
-    fn conclude(&mut self, now: Instant, result: Result<(), Closed>) {
+    /// Closes the connection if `result` is an error. Only the first error counts.
+    fn close_on_error(&mut self, now: Instant, result: Result<(), Closed>) {
         let (Err(closed), None) = (result, &self.closed) else {
             return;
         };
         if matches!(self.role, Role::Acceptor { .. }) && self.phase != Phase::Open {
-            self.answer_with(&closed);
+            self.send_refusal(&closed);
         }
         self.log(now, &closed);
         self.release();
-        (self.phase, self.closed) = (Phase::Closed, Some(closed));
+        self.phase = Phase::Closed;
+        self.closed = Some(closed);
     }
 
+    /// Logs why the connection has ended. The arms that do not return are counted as refusals.
     fn log(&self, now: Instant, closed: &Closed) {
-        let (complaints, remote) = (self.peers.complaints(), self.remote);
+        let complaints = self.peers.complaints();
+        let remote = self.remote;
         let node = self.peer.as_ref().map(Greeting::node);
         match (closed, &self.role) {
             _ if self.is_probe => return tracing::debug!("probe with {remote}: {closed}"),
+            // This is normal after a restart, until the peer's old connection has timed out.
             (Closed::Refused(Refusal::Busy), _) => return,
             (Closed::Refused(refusal), Role::Acceptor { .. }) => {
                 let claim = node.map(|node| format!("it says that it is node {node}, but "));
@@ -411,13 +439,12 @@ impl Connection {
         self.peers.state().refusals += 1;
     }
 
+    /// Gives up the claim on the peer's id, so that another process with that id can connect.
     fn release(&self) {
-        if let (
-            Role::Acceptor {
-                ticket: Some(ticket),
-            },
-            Some(peer),
-        ) = (&self.role, &self.peer)
+        if let Role::Acceptor {
+            ticket: Some(ticket),
+        } = &self.role
+            && let Some(peer) = &self.peer
         {
             self.peers.state().speakers.release(peer.node(), *ticket);
         }

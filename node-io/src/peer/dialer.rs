@@ -15,15 +15,18 @@ const PAUSE_STEPS: u32 = 32;
 pub struct Dialer {
     peers: Peers,
     to: Option<NodeId>,
+    /// The attempts and connections that have ended since a handshake last succeeded.
     failures: u32,
     attempt: Attempt,
-    /// The address of the latest handshake, and of the latest one that succeeded.
+    /// The address of the latest handshake.
     dialled: Option<SocketAddr>,
+    /// The address of the latest handshake that succeeded.
     opened: Option<SocketAddr>,
-    /// The latter has refused a connection in this attempt.
+    /// The address in `opened` has refused a connection in this attempt.
     is_refused: bool,
 }
 
+/// Which handshake the latest attempt uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Attempt {
     None,
@@ -52,9 +55,11 @@ impl Dialer {
         &self.peers
     }
 
-    /// A socket has connected to `remote`: begins the handshake, with the program's own part.
+    /// Begins the handshake on a socket that has connected to `remote`. `application` is the
+    /// program's own part of the hello.
     pub fn connect(&mut self, now: Instant, remote: SocketAddr, application: &[u8]) -> Connection {
-        (self.dialled, self.is_refused) = (Some(remote), false);
+        self.dialled = Some(remote);
+        self.is_refused = false;
         let is_legacy = self.attempt == Attempt::FallingBack;
         let legacy = self.peers.legacy().filter(|_| is_legacy);
         self.attempt = legacy
@@ -63,9 +68,10 @@ impl Dialer {
         Connection::dial(now, &self.peers, (self.to, remote), application, legacy)
     }
 
-    /// The handshake has succeeded.
+    /// Reports that the handshake has succeeded, which resets the backoff.
     pub fn handle_open(&mut self) {
-        (self.failures, self.opened) = (0, self.dialled);
+        self.failures = 0;
+        self.opened = self.dialled;
     }
 
     /// Whether the attempt that has just failed is evidence that the peer's process has ended. Ask
@@ -73,14 +79,15 @@ impl Dialer {
     ///
     /// The address at which the peer last answered must have refused the connection, and the peer
     /// must have no connection to this node. A timeout, a failed lookup and a refused handshake are
-    /// no evidence. A proxy or a firewall can still fake it, so nothing but speed may rest on it.
+    /// no evidence. A proxy or a firewall can still fake it, so use it only to react sooner, and
+    /// never for safety.
     pub fn is_peer_down(&self) -> bool {
         let is_silent = |to| !self.peers.state().speakers.contains(to);
         self.is_refused && self.to.is_some_and(is_silent)
     }
 
-    /// An attempt or a connection has ended. Returns how long to wait before the next, which is zero
-    /// if the legacy handshake is to be tried.
+    /// Reports that an attempt or a connection has ended. Returns how long to wait before the next
+    /// attempt, which is zero if the legacy handshake is to be tried.
     pub fn handle_closed(&mut self, closed: &Closed) -> Duration {
         if *closed == Closed::Unanswered && self.fall_back() {
             return Duration::ZERO;
@@ -88,27 +95,32 @@ impl Dialer {
         self.pause(closed)
     }
 
+    /// Counts a failure, and returns the backoff before the next attempt.
     pub(super) fn pause(&mut self, closed: &Closed) -> Duration {
         let was_legacy = self.attempt == Attempt::Legacy;
-        (self.attempt, self.is_refused) = (Attempt::None, false);
+        self.attempt = Attempt::None;
+        self.is_refused = false;
         self.failures = self.failures.saturating_add(1);
+
         let longest = self.peers.settings().redial_time_max();
         match closed {
             // A retry is unlikely to succeed soon.
             Closed::Refused(_) | Closed::RefusedByPeer(_) | Closed::Stop(_) => longest,
-            // A legacy handshake without an answer succeeds even if the peer hangs up at once.
+            // A legacy handshake without an answer succeeds even if the peer hangs up at once. That
+            // resets `failures`, so the backoff would never grow.
             Closed::Lost(_) if was_legacy => longest / 4,
             Closed::Lost(_)
             | Closed::Silent
             | Closed::Replaced
             | Closed::Unanswered
             | Closed::Deferred => {
+                // The backoff doubles with each failure, up to `longest`.
                 longest / PAUSE_STEPS * (1 << (self.failures - 1).min(PAUSE_STEPS.ilog2()))
             }
         }
     }
 
-    /// A socket could not connect to `remote`.
+    /// Reports that a socket could not connect to `remote`, which may show that the peer is down.
     #[cfg(any(feature = "tcp", feature = "tokio"))]
     pub(super) fn handle_failed(
         &mut self,
@@ -141,7 +153,7 @@ impl Dialer {
         Closed::Lost(error.kind())
     }
 
-    /// The peer has hung up on a handshake. Says whether the legacy one is to be tried now.
+    /// Reports that the peer has hung up on a handshake. Returns whether to try the legacy one now.
     pub(super) fn fall_back(&mut self) -> bool {
         let is_next = self.attempt == Attempt::Current && self.peers.legacy().is_some();
         if is_next {

@@ -11,15 +11,15 @@ use crate::{ClusterId, Identity};
 pub struct Greeting {
     /// The sender.
     pub identity: Identity,
-    /// Its latest start number.
+    /// The sender's latest start number, for [rollback detection](super#rollback-detection).
     pub start: Option<u64>,
     /// Random for each run of the sender. It distinguishes two processes with the same directory.
     pub process: Option<u64>,
     /// Where the sender wants to be reached.
     pub address: String,
-    /// The node that it is meant for. A node that joins through an address may not know that.
+    /// The intended receiver. A node that joins through an address may not know its id.
     pub to: Option<NodeId>,
-    /// What the sender remembers of that node.
+    /// The sender's record of the receiver, from which the receiver can detect its own rollback.
     pub remembers: Option<Sighting>,
     /// The program's own part, of at most 8 KiB.
     pub application: Vec<u8>,
@@ -27,6 +27,7 @@ pub struct Greeting {
     pub(super) takes_pieces: bool,
     /// The backup that the sender's cluster has begun with, or is to begin with.
     pub(super) backup: Option<u64>,
+    /// The origin of the sender's cluster, if it was restored or recovered.
     pub(super) lineage: Option<Lineage>,
 }
 
@@ -34,9 +35,9 @@ pub struct Greeting {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Sighting {
-    /// Its incarnation.
+    /// The other node's incarnation.
     pub incarnation: u64,
-    /// Its start number.
+    /// The latest start number that it announced.
     pub start: u64,
     /// The address that it announced; empty if that is not known.
     pub address: String,

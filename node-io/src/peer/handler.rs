@@ -6,14 +6,14 @@ use quorum::NodeId;
 
 use super::{Greeting, Stop};
 
-/// A node that is not a member is no longer dialled after this many timeouts without a frame for it.
+/// A non-member is no longer dialled after this many timeouts without a frame for it.
 pub(super) const UNUSED_TIMEOUTS: u32 = 30;
 /// The limit on connections that are still in the handshake. One more closes the oldest.
 pub(super) const HANDSHAKES_MAX: usize = 64;
 
 /// A sign that a peer is alive while a long transfer holds up its messages.
 ///
-/// It carries no term and answers no question. So it may put off an election, but must never extend
+/// It carries no term and answers no request. So it may postpone an election, but must never extend
 /// a lease or confirm a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Contact {
@@ -26,21 +26,21 @@ pub enum Contact {
 /// The program's side of a transport. Its methods run on the transport's thread, or within a
 /// reactor's `poll`, and must be quick. They may call the transport's `Sender`.
 pub trait Handler: Send + 'static {
-    /// Where a node listens, as `host:port`. It is asked before each dial.
+    /// The address at which a node listens, as `host:port`. This is called before each dial.
     fn address(&mut self, node: NodeId) -> Option<String>;
 
     /// A node has connected from `remote`, and has passed the checks of the handshake.
     ///
     /// # Errors
     ///
-    /// The reason why it is refused, for both logs.
+    /// The reason to refuse the node, which both ends log.
     fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String>;
 
     /// A frame has arrived.
     fn handle_frame(&mut self, from: NodeId, frame: &[u8]);
 
-    /// A long transfer over TCP has advanced. [`Contact::Receiving`] is reported only while the peer
-    /// is also connected to this node.
+    /// A long transfer over TCP has advanced. [`Contact::Receiving`] is reported only while the
+    /// peer is also connected to this node.
     fn handle_contact(&mut self, _peer: NodeId, _contact: Contact) {}
 
     /// There is [evidence](super::Dialer::is_peer_down) that a peer's process has ended. It comes

@@ -1,9 +1,13 @@
 //! The file `peers`: what a node remembers of its own starts and of its peers.
 //!
-//! It has a line `own START` for each start of this node, a line `node ID INCARNATION START ADDRESS`
-//! for each peer, `told ID START` for the own start that a member has met last, `settled ADDRESS`,
-//! `upgraded`, and `rolled-back ID CLUSTER` once that peer has shown the directory to be an older copy.
-//! Start numbers are hexadecimal.
+//! It is the basis of rollback detection. Start numbers are hexadecimal, and the lines are:
+//!
+//! - `own START`, for each start of this node.
+//! - `node ID INCARNATION START ADDRESS`, for each peer.
+//! - `told ID START`: the start number of this node that the member `ID` saw last.
+//! - `settled ADDRESS`: the address at which this node last met a member of its cluster.
+//! - `upgraded`, once every member has used the current protocol.
+//! - `rolled-back ID CLUSTER`, once the peer `ID` has shown the directory to be an older copy.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -51,7 +55,7 @@ impl History {
         file::load(directory, FILE)?.map(parse).transpose()
     }
 
-    /// Stores it atomically and durably.
+    /// Stores the history atomically and durably.
     ///
     /// # Errors
     ///
@@ -62,12 +66,13 @@ impl History {
         for start in &self.starts {
             let _ = writeln!(text, "own {start:x}");
         }
-        for (node, it) in &self.sightings {
-            let (node, incarnation) = (node.value(), it.incarnation);
+        for (node, sighting) in &self.sightings {
+            let node = node.value();
+            let incarnation = sighting.incarnation;
             let _ = writeln!(
                 text,
                 "node {node} {incarnation} {:x} {}",
-                it.start, it.address
+                sighting.start, sighting.address
             );
         }
         for (node, start) in &self.told {
@@ -85,7 +90,8 @@ impl History {
         file::store(directory, FILE, text.as_bytes())
     }
 
-    /// Reads the lines of the file, without its first and last. kv's file `lives` has the same.
+    /// Parses the file's contents, without its header and checksum. kv's file `lives` has the same
+    /// lines.
     pub fn parse(text: &str) -> Option<Self> {
         let mut history = Self::default();
         let hexadecimal = |digits| u64::from_str_radix(digits, 16).ok();
@@ -116,7 +122,10 @@ impl History {
 
     /// Adds a start number. Store the history before the number is announced.
     pub fn add_start(&mut self, start: u64) {
+        // Zero stands for "none" in the handshake.
         self.starts.push(start.max(1));
+
+        // A number that a member remembers must stay, or that member would report a rollback.
         let is_told = |start: &u64| self.told.values().any(|told| told == start);
         if self.starts.len() > STARTS_MAX
             && let Some(oldest) = self.starts.iter().position(|start| !is_told(start))
@@ -125,8 +134,8 @@ impl History {
         }
     }
 
-    /// Does to a stored history what [`Peers::settle`](super::Peers::settle) does to a running node
-    /// that announces this address. An address that no node can announce is ignored.
+    /// Declares that this address is the node's own, as [`Peers::settle`](super::Peers::settle)
+    /// does for a running node. An address that no node can announce is ignored.
     pub fn settle(&mut self, announce: &str) {
         if is_plain(announce) {
             self.settled = Some(announce.to_owned());
@@ -142,7 +151,7 @@ impl History {
     pub(super) fn sighting(&self, node: NodeId, incarnation: Option<u64>) -> Option<&Sighting> {
         let of_node = self.sightings.iter().filter(|(other, _)| *other == node);
         let mut sightings = of_node.map(|(_, sighting)| sighting);
-        sightings.rfind(|it| incarnation.is_none_or(|wanted| it.incarnation == wanted))
+        sightings.rfind(|seen| incarnation.is_none_or(|wanted| seen.incarnation == wanted))
     }
 
     /// Records a sighting, and returns whether it is new. If there are too many, the oldest one of
@@ -159,11 +168,16 @@ impl History {
         if self.sighting(node, None) == Some(&sighting) {
             return false;
         }
+
+        // The new sighting replaces the one of the same incarnation, and goes to the end.
         let key = (node, sighting.incarnation);
         self.sightings
-            .retain(|(node, it)| (*node, it.incarnation) != key);
+            .retain(|(other, seen)| (*other, seen.incarnation) != key);
         if self.sightings.len() >= SIGHTINGS_MAX {
-            let non_member = self.sightings.iter().position(|(it, _)| !is_member(*it));
+            let non_member = self
+                .sightings
+                .iter()
+                .position(|(other, _)| !is_member(*other));
             self.sightings.remove(non_member.unwrap_or(0));
         }
         self.sightings.push((node, sighting));

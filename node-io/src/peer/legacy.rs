@@ -9,7 +9,7 @@ use super::Greeting;
 pub enum Parsed<T> {
     /// More bytes are needed.
     Incomplete,
-    /// The bytes are something else.
+    /// The bytes cannot begin such a message.
     Invalid,
     /// A message, and how many bytes it took.
     Done(T, usize),
@@ -22,10 +22,10 @@ pub enum Parsed<T> {
 /// [member](super::Peers::set_members) of a cluster of two or more has used the current one, the
 /// node stores that fact, and never sends or accepts the earlier one again.
 pub trait Legacy: Debug + Send + Sync {
-    /// What a dialer sends first.
+    /// Encodes the hello, which a dialer sends first.
     fn hello(&self, own: &Greeting) -> Vec<u8>;
 
-    /// Reads what a dialer has sent. `process` has to stay `None`.
+    /// Parses a dialer's hello. The greeting's `process` has to stay `None`.
     fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting>;
 
     /// The answer that accepts a dialer, or refuses it for a reason. It may be empty.
@@ -35,7 +35,8 @@ pub trait Legacy: Debug + Send + Sync {
     /// has no answer.
     fn read_answer(&self, own: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>>;
 
-    /// What a dialer sends after it has accepted the answer. An empty frame is not delivered.
+    /// The bytes that a dialer sends after it has accepted the answer. They may be an empty frame,
+    /// which the acceptor does not deliver.
     fn confirmation(&self, _answer: &Greeting) -> Vec<u8> {
         Vec::new()
     }

@@ -1,4 +1,8 @@
-//! Which cluster a restored or recovered one replaces, and which of two such clusters goes on.
+//! The origin of a restored or recovered cluster, which decides the clusters that must stop for it.
+//!
+//! The new cluster is the *successor* of the one that its data comes from, the *predecessor*. Two
+//! successors of the same cluster are *siblings*, and only one of them may go on. The `peer` module
+//! states the rules.
 //!
 //! The file `lineage` and the handshake have the same lines. Numbers are hexadecimal, and a line
 //! that is not known is skipped:
@@ -28,7 +32,7 @@ const ADDRESS_BYTES_MAX: usize = 4 << 10;
 /// The cluster that a backup or a survivor's directory comes from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Predecessor {
-    /// Its id.
+    /// The predecessor's id.
     pub cluster: ClusterId,
     /// The addresses that its members announced.
     pub addresses: Vec<String>,
@@ -40,13 +44,17 @@ pub struct Predecessor {
 /// the cluster's first record. The other members learn it from their handshakes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lineage {
+    /// The cluster that this lineage describes.
     pub(super) cluster: ClusterId,
+    /// Identifies the backup that the cluster was restored from, if any.
     pub(super) backup: Option<u64>,
     /// The predecessor, and then the clusters that the predecessor had replaced.
     replaced: Vec<ClusterId>,
     /// The addresses of the members of those clusters.
     pub(super) addresses: Vec<String>,
+    /// The term and the index of the last entry that the cluster has from its predecessor.
     last: (u64, u64),
+    /// When the cluster was created, in microseconds since the Unix epoch.
     created: u64,
     /// The operator has asked to replace the predecessor, wherever the new members run.
     pub(super) is_explicit: bool,
@@ -59,7 +67,7 @@ impl Lineage {
     /// with, as in [`Settings::backup`](super::Settings::backup).
     pub fn new(cluster: ClusterId, backup: Option<u64>, predecessor: Option<Predecessor>) -> Self {
         let age = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let mut lineage = Self::of(cluster);
+        let mut lineage = Self::empty(cluster);
         lineage.backup = backup;
         lineage.created = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
         if let Some(predecessor) = predecessor {
@@ -69,7 +77,7 @@ impl Lineage {
         lineage
     }
 
-    const fn of(cluster: ClusterId) -> Self {
+    const fn empty(cluster: ClusterId) -> Self {
         Self {
             cluster,
             backup: None,
@@ -104,8 +112,8 @@ impl Lineage {
         file::load(directory, FILE)?.map(parse).transpose()
     }
 
-    /// Stores it atomically and durably. In the directory of a survivor, the new cluster also
-    /// replaces the clusters that its predecessor had replaced.
+    /// Stores the lineage atomically and durably. In the directory of a surviving member, the new
+    /// cluster also replaces the clusters that its predecessor had replaced.
     ///
     /// # Errors
     ///
@@ -114,7 +122,10 @@ impl Lineage {
         // A damaged file must not prevent a recovery.
         if let Ok(Some(earlier)) = Self::load(directory) {
             // A copy for staging has replaced nothing, so its successor must not claim that either.
-            let has_taken_over = self.addresses.iter().any(|it| earlier.is_active_at(it));
+            let has_taken_over = self
+                .addresses
+                .iter()
+                .any(|address| earlier.is_active_at(address));
             if Some(earlier.cluster) == self.predecessor() && has_taken_over {
                 self.extend(&earlier.replaced, &earlier.addresses);
             }
@@ -122,13 +133,16 @@ impl Lineage {
         self.overwrite(directory)
     }
 
+    /// Stores the lineage as it is, without merging it with the one in the directory.
     pub(super) fn overwrite(&self, directory: &mut dyn Directory) -> Result<(), Error> {
         file::store(directory, FILE, self.text().as_bytes())
     }
 
+    /// Adds replaced clusters and their members' addresses, as far as the limits allow.
     fn extend(&mut self, replaced: &[ClusterId], addresses: &[String]) {
         self.replaced.extend(replaced);
         self.replaced.truncate(PREDECESSORS_MAX);
+
         let line_bytes = |address: &String| "address \n".len() + address.len();
         let mut bytes: usize = self.addresses.iter().map(line_bytes).sum();
         for address in addresses {
@@ -140,7 +154,8 @@ impl Lineage {
         }
     }
 
-    /// Whether a member that announces this address stands in for the replaced clusters.
+    /// Whether a member that announces this address acts as a successor, and may stop the nodes of
+    /// the replaced clusters. Otherwise it counts as a member of a harmless copy.
     pub(super) fn is_active_at(&self, address: &str) -> bool {
         self.is_explicit || self.addresses.iter().any(|listed| listed == address)
     }
@@ -159,11 +174,14 @@ impl Lineage {
     /// Whether both have replaced the same cluster, and neither has replaced the other.
     pub(super) fn is_sibling_of(&self, other: &Self) -> bool {
         let is_related = self.replaces(other.cluster) || other.replaces(self.cluster);
-        !is_related && other.replaced.iter().any(|it| self.replaces(*it))
+        !is_related && other.replaced.iter().any(|cluster| self.replaces(*cluster))
     }
 
-    /// Orders the successors of one cluster. A rank never falls, so two nodes cannot stop each
-    /// other.
+    /// Orders the successors of one cluster: the higher rank wins. A rank never falls, so two nodes
+    /// cannot stop each other.
+    ///
+    /// The first field is 2 for an explicit replacement, 1 for a cluster that has grown, and 0 for
+    /// a single node. The log, the time of creation and the id break ties.
     pub(super) fn rank(&self) -> (u8, (u64, u64), u64, ClusterId) {
         if self.is_explicit || self.has_grown {
             // An operator has completed both, so the later one is a correction of the earlier one.
@@ -179,11 +197,16 @@ impl Lineage {
         }
     }
 
+    /// The lines for the file and the handshake.
     pub(super) fn text(&self) -> String {
         let mut lines = vec![format!("cluster {}", self.cluster)];
         lines.extend(self.backup.map(|backup| format!("backup {backup:x}")));
-        lines.extend(self.replaced.iter().map(|it| format!("replaces {it}")));
-        lines.extend(self.addresses.iter().map(|it| format!("address {it}")));
+        lines.extend(self.replaced.iter().map(|id| format!("replaces {id}")));
+        lines.extend(
+            self.addresses
+                .iter()
+                .map(|address| format!("address {address}")),
+        );
         lines.push(format!("last {:x} {:x}", self.last.0, self.last.1));
         lines.push(format!("created {:016x}", self.created));
         lines.extend(self.is_explicit.then(|| "explicit".to_owned()));
@@ -193,15 +216,17 @@ impl Lineage {
 
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.lines();
-        let cluster = number(lines.next()?.strip_prefix("cluster ")?)?;
-        let mut lineage = Self::of(ClusterId::new(cluster));
+        let cluster = parse_hex(lines.next()?.strip_prefix("cluster ")?)?;
+        let mut lineage = Self::empty(ClusterId::new(cluster));
         for line in lines {
             match line.split(' ').collect::<Vec<_>>()[..] {
-                ["backup", backup] => lineage.backup = Some(number(backup)?),
-                ["replaces", cluster] => lineage.extend(&[ClusterId::new(number(cluster)?)], &[]),
+                ["backup", backup] => lineage.backup = Some(parse_hex(backup)?),
+                ["replaces", cluster] => {
+                    lineage.extend(&[ClusterId::new(parse_hex(cluster)?)], &[]);
+                }
                 ["address", address] => lineage.extend(&[], &[address.to_owned()]),
-                ["last", term, index] => lineage.last = (number(term)?, number(index)?),
-                ["created", time] => lineage.created = number(time)?,
+                ["last", term, index] => lineage.last = (parse_hex(term)?, parse_hex(index)?),
+                ["created", time] => lineage.created = parse_hex(time)?,
                 ["explicit"] => lineage.is_explicit = true,
                 ["grown"] => lineage.has_grown = true,
                 _ => {}
@@ -211,7 +236,7 @@ impl Lineage {
     }
 }
 
-fn number(digits: &str) -> Option<u64> {
+fn parse_hex(digits: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }
 
@@ -232,8 +257,8 @@ pub fn resume(directory: &mut dyn Directory) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// The stored [`Stop::Replaced`]. It does not hold for a cluster that was recovered from the
-/// directory since.
+/// Loads the stored [`Stop::Replaced`], if it is for the cluster `own`. A cluster that was
+/// recovered from the directory since then has another id, and is not stopped.
 pub(super) fn load_stop(
     directory: &mut dyn Directory,
     own: Option<ClusterId>,
@@ -242,7 +267,7 @@ pub(super) fn load_stop(
         return Ok(None);
     };
     let text = String::from_utf8_lossy(&bytes);
-    let numbers: Option<Vec<u64>> = text.split_whitespace().map(number).collect();
+    let numbers: Option<Vec<u64>> = text.split_whitespace().map(parse_hex).collect();
     let Some(&[stopped, successor, peer]) = numbers.as_deref() else {
         return Err(Error::damaged(REPLACED_FILE, 0, "a number is invalid"));
     };
@@ -253,6 +278,7 @@ pub(super) fn load_stop(
     Ok((own == Some(ClusterId::new(stopped))).then_some(stop))
 }
 
+/// Records that the cluster `own` was replaced, so that the node stays stopped after a restart.
 pub(super) fn store_stop(
     directory: &mut dyn Directory,
     own: ClusterId,

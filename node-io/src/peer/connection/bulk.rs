@@ -21,12 +21,12 @@ const RECEIPT_BYTES: u64 = 32 << 10;
 /// A backlog up to this size may be only heartbeats, so its receipts are not reported as contact.
 const IDLE_BYTES_MAX: usize = 1 << 10;
 
-/// The dialer's side.
+/// The dialer's state for bulk frames.
 #[derive(Debug, Default)]
 pub(super) struct Sending {
     /// The frames that are not in the output yet.
     waiting: Queue,
-    /// How much of the first of them is left, if it has been cut.
+    /// The bytes left of the first waiting frame while it is sent in pieces, and zero otherwise.
     rest: usize,
     /// Whether the acceptor was asked for receipts.
     has_receipts: bool,
@@ -34,21 +34,23 @@ pub(super) struct Sending {
     written: u64,
     /// For each batch in flight: its end offset in the stream, and its length.
     batches: VecDeque<(u64, usize)>,
+    /// The bytes of bulk frames that are waiting or in flight.
     backlog: usize,
 }
 
-/// The acceptor's side.
+/// The acceptor's state for bulk frames.
 #[derive(Debug, Default)]
 pub(super) struct Receiving {
-    /// The pieces of one frame.
+    /// The frame that is being joined from its pieces, with its length prefix.
     pub(super) joined: Queue,
     /// The bytes of the connection that have arrived.
     pub(super) arrived: u64,
-    /// The last receipt, once the dialer has asked for them.
+    /// The value of `arrived` in the last receipt. `None` until the dialer asks for receipts.
     confirmed: Option<u64>,
 }
 
-/// The length of the first frame in a queue with its head, if that much of it is there.
+/// The length of the first frame in a queue, including its length prefix. `None` if the prefix
+/// itself is incomplete.
 fn first_len(frames: &[u8]) -> Option<usize> {
     let head = u32::from_le_bytes(*frames.first_chunk()?);
     Some(LENGTH_BYTES.saturating_add(head as usize))
@@ -56,12 +58,15 @@ fn first_len(frames: &[u8]) -> Option<usize> {
 
 impl Receiving {
     /// The length of the joined frame, if it is whole.
-    pub(super) fn whole(&self) -> Option<usize> {
+    pub(super) fn complete_len(&self) -> Option<usize> {
         let joined = self.joined.front();
         first_len(joined).filter(|len| *len == joined.len())
     }
 
+    /// Appends a piece to the joined frame. It fails if that frame is longer than `bytes_max`, or
+    /// if the piece goes beyond its end.
     pub(super) fn handle_piece(&mut self, piece: &[u8], bytes_max: usize) -> Result<(), Refusal> {
+        // The first piece, which is empty, asks for receipts.
         self.confirmed.get_or_insert(0);
         self.joined.back().extend_from_slice(piece);
         let joined = self.joined.front();
@@ -75,13 +80,14 @@ impl Receiving {
 }
 
 impl Connection {
-    /// As [`send`](Self::send), for a transport that loses nothing and has large frames. These frames
-    /// keep their order, but those of later calls to `send` overtake them.
+    /// Like [`send`](Self::send), for a transport that loses nothing and has large frames. These
+    /// frames keep their order, but those of later calls to `send` overtake them.
     /// [`poll_output`](Self::poll_output) shows them a part at a time.
     pub fn send_bulk(&mut self, now: Instant, frames: &mut Vec<u8>) {
         if self.prepare_to_send(now) && !frames.is_empty() {
-            let takes_pieces = self.peer.as_ref().is_some_and(|it| it.takes_pieces);
+            let takes_pieces = self.peer.as_ref().is_some_and(|peer| peer.takes_pieces);
             if takes_pieces && self.legacy.is_none() && !self.sending.has_receipts {
+                // An empty piece asks the acceptor for receipts.
                 self.sending.has_receipts = true;
                 self.channel.send(&piece_head(0));
             }
@@ -93,8 +99,9 @@ impl Connection {
         frames.clear();
     }
 
-    /// How many bytes of [`send_bulk`](Self::send_bulk) are not known to have arrived. The last 32 KiB
-    /// are confirmed only within an eighth of the [timeout](crate::peer::Settings::timeout).
+    /// How many bytes of [`send_bulk`](Self::send_bulk) are not known to have arrived. The receipt
+    /// for the last 32 KiB can take up to an eighth of the
+    /// [timeout](crate::peer::Settings::timeout).
     pub fn backlog(&self) -> usize {
         self.sending.backlog
     }
@@ -108,22 +115,23 @@ impl Connection {
         match self.role {
             Role::Dialer { .. } => (self.backlog() > IDLE_BYTES_MAX).then_some(Contact::Receiving),
             Role::Acceptor { .. } => {
-                let is_cut = !self.receiving.joined.front().is_empty();
-                (is_cut || self.has_partial_input()).then_some(Contact::Sending)
+                let is_joining = !self.receiving.joined.front().is_empty();
+                (is_joining || self.has_partial_input()).then_some(Contact::Sending)
             }
         }
     }
 
+    /// Records that the socket has taken `len` more bytes, and refills the output.
     pub(super) fn note_written(&mut self, len: usize) {
         self.sending.written += len as u64;
         if !self.sending.has_receipts {
-            self.confirm(self.sending.written);
+            self.handle_receipt(self.sending.written);
         }
         self.refill();
     }
 
     /// Handles a receipt: the peer has received the first `arrived` bytes of the stream.
-    pub(super) fn confirm(&mut self, arrived: u64) {
+    pub(super) fn handle_receipt(&mut self, arrived: u64) {
         let sending = &mut self.sending;
         self.has_advanced |= !sending.batches.is_empty();
         while let Some((_, len)) = sending.batches.pop_front_if(|(end, _)| *end <= arrived) {
@@ -131,13 +139,13 @@ impl Connection {
         }
     }
 
-    /// Sends a receipt if many bytes have arrived since the last.
-    pub(super) fn confirm_many(&mut self) {
+    /// Sends a receipt if at least `RECEIPT_BYTES` have arrived since the last.
+    pub(super) fn send_receipt_if_due(&mut self) {
         self.send_receipt(RECEIPT_BYTES);
     }
 
     /// Sends a receipt if any bytes have arrived since the last.
-    pub(super) fn confirm_all(&mut self) {
+    pub(super) fn flush_receipt(&mut self) {
         self.send_receipt(1);
     }
 
@@ -150,13 +158,16 @@ impl Connection {
         {
             *confirmed = arrived;
             let body = arrived.to_le_bytes();
-            (self.channel).send(&[&piece_head(body.len())[..], &body].concat());
+            self.channel
+                .send(&[&piece_head(body.len())[..], &body].concat());
         }
     }
 
-    /// Moves waiting frames to the output while that is short.
+    /// Moves waiting frames to the output until it holds at least a quarter of a piece. An urgent
+    /// frame cannot overtake bytes that are in the output, so the output is kept short.
     fn refill(&mut self) {
-        let (sending, channel) = (&mut self.sending, &mut self.channel);
+        let sending = &mut self.sending;
+        let channel = &mut self.channel;
         while self.phase == Phase::Open
             && channel.output.front().len() < PIECE_BYTES / 4
             && let waiting @ [_, ..] = sending.waiting.front()
@@ -164,6 +175,7 @@ impl Connection {
             let mut len = 0;
             if sending.rest == 0 {
                 len = whole_frames(waiting);
+                // Only a single frame can be this long. Split it if the peer can join pieces.
                 if len > PIECE_BYTES && sending.has_receipts {
                     sending.rest = len;
                 }
@@ -174,6 +186,8 @@ impl Connection {
                 channel.send(&piece_head(len));
             }
             channel.send(sending.waiting.take(len));
+
+            // Receipts count bytes on the wire, so the offset is taken after encryption.
             let end = sending.written + channel.output.front().len() as u64;
             sending.batches.push_back((end, len));
         }
@@ -184,7 +198,7 @@ impl Connection {
 fn whole_frames(queue: &[u8]) -> usize {
     let mut len = 0;
     while len < queue.len() {
-        let end = first_len(&queue[len..]).map_or(queue.len(), |it| len.saturating_add(it));
+        let end = first_len(&queue[len..]).map_or(queue.len(), |next| len.saturating_add(next));
         if len > 0 && end > PIECE_BYTES {
             break;
         }

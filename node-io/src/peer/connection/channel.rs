@@ -13,10 +13,12 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     bytes: Vec<u8>,
+    /// The number of bytes at the start of `bytes` that were taken, but are not removed yet.
     taken: usize,
 }
 
 impl Queue {
+    /// All bytes that were not taken yet.
     pub(super) fn front(&self) -> &[u8] {
         &self.bytes[self.taken..]
     }
@@ -27,7 +29,7 @@ impl Queue {
         &self.bytes[start..self.taken]
     }
 
-    /// Adds and empties a buffer, without a copy where that is possible.
+    /// Moves the contents of `bytes` to the end. An empty queue swaps buffers, to avoid a copy.
     pub(super) fn append(&mut self, bytes: &mut Vec<u8>) {
         match self.back() {
             back if back.is_empty() => std::mem::swap(back, bytes),
@@ -35,8 +37,9 @@ impl Queue {
         }
     }
 
+    /// The buffer, for appending to it.
     pub(super) fn back(&mut self) -> &mut Vec<u8> {
-        // Each byte is moved at most once, on average.
+        // Compact only when half was taken, so that each byte is moved at most once on average.
         if self.taken > 0 && self.taken >= self.bytes.len() / 2 {
             self.bytes.drain(..std::mem::take(&mut self.taken));
             self.bytes
@@ -46,11 +49,12 @@ impl Queue {
     }
 }
 
+/// The input and output buffers of a connection, and its TLS session if it has one.
 #[derive(Debug, Default)]
 pub(super) struct Channel {
-    /// What has arrived, decrypted.
+    /// The received bytes, after decryption.
     pub(super) input: Queue,
-    /// What is to be sent, encrypted.
+    /// The bytes to send, after encryption.
     pub(super) output: Queue,
     #[cfg(feature = "tls")]
     session: Option<Box<Session>>,
@@ -77,9 +81,10 @@ impl Channel {
 
     /// Sends and empties a buffer, without a copy where that is possible.
     pub(super) fn send_all(&mut self, bytes: &mut Vec<u8>) {
-        match self.is_encrypted() {
-            true => self.send(bytes),
-            false => self.output.append(bytes),
+        if self.is_encrypted() {
+            self.send(bytes);
+        } else {
+            self.output.append(bytes);
         }
         bytes.clear();
     }
@@ -87,7 +92,8 @@ impl Channel {
 
 #[cfg(feature = "tls")]
 impl Channel {
-    /// Turns TLS on if the settings ask for it. `to` is `None` for an acceptor.
+    /// Turns TLS on if the settings ask for it. `to` is `None` for an acceptor, and `Some(None)`
+    /// for a dialer that does not know which node it will reach.
     pub(super) fn secure(
         &mut self,
         peers: &Peers,
@@ -106,10 +112,12 @@ impl Channel {
 
     /// Whether the TLS handshake is still in progress.
     pub(super) fn is_securing(&self) -> bool {
-        self.session.as_ref().is_some_and(|it| it.is_handshaking())
+        self.session
+            .as_ref()
+            .is_some_and(|session| session.is_handshaking())
     }
 
-    /// Checks that the other end's certificate, if TLS is on, is that of this node.
+    /// Checks that the other end's certificate, if TLS is on, belongs to `node`.
     pub(super) fn prove(&self, node: NodeId) -> Result<(), Refusal> {
         let proof = self.session.as_ref().map(|session| session.prove(node));
         proof.unwrap_or(Ok(())).map_err(Refusal::Tls)

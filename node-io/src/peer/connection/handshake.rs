@@ -1,4 +1,8 @@
 //! The handshake of a connection: the dialer's hello, and the acceptor's answer.
+//!
+//! The hello is a [`Greeting`], and so is an answer that accepts it. Each end checks the other's
+//! greeting by the rules of the `peer` module. An acceptor that refuses the dialer answers with the
+//! reason, so that both ends can log it.
 
 use std::time::Instant;
 
@@ -16,19 +20,21 @@ impl Connection {
         let (Phase::Asked, Some(peer)) = (self.phase, &self.peer) else {
             return;
         };
-        let (to, incarnation) = (Some(peer.node()), Some(peer.identity.incarnation));
+        let to = Some(peer.node());
+        let incarnation = Some(peer.identity.incarnation);
         let own = self.peers.state().greeting(to, incarnation, application);
-        let sent = self.greet(&own).and_then(|()| self.open());
-        self.conclude(now, sent);
+        let sent = self.send_greeting(&own).and_then(|()| self.open());
+        self.close_on_error(now, sent);
     }
 
-    /// Refuses the other end for a reason of the program's, which is logged. A dialer in the phase
-    /// [`Phase::Asked`] is told.
+    /// Refuses the other end, and logs the program's reason. A dialer in the phase
+    /// [`Phase::Asked`] is sent that reason.
     pub fn refuse(&mut self, now: Instant, reason: &str) {
-        self.conclude(now, Err(Refusal::Application(reason.to_owned()).into()));
+        self.close_on_error(now, Err(Refusal::Application(reason.to_owned()).into()));
     }
 
-    pub(super) fn greet(&mut self, own: &Greeting) -> Result<(), Closed> {
+    /// Sends this node's hello or answer, in the format that the connection uses.
+    pub(super) fn send_greeting(&mut self, own: &Greeting) -> Result<(), Closed> {
         if own.application.len() > APPLICATION_BYTES_MAX {
             let why = "this node's own part of the handshake is longer than 8 KiB";
             return Err(Refusal::Application(why.to_owned()).into());
@@ -50,13 +56,16 @@ impl Connection {
             (Phase::Handshake, Role::Acceptor { .. }) => self.read_hello()?,
             (Phase::Asked | Phase::Open | Phase::Closed, _) => {}
         }
+
+        // A sender that has not identified itself must not fill this node's memory.
         let is_flooded = self.channel.input.front().len() > HANDSHAKE_BYTES_MAX;
-        match self.phase == Phase::Handshake && is_flooded {
-            true => Err(self.peers.no_handshake().into()),
-            false => Ok(()),
+        if self.phase == Phase::Handshake && is_flooded {
+            return Err(self.peers.no_handshake().into());
         }
+        Ok(())
     }
 
+    /// The acceptor's part: reads and checks the hello, and enters the phase `Asked` if it passes.
     fn read_hello(&mut self) -> Result<(), Closed> {
         let bytes = self.channel.input.front();
         let (hello, len) = match Message::read(bytes) {
@@ -73,19 +82,18 @@ impl Connection {
             Parsed::Invalid => {
                 // Even after it has ended, the legacy handshake can tell a node why it is refused.
                 let legacy = self.peers.settings().legacy.clone();
-                match legacy
+                let parsed = legacy
                     .as_ref()
-                    .map_or(Parsed::Invalid, |it| it.read_hello(bytes))
-                {
+                    .map_or(Parsed::Invalid, |legacy| legacy.read_hello(bytes));
+                match parsed {
                     Parsed::Done(hello, len) => {
                         self.legacy = legacy;
-                        (
-                            Greeting {
-                                process: None,
-                                ..hello
-                            },
-                            len,
-                        )
+                        // The missing process number is what marks a greeting as legacy.
+                        let hello = Greeting {
+                            process: None,
+                            ..hello
+                        };
+                        (hello, len)
                     }
                     Parsed::Incomplete => return Ok(()),
                     Parsed::Invalid if bytes.starts_with(TLS_HELLO) => {
@@ -96,6 +104,8 @@ impl Connection {
             }
         };
         self.channel.input.take(len);
+
+        // The certificate is checked first, because the later checks can stop this node.
         let hello = self.peer.insert(hello);
         self.channel.prove(hello.node())?;
         if hello.is_legacy() && self.peers.is_upgraded() {
@@ -105,6 +115,8 @@ impl Connection {
         state.check_successor(hello, Source::Hello)?;
         state.check_predecessor(hello)?;
         state.judge(hello)?;
+
+        // Only one process at a time may be connected under the peer's id.
         let claimed = state
             .speakers
             .claim(hello.node(), hello.process, &state.members);
@@ -120,6 +132,8 @@ impl Connection {
         Ok(())
     }
 
+    /// Answers a probe with this node's greeting. It always returns an error, to end the
+    /// connection.
     fn answer_probe(&mut self, hello: &Greeting) -> Result<(), Closed> {
         self.is_probe = true;
         self.channel.prove(hello.node())?;
@@ -131,18 +145,25 @@ impl Connection {
         Err(Closed::Replaced)
     }
 
-    /// A greeting for a node of another cluster. It names no receiver and no sighting, from which an
-    /// earlier release could conclude that it was displaced.
+    /// A greeting for a node of another cluster. It names no receiver and no sighting, from which
+    /// an earlier release could conclude that it was displaced.
     fn introduction(&self) -> Vec<u8> {
         Message::Greeting(self.peers.state().greeting(None, None, &[])).encode()
     }
 
+    /// The dialer's part: reads and checks the answer, and opens the connection if it passes.
     fn read_answer(&mut self) -> Result<(), Closed> {
         let (Role::Dialer { own }, false) = (&self.role, self.channel.is_securing()) else {
             return Ok(());
         };
+
         let bytes = self.channel.input.front();
-        let parsed = match self.legacy.as_ref().map(|it| it.read_answer(own, bytes)) {
+        // A legacy answer is translated to the current messages.
+        let parsed = match self
+            .legacy
+            .as_ref()
+            .map(|legacy| legacy.read_answer(own, bytes))
+        {
             None => Message::read(bytes),
             Some(Parsed::Incomplete) => Parsed::Incomplete,
             Some(Parsed::Invalid) => Parsed::Invalid,
@@ -154,7 +175,7 @@ impl Connection {
         };
         let (answer, len) = match parsed {
             Parsed::Incomplete => return Ok(()),
-            // A TLS alert.
+            // 0x15 begins a TLS alert, so the acceptor expects TLS.
             Parsed::Invalid if bytes.starts_with(&[0x15]) => {
                 return Err(Refusal::UnexpectedTls.into());
             }
@@ -172,8 +193,10 @@ impl Connection {
             }
         };
         self.channel.input.take(len);
+
         let found = answer.node();
-        // The address of a former member may belong to a copy by now.
+        // Only a probe or a dial to a current member can reveal a successor. The address of a
+        // former member may belong to a mere copy of the cluster by now.
         let is_member = |node| self.peers.state().members.contains(&node);
         if (self.is_probe || own.to.is_some_and(is_member)) && self.channel.prove(found).is_ok() {
             let source = if self.is_probe {
@@ -186,6 +209,7 @@ impl Connection {
         if self.is_probe {
             return Err(Closed::Replaced);
         }
+
         if let Some(wanted) = own.to.filter(|to| *to != found) {
             return Err(Refusal::Address { wanted, found }.into());
         }
@@ -196,6 +220,7 @@ impl Connection {
         }
         self.peer = Some(answer);
         self.open()?;
+        // The first ping tells the acceptor that its answer has passed the checks.
         self.ping()
     }
 
@@ -209,11 +234,11 @@ impl Connection {
     }
 
     /// Tells a dialer why it is not accepted.
-    pub(super) fn answer_with(&mut self, closed: &Closed) {
+    pub(super) fn send_refusal(&mut self, closed: &Closed) {
         let own = self.peers.identity().node;
         let why = match closed {
-            // It could not parse an answer, and may be an earlier release that logs what it
-            // receives.
+            // Such a dialer could not parse an answer, and may be an earlier release that logs the
+            // bytes that it receives.
             Closed::Refused(Refusal::NotAPeer | Refusal::Slow) => return,
             Closed::Refused(refusal) => refusal.to_string(),
             Closed::Stop(_) => format!("node {own} has stopped; see its log"),
@@ -221,6 +246,7 @@ impl Connection {
         };
         let bytes = match (&self.legacy, closed) {
             (Some(legacy), _) => legacy.answer(Err(&why)),
+            // The greeting carries the lineage, from which the dialer learns that it was replaced.
             (None, Closed::Refused(Refusal::Replaced(_))) => self.introduction(),
             (None, Closed::Refused(Refusal::Busy)) => Message::Busy.encode(),
             (None, Closed::Refused(Refusal::Duplicate)) => Message::Duplicate(own).encode(),
@@ -230,11 +256,14 @@ impl Connection {
     }
 }
 
-/// A peer's text must not forge lines in the log.
+/// Shortens a peer's text and escapes its control characters, so that it cannot forge log lines.
 fn escape(text: &str) -> String {
-    let escaped = text.chars().take(1024).map(|c| match c.is_control() {
-        true => c.escape_default().to_string(),
-        false => c.to_string(),
+    let escaped = text.chars().take(1024).map(|c| {
+        if c.is_control() {
+            c.escape_default().to_string()
+        } else {
+            c.to_string()
+        }
     });
     escaped.collect()
 }

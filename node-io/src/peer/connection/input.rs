@@ -1,4 +1,7 @@
-//! What arrives on an open connection: frames, and the messages between them.
+//! Parses the input of an open connection.
+//!
+//! Frames are returned to the caller, as many at once as follow each other in the buffer. The
+//! messages between them, which are pings, pieces and receipts, are handled here.
 
 use std::time::Instant;
 
@@ -7,26 +10,27 @@ use crate::peer::wire::{Kind, LENGTH_BYTES, PIECE_BYTES, PING_BYTES_MAX, Ping, r
 use crate::peer::{Closed, Refusal};
 
 impl Connection {
-    /// One or more whole frames that have arrived, each behind its length; see
+    /// One or more whole frames that have arrived, each with its length prefix; see
     /// [`frames`](crate::peer::frames).
     pub fn poll_frames(&mut self, now: Instant) -> Option<&[u8]> {
         let len = self.ready_frames(now)?;
         Some(self.take_frames(len))
     }
 
-    /// How many bytes [`poll_frames`](Self::poll_frames) would return. They stay where they are.
+    /// How many bytes [`poll_frames`](Self::poll_frames) would return, without taking them.
     pub(in crate::peer) fn ready_frames(&mut self, now: Instant) -> Option<usize> {
         if self.phase != Phase::Open {
             return None;
         }
         let found = self.find_frames();
         let len = *found.as_ref().unwrap_or(&0);
-        self.conclude(now, found.map(drop));
+        self.close_on_error(now, found.map(drop));
         (len > 0).then_some(len)
     }
 
+    /// Takes the `len` bytes that `ready_frames` has reported.
     pub(in crate::peer) fn take_frames(&mut self, len: usize) -> &[u8] {
-        match self.receiving.whole() {
+        match self.receiving.complete_len() {
             Some(_) => self.receiving.joined.take(len),
             None => self.channel.input.take(len),
         }
@@ -37,47 +41,57 @@ impl Connection {
         !self.channel.input.front().is_empty()
     }
 
-    /// Handles the pings, pieces and receipts at the front of the input. Measures the frame that the
-    /// pieces make, or else the frames that follow.
+    /// Handles the pings, pieces and receipts at the front of the input. Returns the length of the
+    /// frame that the pieces have completed, or else of the whole frames that follow.
     fn find_frames(&mut self) -> Result<usize, Closed> {
         let frame_bytes_max = self.peers.settings().frame_bytes_max;
-        let (is_legacy, is_dialer) = (self.legacy.is_some(), self.is_dialer());
+        let is_legacy = self.legacy.is_some();
+        let is_dialer = self.is_dialer();
+
+        // The length of the consecutive frames found so far. They stay in the input.
         let mut len = 0;
-        while self.receiving.whole().is_none()
+        while self.receiving.complete_len().is_none()
             && let Some((head, rest)) = self.channel.input.front()[len..].split_first_chunk()
         {
             let (kind, size) = read_head(*head);
-            let is_skipped = kind != Kind::Frame || (is_legacy && size == 0);
+            // The caller gets no control messages, and no empty frames of a legacy connection.
+            let is_control = kind != Kind::Frame || (is_legacy && size == 0);
             let is_valid = match kind {
                 Kind::Frame => size <= frame_bytes_max && !is_dialer,
                 Kind::Ping => size <= PING_BYTES_MAX && !is_legacy,
                 Kind::PieceOrReceipt => size <= PIECE_BYTES && !is_legacy,
             };
             let body = match rest.get(..size) {
-                _ if len > 0 && (is_skipped || !is_valid) => break,
+                // Deliver the frames before this message first. The next call handles it.
+                _ if len > 0 && (is_control || !is_valid) => break,
                 _ if !is_valid => return Err(Refusal::Frame.into()),
                 None => break,
                 Some(body) => body,
             };
             match kind {
-                Kind::Frame if !is_skipped => {
+                Kind::Frame if !is_control => {
                     len += LENGTH_BYTES + size;
                     continue;
                 }
-                Kind::Frame => self.hear(None)?,
-                Kind::Ping => self.hear(Some(Ping::decode(body).ok_or(Refusal::Frame)?))?,
+                Kind::Frame => self.note_activity(None)?,
+                Kind::Ping => {
+                    let ping = Ping::decode(body).ok_or(Refusal::Frame)?;
+                    self.note_activity(Some(ping))?;
+                }
                 Kind::PieceOrReceipt if is_dialer => {
                     let arrived = body.first_chunk().ok_or(Refusal::Frame)?;
-                    self.confirm(u64::from_le_bytes(*arrived));
+                    self.handle_receipt(u64::from_le_bytes(*arrived));
                 }
                 Kind::PieceOrReceipt => self.receiving.handle_piece(body, frame_bytes_max)?,
             }
             self.channel.input.take(LENGTH_BYTES + size);
         }
-        let len = self.receiving.whole().unwrap_or(len);
-        // A node that has just joined a cluster has to remember this peer before it acts on a frame.
+
+        let len = self.receiving.complete_len().unwrap_or(len);
+        // The first frame after a tick stands in for a ping. So does the first after this node has
+        // joined a cluster, because it has to remember the peer before it acts on a frame.
         if len > 0 && !(self.is_heard && self.check()?.cluster == self.heard_in) {
-            self.hear(None)?;
+            self.note_activity(None)?;
         }
         Ok(len)
     }
