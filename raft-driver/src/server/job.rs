@@ -1,8 +1,8 @@
-//! Jobs: work that blocks or grows with the state, which the replica leaves to its host.
+//! Jobs: work that blocks or grows with the state, which the sans-IO replica leaves to its runtime.
 //!
 //! A job owns its worker while it runs, and returns it afterwards. So at most one job of each kind
-//! exists at a time, nothing is shared, and a host may run a job on any thread, or at any later
-//! time.
+//! exists at a time, nothing is shared, and the runtime may run a job on any thread, or at any
+//! later time.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -15,6 +15,7 @@ use super::storage::log::Log;
 use super::storage::receiver::Receiver;
 use super::storage::saver::Saver;
 
+/// The worker of a job, which holds both its input and its output.
 pub(crate) enum Work {
     Journal(Box<Log>),
     Apply(Box<Applier>),
@@ -25,8 +26,9 @@ pub(crate) enum Work {
 
 pub(crate) struct Job {
     pub(crate) work: Work,
+    /// The reason to stop the node, if the job has failed or panicked.
     pub(crate) failure: Option<Box<Stop>>,
-    /// How long it has run. The host measures that.
+    /// How long the job has run, as measured by the runtime.
     pub(crate) took: Duration,
 }
 
@@ -43,7 +45,7 @@ impl From<Work> for Job {
 impl Job {
     pub(crate) const KINDS: [&str; 5] = ["journal", "apply", "save", "receive", "fetch"];
 
-    /// Its position in [`KINDS`](Self::KINDS).
+    /// The job's position in [`KINDS`](Self::KINDS).
     pub(crate) const fn kind(&self) -> usize {
         match self.work {
             Work::Journal(_) => 0,
@@ -54,7 +56,7 @@ impl Job {
         }
     }
 
-    /// Whether it is known to take longer than it takes to wake a thread.
+    /// Whether the job is known to take longer than waking a thread does.
     pub(crate) fn is_long(&self) -> bool {
         match &self.work {
             Work::Journal(log) => log.is_long(),
@@ -63,13 +65,13 @@ impl Job {
         }
     }
 
-    /// Whether it has applied commands or served reads, and brings nothing back.
+    /// Whether the job has only applied commands or served reads, and returns no frozen state.
     pub(crate) fn has_only_applied(&self) -> bool {
         matches!(&self.work, Work::Apply(applier) if applier.outputs.is_empty())
     }
 
     pub(crate) fn run(&mut self) {
-        // After a panic the node stops, and the worker is only dropped.
+        // Unwind safety: after a panic the node stops, and the worker is only dropped.
         let run = AssertUnwindSafe(|| {
             match &mut self.work {
                 Work::Journal(log) => log.run().map_err(Stop::storage)?,

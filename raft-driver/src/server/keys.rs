@@ -1,7 +1,8 @@
 //! The idempotency keys of recent commands, and their answers.
 //!
-//! Which keys it holds follows from the log alone, so all members skip the same commands. No key is
-//! dropped before its time: a full table refuses new ones instead. Answers are only a cache.
+//! The set of keys depends on the log alone, so all members skip the same commands. No key is
+//! dropped before it expires: a full table refuses new keys instead. The answers are only a cache,
+//! and the oldest are evicted when it is full.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, Read, Write};
@@ -9,42 +10,51 @@ use std::sync::Arc;
 
 use super::prelude::*;
 
-/// These two decide which commands are applied, so they are part of the format.
+/// The capacity for keys. This limit and `OVERHEAD_BYTES` decide which commands are applied, so
+/// they are part of the format.
 const KEYS_BYTES_MAX: usize = 256 << 20;
+/// The bytes that each key counts for in addition to its length.
 const OVERHEAD_BYTES: usize = 128;
 const ANSWERS_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone)]
 pub(super) struct Record {
     key: Arc<[u8]>,
-    /// On the cluster's clock, in microseconds.
+    /// When the key expires, in microseconds on the cluster's clock.
     until: u64,
     answer: Option<Arc<[u8]>>,
 }
 
 #[derive(Default)]
 pub(super) struct Keys {
-    /// The oldest first. They are numbered from `first` on.
+    /// Oldest first. The records are numbered consecutively.
     records: VecDeque<Record>,
+    /// The number of the oldest record.
     first: u64,
+    /// The number of each key's record.
     numbers: HashMap<Arc<[u8]>, u64>,
-    /// The number of oldest records whose answers have been evicted.
-    forgotten: usize,
+    /// How many of the oldest records have had their answers evicted.
+    evicted: usize,
     keys_bytes: usize,
     answers_bytes: usize,
 }
 
+/// The result of looking up a command's key.
 pub(super) enum Seen<'a> {
     New,
+    /// A command with this key was applied, with this answer if it is still cached.
     Applied(Option<&'a [u8]>),
+    /// The key is new, but the table is full.
     NoRoom,
 }
 
-fn len(answer: Option<Arc<[u8]>>) -> usize {
+fn answer_len(answer: Option<Arc<[u8]>>) -> usize {
     answer.map_or(0, |answer| answer.len())
 }
 
 impl Keys {
+    /// Drops the oldest records as far as they have expired. The common case of an empty table is
+    /// inlined.
     #[inline]
     pub(super) fn expire(&mut self, now: u64) {
         if !self.records.is_empty() {
@@ -56,9 +66,9 @@ impl Keys {
         while let Some(record) = self.records.pop_front_if(|record| record.until < now) {
             self.numbers.remove(&record.key);
             self.first += 1;
-            self.forgotten = self.forgotten.saturating_sub(1);
+            self.evicted = self.evicted.saturating_sub(1);
             self.keys_bytes -= record.key.len() + OVERHEAD_BYTES;
-            self.answers_bytes -= len(record.answer);
+            self.answers_bytes -= answer_len(record.answer);
         }
     }
 
@@ -71,38 +81,49 @@ impl Keys {
         }
     }
 
-    /// The key is [new](Seen::New). Returns the number of its record, which has no answer yet.
+    /// Adds a [new](Seen::New) key. Returns the number of its record, which has no answer yet.
     pub(super) fn insert(&mut self, key: &[u8], until: u64) -> u64 {
-        let (key, number) = (Arc::from(key), self.first + self.records.len() as u64);
+        let key = Arc::from(key);
+        let number = self.first + self.records.len() as u64;
         self.numbers.insert(Arc::clone(&key), number);
         self.keys_bytes += key.len() + OVERHEAD_BYTES;
-        let answer = None;
-        self.records.push_back(Record { key, until, answer });
+        self.records.push_back(Record {
+            key,
+            until,
+            answer: None,
+        });
         number
     }
 
-    /// Records get their answers in order, and once. This one may have expired since its insertion.
+    /// Caches the answer of a record, unless it is empty or too long. Call it once for each record,
+    /// in order.
     pub(super) fn keep_answer(&mut self, number: u64, answer: &[u8]) {
-        let position = (number.checked_sub(self.first)).and_then(|it| usize::try_from(it).ok());
-        if let Some(record) = position.and_then(|it| self.records.get_mut(it))
+        // The record may have expired since its insertion.
+        let position = number
+            .checked_sub(self.first)
+            .and_then(|offset| usize::try_from(offset).ok());
+        if let Some(record) = position.and_then(|position| self.records.get_mut(position))
             && (1..=ANSWERS_BYTES_MAX / 2).contains(&answer.len())
         {
             self.answers_bytes += answer.len();
             record.answer = Some(Arc::from(answer));
         }
+
         while self.answers_bytes > ANSWERS_BYTES_MAX
-            && let Some(oldest) = self.records.get_mut(self.forgotten)
+            && let Some(oldest) = self.records.get_mut(self.evicted)
         {
-            self.answers_bytes -= len(oldest.answer.take());
-            self.forgotten += 1;
+            self.answers_bytes -= answer_len(oldest.answer.take());
+            self.evicted += 1;
         }
     }
 
+    /// Copies the records for a snapshot. The keys and answers are shared, not copied.
     pub(super) fn freeze(&self) -> Vec<Record> {
         self.records.iter().cloned().collect()
     }
 
-    /// Their number, and for each its time, its key and its answer, which is empty if it is lost.
+    /// Writes the number of records, and then each record's expiry, key and answer. An answer that
+    /// is not cached is written as empty.
     pub(super) fn write(records: &[Record], out: &mut dyn Write) -> io::Result<()> {
         out.write_all(&(records.len() as u64).to_le_bytes())?;
         records.iter().try_for_each(|record| {
@@ -116,7 +137,8 @@ impl Keys {
         let mut keys = Keys::default();
         for _ in 0..u64::from_le_bytes(read_array(from)?) {
             let until = u64::from_le_bytes(read_array(from)?);
-            let (key, answer) = (read_section(from)?, read_section(from)?);
+            let key = read_section(from)?;
+            let answer = read_section(from)?;
             if let Seen::New = keys.look_up(&key) {
                 let number = keys.insert(&key, until);
                 keys.keep_answer(number, &answer);
@@ -131,17 +153,23 @@ pub(super) fn read_array<const N: usize>(from: &mut dyn Read) -> io::Result<[u8;
     from.read_exact(&mut bytes).map(|()| bytes)
 }
 
-/// Reads a byte string with a four-byte length prefix.
+/// Writes a byte string with a four-byte length prefix.
 pub(super) fn write_section(out: &mut dyn Write, bytes: &[u8]) -> io::Result<()> {
     let len = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     out.write_all(&len.to_le_bytes())?;
     out.write_all(bytes)
 }
 
+/// Reads a byte string with a four-byte length prefix.
 pub(super) fn read_section(from: &mut dyn Read) -> io::Result<Vec<u8>> {
-    let (len, mut bytes) = (u32::from_le_bytes(read_array(from)?), Vec::new());
-    match from.take(len.into()).read_to_end(&mut bytes)? as u64 == u64::from(len) {
-        true => Ok(bytes),
-        false => Err(io::ErrorKind::UnexpectedEof.into()),
+    let len = u32::from_le_bytes(read_array(from)?);
+
+    // The buffer grows with the data, so a corrupt length cannot cause a huge allocation.
+    let mut bytes = Vec::new();
+    let read_len = from.take(len.into()).read_to_end(&mut bytes)?;
+    if read_len as u64 == u64::from(len) {
+        Ok(bytes)
+    } else {
+        Err(io::ErrorKind::UnexpectedEof.into())
     }
 }

@@ -1,4 +1,4 @@
-//! Loom models of what the node's threads share.
+//! Loom models of the data that the node's threads share.
 //!
 //! The files below are compiled a second time here, where `sync` names loom's types. So the models
 //! run the shipped code, and need no build of their own. Loom reports a lost wake-up as a deadlock.
@@ -57,7 +57,7 @@ use call::{Call, Pending as _, Phase, Slot};
 use shared::{Mail, Shared};
 use standby::SharedLoop;
 
-/// Like the network's waker: it ends the current or the next wait.
+/// Stands in for the network's waker: setting it ends the current or the next wait.
 #[derive(Default)]
 struct Signal(Mutex<bool>, Condvar);
 
@@ -81,8 +81,10 @@ impl Wake for Signal {
     }
 }
 
+/// Blocks on a call with a waker that loom controls.
 fn wait<T>(call: Call<T>) -> Result<T, Error> {
-    let (mut call, signal) = (pin!(call), Arc::new(Signal::default()));
+    let mut call = pin!(call);
+    let signal = Arc::new(Signal::default());
     let waker = Waker::from(Arc::clone(&signal));
     loop {
         match call.as_mut().poll(&mut Context::from_waker(&waker)) {
@@ -103,6 +105,7 @@ fn shared() -> Arc<Shared> {
     Arc::new(Shared::new(NodeId::new(1), 1 << 20))
 }
 
+/// Submits an empty command, as a handle would.
 fn post(shared: &Shared) -> Call<()> {
     let slot = Slot::new(None);
     let call = slot.call();
@@ -110,6 +113,7 @@ fn post(shared: &Shared) -> Call<()> {
     call
 }
 
+/// Drains the mail, and returns the calls of its commands.
 fn calls(mail: &mut Vec<Mail>) -> impl Iterator<Item = call::Reply> {
     mail.drain(..).flat_map(|mail| match mail {
         Mail::Commands(bundle, _) => bundle.calls,
@@ -120,14 +124,18 @@ fn calls(mail: &mut Vec<Mail>) -> impl Iterator<Item = call::Reply> {
 #[test]
 fn the_loop_never_sleeps_through_mail() {
     model(|| {
-        let (shared, signal) = (shared(), Arc::new(Signal::default()));
+        let shared = shared();
+        let signal = Arc::new(Signal::default());
         let waker = Arc::clone(&signal);
         shared.set_waker(Arc::new(move || waker.set()));
         let callers = [(); 2].map(|()| {
             let shared = Arc::clone(&shared);
             spawn(move || drop(post(&shared)))
         });
-        let (mut count, mut mail) = (0, Vec::new());
+
+        // This thread plays the event loop.
+        let mut count = 0;
+        let mut mail = Vec::new();
         while count < 2 {
             if shared.fall_asleep() {
                 signal.wait();
@@ -135,7 +143,9 @@ fn the_loop_never_sleeps_through_mail() {
             shared.collect(&mut mail);
             count += calls(&mut mail).count();
         }
-        callers.into_iter().for_each(|it| it.join().unwrap());
+        callers
+            .into_iter()
+            .for_each(|caller| caller.join().unwrap());
     });
 }
 
@@ -143,8 +153,9 @@ fn the_loop_never_sleeps_through_mail() {
 fn a_call_that_races_with_the_stop_is_collected_or_refused() {
     model(|| {
         let shared = shared();
-        let own = Arc::clone(&shared);
-        let caller = spawn(move || wait(post(&own)));
+        let for_caller = Arc::clone(&shared);
+        let caller = spawn(move || wait(post(&for_caller)));
+
         let mut mail = Vec::new();
         shared.close(&Stop::Removed);
         shared.collect(&mut mail);
@@ -157,12 +168,15 @@ fn a_call_that_races_with_the_stop_is_collected_or_refused() {
 fn no_watcher_sleeps_through_the_stop() {
     model(|| {
         let shared = shared();
-        let (own, seen) = (Arc::clone(&shared), shared.status());
+        let for_node = Arc::clone(&shared);
+        let seen = shared.status();
         let node = spawn(move || {
-            own.close(&Stop::Removed);
-            own.finish();
+            for_node.close(&Stop::Removed);
+            for_node.finish();
         });
-        let (changed, shutdown) = (shared.changed(&seen), shared.shutdown(Duration::ZERO));
+
+        let changed = shared.changed(&seen);
+        let shutdown = shared.shutdown(Duration::ZERO);
         assert_eq!(wait(changed).unwrap().stop, Some(Stop::Removed));
         assert_eq!(wait(shutdown), Ok(()));
         node.join().unwrap();
@@ -173,7 +187,11 @@ fn no_watcher_sleeps_through_the_stop() {
 fn a_caller_that_is_told_of_no_effect_has_had_none() {
     model(|| {
         let slot = Slot::new(None);
-        let (mut call, [sent, expired]) = (slot.call(), [Arc::clone(&slot), slot]);
+        let mut call = slot.call();
+        let sent = Arc::clone(&slot);
+        let expired = slot;
+
+        // The node sends the command while its deadline expires.
         let node = spawn(move || {
             let is_sent = sent.enter(Phase::Sent);
             if is_sent {
@@ -182,14 +200,17 @@ fn a_caller_that_is_told_of_no_effect_has_had_none() {
             is_sent
         });
         let deadline = spawn(move || expired.give_up(Error::Busy));
-        // The call moves to another task, which has to be the one that is woken.
+
+        // The call is polled with one waker and then with another. The second must be woken.
         let result = match pin!(&mut call).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(result) => result,
             Poll::Pending => wait(call),
         };
-        match node.join().unwrap() {
-            true => assert!(matches!(result, Ok(7) | Err(Error::Unknown))),
-            false => assert_eq!(result, Err(Error::Busy)),
+        let was_sent = node.join().unwrap();
+        if was_sent {
+            assert!(matches!(result, Ok(7) | Err(Error::Unknown)));
+        } else {
+            assert_eq!(result, Err(Error::Busy));
         }
         deadline.join().unwrap();
     });
@@ -201,10 +222,12 @@ fn the_loop_gets_back_from_a_standby_thread_that_waits_for_input() {
     static HAS_STOOD_IN: AtomicBool = AtomicBool::new(false);
     model(|| {
         let pair = Arc::new((SharedLoop::new(()), Signal::default()));
-        let ((shared_loop, signal), own) = (&*pair, Arc::clone(&pair));
+        let (shared_loop, signal) = &*pair;
+        let for_standby = Arc::clone(&pair);
         let mut held = shared_loop.take();
         let standby = spawn(move || {
-            let ((shared_loop, signal), mut seen) = (&*own, 0);
+            let (shared_loop, signal) = &*for_standby;
+            let mut seen = 0;
             for _ in 0..3 {
                 shared_loop.stand_in(&mut seen, |()| {
                     HAS_STOOD_IN.store(true, Ordering::Relaxed);
@@ -213,11 +236,14 @@ fn the_loop_gets_back_from_a_standby_thread_that_waits_for_input() {
                 });
             }
         });
+
         for _ in 0..2 {
             held = shared_loop.release_for(held, loom::thread::yield_now, || signal.set());
         }
         drop(held);
         standby.join().unwrap();
     });
+
+    // The model proves nothing unless the standby thread ran the loop in some interleaving.
     assert!(HAS_STOOD_IN.load(Ordering::Relaxed));
 }

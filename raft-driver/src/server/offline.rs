@@ -1,4 +1,4 @@
-//! What an operator does to the directory of a stopped node.
+//! Operations on the directory of a stopped node.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -12,15 +12,18 @@ use super::replica::open::Found;
 use super::storage::Storage;
 use crate::protocol::Server;
 
-/// Locks the directory of a node or a host for `work`. It creates no directory.
+/// Locks the directory of a node or a host, and passes it to `work`. Errors get the path as a
+/// prefix.
 fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) -> io::Result<T> {
     let open = || {
-        let not_one = || io::Error::new(ErrorKind::NotFound, "it is not the directory of a node");
+        let not_a_node =
+            || io::Error::new(ErrorKind::NotFound, "it is not the directory of a node");
+        // Check this first, because `Folder::open` would create a missing directory.
         if Folder::unlocked(path).len("journal")?.is_none() {
-            return Err(not_one());
+            return Err(not_a_node());
         }
         let mut folder = Folder::open(path)?;
-        Identity::load(&mut folder)?.ok_or_else(not_one)?;
+        Identity::load(&mut folder)?.ok_or_else(not_a_node)?;
         work(folder)
     };
     open().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
@@ -33,19 +36,22 @@ fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) ->
 /// The directory is in use or damaged, or holds no member's log.
 pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
     with_directory(path, |mut folder| {
-        let program = Identity::load(&mut folder)?.map(|it| it.program);
-        let is_other = |program: &String| {
+        // The prefix of the stored name says which protocol, or a host, has written the directory.
+        let program = Identity::load(&mut folder)?.map(|identity| identity.program);
+        let is_other_engine = |program: &String| {
             let prefix = program.split('-').next().unwrap_or_default();
             prefix != P::engine().prefix && ["cluster", "paxos", "hosts"].contains(&prefix)
         };
-        if let Some(program) = program.filter(is_other) {
+        if let Some(program) = program.filter(is_other_engine) {
             let why = format!(
                 "it belongs to {program}; inspect `cluster-` with Raft and `paxos-` with Paxos, and \
                  salvage `hosts-`"
             );
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
         }
-        // The largest window, whose pages cost nothing until they are used.
+
+        // The node's own window size is unknown, so take the largest. Its pages cost nothing until
+        // they are used.
         let settings = Settings::new().window_bytes(1 << 30);
         let found = Found::read(P::engine(), &Storage::new(folder), &settings)?;
         let survivor = found.records().survivor().map_err(io::Error::other);
@@ -53,8 +59,10 @@ pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
     })
 }
 
-/// Lets a node or a host start again that has stopped because its cluster was replaced, and returns
-/// whether it had. Stop the successor first, or the node stops again when it reaches that cluster.
+/// Allows a node or a host to start again after it has stopped because its cluster was replaced.
+/// Returns whether it had stopped for that reason.
+///
+/// Stop the successor cluster first, or the node stops again when it reaches that cluster.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! The place of a command in one cluster's log, which a client can carry to another member.
+//! The position of a command in one cluster's log, which a client can carry to another member.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,16 +8,17 @@ use raft_core::GroupId;
 use super::Error;
 use super::prelude::*;
 
-/// Where a command stands in the log: from [`execute_indexed`](super::Handle::execute_indexed), for
-/// [`read_after`](super::Handle::read_after). As text it fits a header or a cookie: the cluster in
-/// hexadecimal, a hyphen, and the index.
+/// The position of a command in the log. [`execute_indexed`](super::Handle::execute_indexed)
+/// returns it, and [`read_after`](super::Handle::read_after) waits for it.
+///
+/// Its text form fits a header or a cookie: the cluster id in hexadecimal, a hyphen, and the index.
 #[doc(alias("token", "revision", "zxid"))]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Position {
-    /// As [`Status::cluster`](super::Status::cluster). A restore or a recovery gives the cluster a
-    /// new id, because indexes repeat after it.
+    /// The cluster's id, as in [`Status::cluster`](super::Status::cluster). A restore or a recovery
+    /// gives the cluster a new id, because indexes repeat after it.
     pub cluster: GroupId,
-    /// As [`Context::index`](super::Context::index).
+    /// The command's log index, as in [`Context::index`](super::Context::index).
     pub index: u64,
 }
 

@@ -1,7 +1,13 @@
-//! Changes of the catalog that this host asks for, and those that it proposes for other hosts.
+//! Requests to change the catalog: those that this host makes, and those that it proposes on behalf
+//! of other hosts.
 //!
 //! A request goes to any member of the catalog's group, and is repeated until it is answered. Its
-//! number is its idempotency key. The call ends when this host's own copy shows the result.
+//! number is its idempotency key, so repeating it is safe. The call ends when this host's own copy
+//! of the catalog shows the result.
+//!
+//! Some commands leave a choice of hosts. The requesting host makes that choice, and sends the
+//! resulting *plan* in place of the command. If the catalog refuses the plan as outdated, the host
+//! plans again.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,41 +20,48 @@ use crate::server::call::{Phase, Reply, answer};
 use crate::server::prelude::*;
 use crate::server::{Call, Error, Handle, Stop, Waiting};
 
+/// The users' requests wait while this many requests are unanswered.
 const SENT_MAX: usize = 512;
-/// A call is planned this often. Then the catalog gets the call itself, and decides.
+/// After this many refused plans, the original command is sent, and the catalog chooses the hosts.
 const PLANS_MAX: u8 = 4;
 
 struct Request {
     command: Command,
-    /// What is sent in its place, with the hosts chosen.
+    /// The plan that is sent in place of `command`.
     planned: Option<Command>,
     refused_plans: u8,
     reply: Reply,
     deadline: Instant,
 }
 
+/// A request moves from `unsent` to `sent`, and then to `refused` or `recorded`.
 #[derive(Default)]
 pub(super) struct Requests {
     unsent: VecDeque<Request>,
-    /// By number, each with the time at which it is sent again.
+    /// Unanswered requests by number, each with the time at which it is sent again.
     sent: BTreeMap<u64, (Request, Instant)>,
-    /// Their plans were outdated. They wait for this host's copy of the catalog to catch up.
+    /// Requests whose plan was outdated. They wait for this host's copy of the catalog to catch up.
     refused: Vec<Request>,
-    /// Each with the version of the catalog that has it.
+    /// Accepted requests that have not been carried out yet, each with the version of the catalog
+    /// that contains it.
     recorded: Vec<(Request, u64)>,
+    /// The number of the latest request that was sent.
     next: u64,
-    /// The catalog's replica here, if there is one.
+    /// This host's replica of the catalog, if it has one.
     pub(super) catalog: Option<Handle<State>>,
-    /// What that replica is doing: for which host, which start of it, and which number.
+    /// The open calls to that replica. Each is identified by the requesting host, the id of that
+    /// host's start, and the request's number.
     proposed: VecDeque<((NodeId, u64, u64), Call<Answer>)>,
 }
 
-/// Whether a command that the catalog contains has been carried out.
+/// Whether a command that the catalog has accepted has been carried out. Fails if a later command
+/// has made that impossible.
 fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
     let group = |name: &str| {
         let gone = || Error::Invalid(format!("the group {name:?} was destroyed meanwhile"));
-        catalog.find(name).map(|it| it.1).ok_or_else(gone)
+        catalog.find(name).map(|(_, group)| group).ok_or_else(gone)
     };
+
     Ok(match command {
         Command::Create { name, .. } => group(name)?.is_formed(),
         Command::Move { name, from, to, .. } if from == to => group(name)?.is_settled,
@@ -56,15 +69,21 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
             let gone = || Error::Invalid("the group was destroyed meanwhile".into());
             catalog.groups.get(id).ok_or_else(gone)?.is_settled
         }
-        Command::Move { name, .. } => group(name).map(|it| it.is_formed() && !it.is_moving())?,
-        Command::AddHost(id, _) => catalog.hosts.get(id).is_some_and(|it| it.disk.is_some()),
+        Command::Move { name, .. } => {
+            let moved = group(name)?;
+            moved.is_formed() && !moved.is_moving()
+        }
+        Command::AddHost(id, _) => catalog
+            .hosts
+            .get(id)
+            .is_some_and(|host| host.disk.is_some()),
         Command::Drain { host: id, .. } => match catalog.hosts.get(id) {
             Some(host) if host.duty == Duty::Serving => {
                 return Err(Error::Invalid(format!(
                     "host {id} was added again meanwhile"
                 )));
             }
-            host => host.is_none_or(|it| it.seats == 0),
+            host => host.is_none_or(|host| host.seats == 0),
         },
         Command::Rebalance => !catalog.groups.values().any(Group::is_moving),
         Command::Destroy(_)
@@ -84,39 +103,50 @@ impl Requests {
             reply,
             deadline,
         };
-        // The calls of users may wait for those of the host itself.
-        match request.is_internal() {
-            true => self.unsent.push_front(request),
-            false => self.unsent.push_back(request),
+
+        // The host's own requests go first, because the users' calls may be waiting for them.
+        if request.is_internal() {
+            self.unsent.push_front(request);
+        } else {
+            self.unsent.push_back(request);
         }
     }
 
-    /// The next request to send for the first time. Only the host's own go to an unformed catalog.
+    /// Returns the next request to send, with its new number. Until the catalog's group is formed,
+    /// only the host's own requests are sent.
+    ///
+    /// `reads_plans` says whether a host's release can decode a plan of moves.
     pub(super) fn poll_unsent(
         &mut self,
         catalog: &Catalog,
         reads_plans: impl Fn(u64) -> bool,
-        again: Instant,
+        resend_at: Instant,
     ) -> Option<(u64, Command)> {
         let is_formed = catalog.groups.get(&CATALOG).is_some_and(Group::is_formed);
         let has_room = is_formed && self.sent.len() < SENT_MAX;
-        let mut request = (self.unsent).pop_front_if(|it| has_room || it.is_internal())?;
+        let mut request = self
+            .unsent
+            .pop_front_if(|request| has_room || request.is_internal())?;
+
         if request.refused_plans < PLANS_MAX {
             request.planned = catalog.plan_creation(&request.command, self.in_flight(catalog));
+            // Every host applies the command to its copy, so all must be able to decode it.
             if request.planned.is_none() && catalog.hosts.keys().copied().all(reads_plans) {
                 request.planned = catalog.plan_moves(&request.command);
             }
         }
+
         let command = request.proposal().clone();
         request.reply.enter(Phase::Sent);
         self.next += 1;
-        self.sent.insert(self.next, (request, again));
+        self.sent.insert(self.next, (request, resend_at));
         Some((self.next, command))
     }
 
     /// The commands that the catalog may have accepted, and that this copy of it may lack.
     fn in_flight(&self, catalog: &Catalog) -> impl Iterator<Item = &Command> {
-        let (recorded, known) = (self.recorded.iter().rev(), catalog.version);
+        let recorded = self.recorded.iter().rev();
+        let known = catalog.version;
         let newer = recorded.take_while(move |(_, version)| *version > known);
         let sent = self.sent.values().map(|(request, _)| request);
         let requests = sent.chain(newer.map(|(request, _)| request));
@@ -125,12 +155,14 @@ impl Requests {
 
     /// Ends the calls whose deadline has passed, and returns the requests to repeat.
     pub(super) fn handle_timeout(&mut self, now: Instant, pause: Duration) -> Vec<(u64, Command)> {
+        // Plan these again. The copy of the catalog may have caught up meanwhile.
         self.unsent.extend(self.refused.drain(..));
         self.retain(|request| {
             if now >= request.deadline {
-                (request.reply).give_up(Error::Unavailable(Waiting::Leader));
+                request.reply.give_up(Error::Unavailable(Waiting::Leader));
             }
         });
+
         let due = self.sent.iter_mut().filter(|(_, (_, at))| *at <= now);
         due.map(|(number, (request, at))| {
             *at = now.saturating_add(pause);
@@ -139,6 +171,7 @@ impl Requests {
         .collect()
     }
 
+    /// Passes each request to `visit`, and drops those whose call has ended.
     fn retain(&mut self, visit: impl Fn(&Request)) {
         let is_open = |request: &Request| {
             visit(request);
@@ -150,6 +183,7 @@ impl Requests {
         self.recorded.retain(|(request, _)| is_open(request));
     }
 
+    /// Handles the catalog's answer to the request with this number.
     pub(super) fn handle_answer(&mut self, number: u64, result: Answer, catalog: &Catalog) {
         match (self.sent.remove(&number), result) {
             (Some((request, _)), Ok(version)) => {
@@ -158,22 +192,26 @@ impl Requests {
                     self.recorded.push((request, version));
                 }
             }
+            // Only the plan was refused, and another plan may succeed.
             (Some((mut request, _)), Err(_)) if request.planned.is_some() => {
                 request.planned = None;
                 request.refused_plans += 1;
                 self.refused.push(request);
             }
             (Some((request, _)), Err(why)) => request.reply.fail(Error::Invalid(why)),
+            // The answer is a duplicate, or the call has ended.
             (None, _) => {}
         }
     }
 
-    /// The host's copy of the catalog has changed.
+    /// Ends the calls whose result is now visible. Call it when the host's copy of the catalog has
+    /// changed.
     pub(super) fn review(&mut self, catalog: &Catalog) {
-        (self.recorded).retain(|(request, version)| request.is_open(*version, catalog));
+        self.recorded
+            .retain(|(request, version)| request.is_open(*version, catalog));
     }
 
-    /// Fails the calls that wait for a group to form, or with `None` all calls.
+    /// Fails the calls that wait for `group` to be created, or all calls if it is `None`.
     pub(super) fn fail(&mut self, group: Option<&str>, stop: &Stop) {
         self.retain(|request| match (&request.command, group) {
             (_, None) => request.reply.give_up(Error::Stopped(stop.clone())),
@@ -190,19 +228,21 @@ impl Requests {
     /// Proposes a host's request, if this host has a replica of the catalog.
     pub(super) fn propose(&mut self, from: NodeId, start: u64, number: u64, command: &Command) {
         if let Some(catalog) = &self.catalog {
+            // A host numbers its requests from 1 after each start, so the key includes the start.
             let key = [start.to_le_bytes(), number.to_le_bytes()];
             let call = catalog.execute_once(key.as_flattened(), command);
             self.proposed.push_back(((from, start, number), call));
         }
     }
 
-    /// The next answer for a host. A request that may yet succeed gets none, and comes again.
+    /// Returns the next answer to send to a host. A request that may yet succeed gets no answer, so
+    /// that its host repeats it.
     pub(super) fn poll_answer(&mut self) -> Option<((NodeId, u64, u64), Answer)> {
         loop {
-            let (name, call) = self.proposed.pop_front_if(|(_, call)| call.is_finished())?;
+            let (id, call) = self.proposed.pop_front_if(|(_, call)| call.is_finished())?;
             match call.wait() {
-                Ok(answer) => return Some((name, answer)),
-                Err(error @ Error::TooLarge { .. }) => return Some((name, Err(error.to_string()))),
+                Ok(answer) => return Some((id, answer)),
+                Err(error @ Error::TooLarge { .. }) => return Some((id, Err(error.to_string()))),
                 Err(_) => {}
             }
         }
@@ -210,20 +250,23 @@ impl Requests {
 }
 
 impl Request {
+    /// The command that is sent to the catalog.
     fn proposal(&self) -> &Command {
         self.planned.as_ref().unwrap_or(&self.command)
     }
 
+    /// Whether the host has made this request for itself, and not for a user's call.
     const fn is_internal(&self) -> bool {
         match &self.command {
             Command::Register { .. } | Command::Rejoin(..) => true,
-            // An empty report is the barrier of a user's call.
+            // An empty report changes nothing. A user's call sends it as a barrier.
             Command::Report(groups) => !groups.is_empty(),
             _ => false,
         }
     }
 
-    /// Ends the call if the catalog shows its result, and otherwise returns true.
+    /// Ends the call if the catalog has reached `version` and shows the result. Returns whether the
+    /// call is still open.
     fn is_open(&self, version: u64, catalog: &Catalog) -> bool {
         match (catalog.version >= version).then(|| is_done(&self.command, catalog)) {
             None | Some(Ok(false)) => return true,

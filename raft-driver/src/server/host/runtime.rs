@@ -1,5 +1,7 @@
-//! Runs a host on threads, with a directory and a network. One thread runs the loop, which never
-//! touches the disk or a state. Each [lane](Lane) of tasks has a pool.
+//! Runs a host on threads, with a real directory and network.
+//!
+//! One thread runs the event loop, which leaves the disk and the state machines to tasks. Each
+//! [lane](Lane) of tasks has a thread pool.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,9 +25,9 @@ use crate::server::runtime::{open_network, spawn};
 use crate::server::storage::Storage;
 use crate::server::watchdog::Watchdog;
 
-/// How many threads of a lane replace those that hang in a state's code.
+/// How many threads a lane may add to replace those that hang in a state machine's code.
 const HUNG_THREADS_MAX: usize = 1024;
-/// The usual and the most threads of a lane that reads or writes files.
+/// The usual and the maximum number of threads of a lane that reads or writes files.
 const FILE_THREADS: (usize, usize) = (1, 8);
 
 /// Starts a host whose directory is locked.
@@ -35,13 +37,17 @@ pub(super) fn start(
     network: network::Setup,
     threads: usize,
 ) -> io::Result<Host> {
-    let (setup, storage) = (Arc::new(setup), Storage::new(data.folder.clone()));
+    let setup = Arc::new(setup);
+    let storage = Storage::new(data.folder.clone());
     let node = Node::open(Arc::clone(&setup), storage, node_io::random()?);
     let node = node.map_err(|error| data.within(error))?;
     data.note_group(node.cluster())?;
+
     let is_replacing = network.succession.replaces.is_some();
-    let (network, board) = (open_network(network, &mut data)?, Arc::clone(node.board()));
+    let network = open_network(network, &mut data)?;
+    let board = Arc::clone(node.board());
     board.set_waker(network.waker());
+
     let event_loop = Loop {
         pools: [
             Pool::new("journal", (1, 1), &board),
@@ -66,10 +72,12 @@ struct Loop {
     node: Node,
     network: Network,
     data: Data,
+    /// One pool for each lane, in the order of the variants of `Lane`.
     pools: [Pool; 6],
+    /// The zero of the host's clock.
     began: time::Instant,
     inbound: Inbound,
-    /// The operator has named the cluster that a restore replaces.
+    /// Whether the operator has named the cluster that a restore replaces.
     is_replacing: bool,
 }
 
@@ -78,19 +86,22 @@ fn network_error(error: io::Error) -> Stop {
 }
 
 impl Loop {
+    /// Serves the node, starts its tasks, waits for input or a timeout, and passes the input on.
     fn turn(&mut self) -> Result<(), Stop> {
         let began = self.began;
         let clock = || Instant::ZERO.saturating_add(began.elapsed().into());
         self.node.set_wall_clock(clock(), SystemTime::now());
         self.node.collect();
         self.node.serve(&clock, &mut self.network)?;
+
         if let (Some(hosts), Some(cluster)) = (self.node.poll_hosts(), self.node.cluster()) {
-            // It writes only once in the life of a directory.
+            // This writes only once for each directory, so the loop may block on it.
             self.data.note_group(Some(cluster)).map_err(Stop::storage)?;
             self.network.follow_hosts(cluster, &hosts);
         }
         self.follow_restore();
         self.network.flush();
+
         let [journal, apply, catalog, open, save, transfer] = &mut self.pools;
         while let Some(task) = self.node.poll_task() {
             match self.node.lane_of(&task) {
@@ -102,26 +113,37 @@ impl Loop {
                 Lane::Transfer => transfer.new.push(task),
             }
         }
-        let (now, mut due) = (clock(), self.node.poll_timeout());
+
+        let now = clock();
+        let mut due = self.node.poll_timeout();
         for pool in &mut self.pools {
             let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
             pool.serve(now).map_err(failed)?;
             due = due.min(pool.poll_timeout());
         }
-        let timeout = match due > now && self.node.board().fall_asleep() {
-            true => due.saturating_since(now).into(),
-            false => Duration::ZERO,
+
+        // If a timer is due or mail has arrived meanwhile, only poll the network.
+        let timeout = if due > now && self.node.board().fall_asleep() {
+            due.saturating_since(now).into()
+        } else {
+            Duration::ZERO
         };
-        (self.network.wait(timeout, &mut self.inbound)).map_err(network_error)?;
+        self.network
+            .wait(timeout, &mut self.inbound)
+            .map_err(network_error)?;
         if let Some(stop) = self.network.stop() {
             return Err(network_error(self.data.note_stop(stop)));
         }
+
+        // Failures of peers come last, because a packet that was sent before a failure would look
+        // like a sign of life after it.
         let now = clock();
         for &(peer, contact) in &self.inbound.contacts {
             self.node.handle_contact(now, peer, contact);
         }
         for (from, packet) in self.inbound.iter() {
-            (self.node).handle_packet(now, from, packet, &mut self.network);
+            self.node
+                .handle_packet(now, from, packet, &mut self.network);
         }
         for &peer in &self.inbound.down {
             self.node.handle_peer_down(now, peer);
@@ -130,9 +152,10 @@ impl Loop {
         Ok(())
     }
 
-    /// A cluster that restores another one's groups becomes its successor.
+    /// After a restore from another cluster's backups, tells the network that this cluster is its
+    /// successor.
     fn follow_restore(&mut self) {
-        if let Some(cluster) = self.node.cluster().map(|it| ClusterId::new(it.value()))
+        if let Some(cluster) = self.node.cluster().map(|id| ClusterId::new(id.value()))
             && let Some(predecessor) = self.node.predecessor.take()
             && predecessor.cluster != cluster
         {
@@ -144,6 +167,7 @@ impl Loop {
         }
     }
 
+    /// Runs turns until the host stops, and then releases its resources.
     fn run(mut self) {
         let turns = AssertUnwindSafe(|| {
             loop {
@@ -153,17 +177,22 @@ impl Loop {
             }
         });
         let stop = match catch_unwind(turns).unwrap_or_else(|panic| Stop::panicked(&*panic)) {
+            // Add the directory to the message.
             Stop::Storage(kind, why) => {
                 Stop::Storage(kind, self.data.within(io::Error::other(why)).to_string())
             }
             stop => stop,
         };
+
+        // A task that hangs would block the pools' shutdown for ever. The watchdog then ends the
+        // calls that wait for the host to finish.
         let life = Arc::clone(&self.node.board().life);
         self.node.halt(&stop);
         let watchdog = Watchdog::start(Arc::clone(&life), "a job of a group or the journal".into());
         drop(self.network);
         self.pools.into_iter().for_each(Pool::finish);
         self.node.finish();
+        // The directory stays locked until all tasks have ended and the journal is closed.
         drop(self.data);
         drop(watchdog);
         life.finish();

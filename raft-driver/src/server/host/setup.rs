@@ -1,4 +1,4 @@
-//! What a host is started with, and the directories that it keeps for states on disk.
+//! A host's configuration, and the directories that it keeps for states on disk.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -36,8 +36,9 @@ impl Replica {
         self.host
     }
 
-    /// A number that it keeps through restarts, and that no other replica of the cluster ever has.
-    /// A group that is created again, or that returns to this host, must begin with an empty state.
+    /// A number that the replica keeps through restarts, and that no other replica of the cluster
+    /// ever has. A group that is created again, or that returns to this host, must begin with an
+    /// empty state.
     #[must_use]
     pub const fn number(&self) -> u32 {
         self.number
@@ -48,18 +49,20 @@ impl Replica {
     ///
     /// # Errors
     ///
-    /// It cannot be created, or the host is a simulated one.
+    /// The directory cannot be created, or the host is simulated.
     pub fn directory(&self) -> io::Result<&Path> {
         if self.directory.as_os_str().is_empty() {
             return Err(io::Error::other("a simulated host has no directories"));
         }
-        // It creates the directory durably.
+
+        // Opening the folder creates the directory durably.
         node_io::Folder::open(&self.directory).map(|_| &*self.directory)
     }
 }
 
 type Open = Box<dyn Fn(&Replica) -> io::Result<Box<dyn App>> + Send + Sync>;
 
+/// A type of state machine that the host's groups can have, with the function that opens one.
 pub(crate) struct Kind {
     pub(super) name: String,
     pub(super) state: TypeId,
@@ -83,9 +86,9 @@ impl Kind {
 
 pub(crate) struct Setup {
     pub(crate) id: NodeId,
-    /// The initial hosts, or for a host that joins some other ones.
+    /// The ids and addresses of the initial hosts, or of some existing hosts if this one joins.
     pub(crate) listed: BTreeMap<NodeId, String>,
-    /// `None` in a simulation.
+    /// The host's directory. `None` in a simulation.
     pub(crate) directory: Option<PathBuf>,
     pub(crate) settings: Settings,
     /// How long a host that would create the cluster listens for a running one.
@@ -94,51 +97,61 @@ pub(crate) struct Setup {
     pub(super) log_bytes_max: u64,
     pub(super) kinds: Vec<Kind>,
     pub(super) succession: Succession,
-    /// It was started only to salvage its groups.
+    /// Whether the host was started only to salvage its groups.
     pub(super) is_offline: bool,
 }
 
-/// Names appear in logs, metrics and the names of backups.
+/// Accepts only plain names, because they appear in logs, metrics and the file names of backups.
 pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
-    let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"-_".contains(&it);
-    match (1..=64).contains(&name.len()) && name.bytes().all(is_plain) {
-        true => Ok(()),
-        false => Err(format!(
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    if (1..=64).contains(&name.len()) && name.bytes().all(is_plain) {
+        Ok(())
+    } else {
+        Err(format!(
             "the name {name:?} of a {what} is not 1 to 64 ASCII letters, digits, hyphens and \
              underscores"
-        )),
+        ))
     }
 }
 
 impl Setup {
-    /// The limits that were chosen for the users' commands and states must not stop the catalog.
+    /// The settings of the catalog's group. The limits that were chosen for the users' commands and
+    /// states must not stop the catalog.
     pub(super) fn catalog_settings(&self) -> Settings {
-        let (own, usual) = (&self.settings, Settings::new());
+        let own = &self.settings;
+        let defaults = Settings::new();
         Settings {
             window_bytes: Some(own.window()),
             command_bytes_max: own.window() / 8,
             state_bytes_max: None,
-            key_retention: usual.key_retention,
-            call_timeout: usual.call_timeout.max(own.election_timeout_max * 4),
+            key_retention: defaults.key_retention,
+            call_timeout: defaults.call_timeout.max(own.election_timeout_max * 4),
             ..own.clone()
         }
     }
 
+    /// The parent of all state directories.
     fn states(&self) -> Option<PathBuf> {
         Some(self.directory.as_ref()?.join("states"))
     }
 
+    /// The state directory of the replica with this number. The path is empty in a simulation.
     pub(super) fn directory_of(&self, seat: u32) -> PathBuf {
-        (self.states()).map_or_else(PathBuf::new, |it| it.join(seat.to_string()))
+        self.states()
+            .map_or_else(PathBuf::new, |states| states.join(seat.to_string()))
     }
 
+    /// The numbers of the replicas whose state directories exist.
     pub(super) fn seats_with_directories(&self) -> Vec<u32> {
-        let entries = self.states().and_then(|it| fs::read_dir(it).ok());
-        let names = entries.into_iter().flatten().flatten();
-        (names.filter_map(|it| it.file_name().to_str()?.parse().ok())).collect()
+        let entries = self.states().and_then(|states| fs::read_dir(states).ok());
+        let entries = entries.into_iter().flatten().flatten();
+        entries
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect()
     }
 
-    /// What is left is removed at the next start.
+    /// Removes a replica's state directory. Errors are ignored, because the next start removes any
+    /// leftovers.
     pub(super) fn remove_directory(&self, seat: u32) {
         if self.directory.is_some() {
             let _ = fs::remove_dir_all(self.directory_of(seat));

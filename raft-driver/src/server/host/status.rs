@@ -1,4 +1,5 @@
-//! A host's status. That of a group is a node's.
+//! The status of a host, and its export to Prometheus. Each group's member reports the same status
+//! as a standalone node.
 
 use std::fmt::Write as _;
 
@@ -8,28 +9,32 @@ use raft_core::GroupId;
 use crate::server::prelude::*;
 use crate::server::{self, Stop};
 
-/// A host at one moment. Its size does not depend on the number of groups.
+/// The status of a host at one moment. Its size does not depend on the number of groups.
+///
+/// The *catalog* is the replicated table of hosts and groups. The host's *replicas* are the group
+/// members that it runs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Status {
-    /// This host.
+    /// The id of this host.
     pub id: u64,
-    /// The random id of its cluster. It has none until all initial hosts run, or it reaches one.
+    /// The random id of its cluster. `None` until all initial hosts run, or it reaches a cluster.
     pub cluster: Option<GroupId>,
-    /// Whether the catalog lists it with this directory. If that stays false, call
+    /// Whether the catalog lists this host with its current directory. If that stays false, call
     /// [`add_host`](super::Host::add_host), and check that most hosts with the catalog are up.
     pub has_joined: bool,
     /// Whether the cluster's bootstrap has ended. If the lowest initial host loses its directory
     /// before that, empty all directories and begin again.
     pub is_formed: bool,
-    /// Whether all members of the catalog's own group have got their votes, and none is moving.
-    /// They may have failed since, so ask [`ok_to_stop`](super::Host::ok_to_stop) before a stop.
+    /// Whether all members of the catalog's own group have become voters, and none is moving. They
+    /// may have failed since, so ask [`ok_to_stop`](super::Host::ok_to_stop) before a stop.
     pub is_settled: bool,
-    /// The version of its copy of the catalog, which grows with each change.
+    /// The version of this host's copy of the catalog, which grows with each change.
     pub version: u64,
-    /// Its member of the catalog's group, if it has one. This says why changes do not go through.
+    /// The status of this host's member of the catalog's group, if it has one. It shows why changes
+    /// do not go through.
     pub catalog: Option<server::Status>,
-    /// Why it has stopped, if it has.
+    /// Why the host has stopped, if it has.
     pub stop: Option<Stop>,
     /// The worst health of the catalog and of the groups with a member here. A group that another
     /// host leads is reported there, and counts here only if its member has stopped or knows no
@@ -37,40 +42,45 @@ pub struct Status {
     pub health: Gauges,
     /// All hosts, by id.
     pub hosts: Vec<Peer>,
-    /// The groups in the cluster.
+    /// The number of groups in the cluster.
     pub groups: usize,
-    /// Those of them that are not [settled](Group::is_settled).
+    /// The number of groups that are not [settled](Group::is_settled).
     pub unsettled: usize,
-    /// The groups that have a member here.
+    /// The number of groups that have a member on this host.
     pub replicas: usize,
-    /// Those of them that are open and have not stopped. [`groups`](super::Host::groups) has the reasons.
+    /// The number of replicas that are open and have not stopped. [`groups`](super::Host::groups)
+    /// says why the others do not run.
     pub running: usize,
-    /// Those that know a leader. If that stays below `replicas`, some take no calls.
+    /// The number of replicas that know a leader. If it stays below `replicas`, some accept no
+    /// calls.
     pub with_leader: usize,
-    /// Those that are [ready](server::Status::is_ready).
+    /// The number of replicas that are [ready](server::Status::is_ready).
     pub ready: usize,
-    /// Those that have an [alarm](server::Alarm).
+    /// The number of replicas that have an [alarm](server::Alarm).
     pub alarmed: usize,
-    /// Those that lead.
+    /// The number of replicas that lead their groups.
     pub leading: usize,
-    /// Those that are idle, and cost no time.
+    /// The number of replicas that are idle, and cost no CPU time.
     pub asleep: usize,
-    /// How many times longer than in the settings heartbeats and elections take, from 1 to 64. It is
-    /// above 1 while some host has more members awake than it could otherwise keep up with.
+    /// The factor, from 1 to 64, by which heartbeats and elections are slower than in the settings.
+    /// It is above 1 while some host has more members awake than it could otherwise keep up with.
     pub slowdown: usize,
-    /// What counts against [`memory_bytes_max`](super::Builder::memory_bytes_max).
+    /// The memory of the log windows, which counts against
+    /// [`memory_bytes_max`](super::Builder::memory_bytes_max).
     pub window_bytes: u64,
-    /// The commands and snapshot chunks from other hosts that wait for that memory or for the disk.
+    /// The size of the commands and snapshot chunks from other hosts that wait for room in a window
+    /// or for the disk.
     pub queued_bytes: u64,
     /// The size of all logs. See [`log_bytes_max`](super::Builder::log_bytes_max).
     pub log_bytes: u64,
     /// The size of the journal, which a start has to read.
     pub journal_bytes: u64,
-    /// The writes to the journal since the start, each with one sync.
+    /// The number of writes to the journal since the start, each with one sync.
     pub journal_writes: u64,
-    /// The bytes of those writes.
+    /// The total size of those writes.
     pub journal_written_bytes: u64,
-    /// The part of them that only moved old records, so that the journal could shrink.
+    /// The part of `journal_written_bytes` that only moved old records, so that the journal could
+    /// shrink.
     pub journal_copied_bytes: u64,
 }
 
@@ -78,20 +88,20 @@ pub struct Status {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Peer {
-    /// Its id.
+    /// The id of the host.
     pub id: u64,
     /// The address with which it was added.
     pub address: String,
     /// The random id of its directory, once it has joined. It changes with an empty directory.
     pub incarnation: Option<u64>,
-    /// Whether it was heard within the shortest election timeout, and is neither shutting down nor
-    /// waiting that long for its disk.
+    /// Whether it was heard from within the shortest election timeout, is not shutting down, and
+    /// has not been waiting that long for its disk.
     pub is_up: bool,
     /// Whether it is drained or being removed.
     pub is_drained: bool,
-    /// Whether it has a member of the catalog. Changes need a majority of those.
+    /// Whether it has a member of the catalog's group. Changes need a majority of these hosts.
     pub has_catalog: bool,
-    /// The groups that have a member there.
+    /// The number of groups that have a member there.
     pub replicas: usize,
 }
 
@@ -99,15 +109,16 @@ pub struct Peer {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Group {
-    /// Its name.
+    /// The name with which the group was created.
     pub name: String,
     /// The name of its [kind](super::Builder::kind).
     pub kind: String,
-    /// The hosts of its members, in the order in which they lead. Those that it is leaving come last.
+    /// The hosts of its members, in order of preference for leadership. The hosts that it is
+    /// leaving come last.
     pub hosts: Vec<u64>,
-    /// Whether all its members have got their votes, and none is moving. They may have failed since.
+    /// Whether all its members have become voters, and none is moving. They may have failed since.
     pub is_settled: bool,
-    /// Its member on this host, if it has one.
+    /// The status of its member on this host, if it has one.
     pub status: Option<server::Status>,
 }
 
@@ -124,18 +135,22 @@ impl Status {
     /// Single groups may not be ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        let is_up = self.hosts.iter().any(|it| it.id == self.id && it.is_up);
+        let is_up = self
+            .hosts
+            .iter()
+            .any(|peer| peer.id == self.id && peer.is_up);
         is_up && self.has_joined && self.is_formed && self.stop.is_none()
     }
 
     /// Whether most hosts with a member of the catalog are up, and the member here is ready.
     fn is_catalog_ready(&self) -> bool {
-        let members = || self.hosts.iter().filter(|it| it.has_catalog);
-        2 * members().filter(|it| it.is_up).count() > members().count()
+        let members = || self.hosts.iter().filter(|peer| peer.has_catalog);
+        2 * members().filter(|peer| peer.is_up).count() > members().count()
             && self.catalog.as_ref().is_none_or(server::Status::is_ready)
     }
 
-    /// The numbers in the text format of Prometheus. All but the health begin with `raft_host_`.
+    /// Formats the status in the text format of Prometheus. The names of all metrics except those
+    /// of the health begin with `raft_host_`.
     #[must_use]
     pub fn to_prometheus(&self) -> String {
         let counts = [
@@ -176,7 +191,9 @@ impl Status {
             ("replicas_asleep", "The members that are idle.", self.asleep),
             ("slowdown", "The factor of all timeouts.", self.slowdown),
         ];
-        let (written, copied) = (self.journal_written_bytes, self.journal_copied_bytes);
+
+        let written = self.journal_written_bytes;
+        let copied = self.journal_copied_bytes;
         let sizes = [
             ("window_bytes", "The memory for entries.", self.window_bytes),
             (
@@ -203,11 +220,13 @@ impl Status {
             ),
         ];
         let counts = counts.map(|(name, help, value)| (name, help, value as u64));
+
         let mut text = self.health.to_string();
         let leads =
             self.leading > 0 || self.catalog.as_ref().is_some_and(server::Status::is_leader);
         text += "# HELP raft_is_leader Whether the host leads any group.\n# TYPE raft_is_leader gauge\n";
         let _ = writeln!(text, "raft_is_leader {}", u8::from(leads));
+
         for (name, help, value) in counts.into_iter().chain(sizes) {
             let kind = if name.ends_with("_total") {
                 "counter"
@@ -221,6 +240,7 @@ impl Status {
                 "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}"
             );
         }
+
         text += "# HELP raft_host_up Whether a host is up.\n# TYPE raft_host_up gauge\n";
         for Peer { id, is_up, .. } in &self.hosts {
             let _ = writeln!(text, "raft_host_up{{host=\"{id}\"}} {}", u8::from(*is_up));

@@ -1,7 +1,10 @@
 //! The replicas of a host, with a queue of those that have work and a heap of their timers.
 //!
-//! A turn costs time only for the replicas that have work. An error or a panic in a replica stops
-//! only that one. What it held is dropped by a task, once all its other tasks are back.
+//! Replicas are keyed by *seat*, the number that the catalog gives to one incarnation of a member.
+//!
+//! A turn of the event loop costs time only for the replicas that have work. An error or a panic in
+//! a replica stops only that replica. Its state is dropped by a task, once all its other tasks have
+//! returned.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -25,40 +28,49 @@ use crate::server::replica::hosted::{Budget, Hosted, Turn};
 use crate::server::shared::Shared;
 use crate::server::{Error, Stop, Waiting};
 
-/// How soon a replica looks again at a link that was busy.
+/// How soon a replica retries a link that was busy.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
 
+/// One replica, and the host's bookkeeping for it.
 pub(super) struct Entry {
+    /// The catalog's id of the replica's group.
     pub(super) group: u32,
     pub(super) shared: Arc<Shared>,
-    /// `None` while it is opened, and after it has stopped.
+    /// `None` while the replica is being opened, and after it has stopped.
     pub(super) replica: Option<Box<Hosted>>,
     pub(super) stop: Option<Stop>,
-    /// Its tasks that are not back yet.
+    /// The number of its tasks that have not returned yet.
     pub(super) away: u32,
-    /// What holds its state or its files after a stop.
+    /// After a stop: the values that still own its state or its files, for a task to drop.
     pub(super) remains: Vec<Box<dyn Send>>,
-    /// The catalog no longer has its seat, and its files are still there.
+    /// Whether the catalog no longer has its seat, so that its files have to be removed.
     pub(super) is_gone: bool,
     pub(super) has_mail: bool,
+    /// When its members and its leader are next compared with the catalog.
     pub(super) next_steering: Instant,
+    /// Whether it is in the queue `Table::ready`.
     is_ready: bool,
-    /// When it needs its next turn, and its earliest time in the heap.
+    /// When it needs its next turn.
     due: Instant,
+    /// The time of its earliest item in `Table::timers`, which may be before `due`.
     scheduled: Instant,
     flights: Vec<Flight>,
-    /// Its part of the table's counts.
+    /// Its current contribution to `Table::counts`.
     counted: Share,
 }
 
 pub(super) struct Table {
-    /// By seat.
+    /// The replicas, by seat.
     pub(super) entries: BTreeMap<u32, Entry>,
-    /// The seat of each group that has one here.
+    /// The seat of each group that has a replica here, by group id.
     pub(super) seats: BTreeMap<u32, u32>,
-    /// Since when each replica has been opened that is not open yet.
+    /// The seats of the replicas that are still being opened, and the real time at which that
+    /// began.
     pub(super) opening: BTreeMap<u32, Instant>,
+    /// The seats of the replicas that have work, oldest first.
     ready: VecDeque<u32>,
+    /// Times and seats, earliest first. An item is obsolete unless its time is the entry's
+    /// `scheduled`.
     timers: BinaryHeap<Reverse<(Instant, u32)>>,
     /// The seats of the replicas that have stopped since the host last looked.
     pub(super) stopped: Vec<u32>,
@@ -68,6 +80,7 @@ pub(super) struct Table {
     pub(super) pace: Pace,
     /// The wall clock when the host started.
     pub(super) wall: SystemTime,
+    /// The buffer for outgoing frames, which each replica borrows for its turn.
     frame: Vec<u8>,
 }
 
@@ -89,7 +102,8 @@ impl Table {
         }
     }
 
-    /// Adds a replica whose first task is to open it.
+    /// Adds an entry for a replica that is not open yet. It counts the task that opens the replica
+    /// as started.
     pub(super) fn insert(&mut self, seat: u32, group: u32, shared: Arc<Shared>) {
         let entry = Entry {
             group,
@@ -112,17 +126,21 @@ impl Table {
         self.opening.insert(seat, self.pace.real());
     }
 
-    /// A replica that is not open does not know when its calls came. So once opening it has taken
-    /// longer than a call's timeout, that call fails.
+    /// Times out the calls to replicas that are still being opened. Their arrival times are
+    /// unknown, so a call fails once the opening has taken longer than the call's timeout.
     pub(super) fn expire_early_calls(&self) {
-        let (now, error) = (self.pace.real(), Error::Unavailable(Waiting::CatchingUp));
+        let now = self.pace.real();
+        let error = Error::Unavailable(Waiting::CatchingUp);
         for (seat, since) in &self.opening {
             if let Some(entry) = self.entries.get(seat) {
-                (entry.shared).fail_waiting(&error, now.saturating_since(*since).into());
+                entry
+                    .shared
+                    .fail_waiting(&error, now.saturating_since(*since).into());
             }
         }
     }
 
+    /// The seat and the entry of a group's replica on this host.
     pub(super) fn of_group(&self, group: u32) -> Option<(u32, &Entry)> {
         let seat = *self.seats.get(&group)?;
         Some((seat, self.entries.get(&seat)?))
@@ -133,7 +151,7 @@ impl Table {
         self.seats.len() - usize::from(self.seats.contains_key(&CATALOG))
     }
 
-    /// Gives a replica a turn soon.
+    /// Queues a replica for a turn, unless it is already queued or does not run. Returns its entry.
     pub(super) fn schedule(&mut self, seat: u32) -> Option<&mut Entry> {
         let entry = self.entries.get_mut(&seat)?;
         if entry.replica.is_some() && !mem::replace(&mut entry.is_ready, true) {
@@ -150,21 +168,33 @@ impl Table {
         }
     }
 
+    /// Queues the replicas whose timers have expired.
     pub(super) fn handle_timeout(&mut self, now: Instant) {
-        while let Some(&Reverse((at, seat))) = self.timers.peek().filter(|it| it.0.0 <= now) {
+        while let Some(&Reverse((at, seat))) = self.timers.peek()
+            && at <= now
+        {
             self.timers.pop();
-            let Some(entry) = self.entries.get_mut(&seat).filter(|it| it.scheduled == at) else {
+            let Some(entry) = self
+                .entries
+                .get_mut(&seat)
+                .filter(|entry| entry.scheduled == at)
+            else {
                 continue;
             };
+
             entry.scheduled = Instant::MAX;
-            match entry.due {
-                due if due <= now => drop(self.schedule(seat)),
-                due => self.set_timer(seat, due),
+            let due = entry.due;
+            if due <= now {
+                self.schedule(seat);
+            } else {
+                // The timer was postponed after this item had been pushed.
+                self.set_timer(seat, due);
             }
         }
     }
 
-    /// A timer that moves back stays in the heap, and is put back when it expires.
+    /// Sets the time of a replica's next turn. Postponing a timer does not touch the heap: the
+    /// earlier item stays, and is pushed again when it expires.
     pub(super) fn set_timer(&mut self, seat: u32, due: Instant) {
         if let Some(entry) = self.entries.get_mut(&seat) {
             entry.due = due;
@@ -175,10 +205,12 @@ impl Table {
         }
     }
 
-    /// The replicas with work, in the order in which they got it.
+    /// Takes the seat of the replica that has had work for the longest time.
     pub(super) fn poll_ready(&mut self) -> Option<u32> {
         let seat = self.ready.pop_front()?;
-        (self.entries.entry(seat)).and_modify(|entry| entry.is_ready = false);
+        self.entries
+            .entry(seat)
+            .and_modify(|entry| entry.is_ready = false);
         Some(seat)
     }
 
@@ -186,7 +218,10 @@ impl Table {
         self.ready.len()
     }
 
-    /// Calls a replica, if it runs, and stops it if that fails. Also says whether a link was busy.
+    /// Runs `call` on a replica, and stops the replica if that fails or panics.
+    ///
+    /// Returns the result and whether a link was busy, or `None` if the replica does not run any
+    /// more, or not yet.
     pub(super) fn call<T>(
         &mut self,
         seat: u32,
@@ -196,6 +231,7 @@ impl Table {
         let entry = self.entries.get_mut(&seat)?;
         let replica = entry.replica.as_mut()?;
         replica.set_lag(self.pace.lag());
+
         let mut link = GroupLink {
             link,
             links: &mut self.links,
@@ -211,7 +247,8 @@ impl Table {
             frame: &mut self.frame,
             budget: &mut self.budget,
         };
-        // After a panic the replica is only halted.
+
+        // Unwind safety: after a panic the replica is only halted.
         let result = catch_unwind(AssertUnwindSafe(|| call(replica, turn)));
         let was_busy = link.was_busy.get();
         entry.count(&mut self.counts);
@@ -224,15 +261,21 @@ impl Table {
         }
     }
 
-    /// Ends a replica's calls, unless it has stopped before.
+    /// Stops a replica and ends its calls, unless it has already stopped.
     pub(super) fn stop(&mut self, seat: u32, stop: Stop) {
-        let Some(entry) = self.entries.get_mut(&seat).filter(|it| it.stop.is_none()) else {
+        let Some(entry) = self
+            .entries
+            .get_mut(&seat)
+            .filter(|entry| entry.stop.is_none())
+        else {
             return;
         };
+
         let stop = with_cure_for_one_member(stop);
         match entry.replica.take() {
             Some(mut replica) => {
-                // The text of `Removed` asks for an empty directory, and this one has other groups.
+                // The message of `Removed` asks for an empty directory, but a host's directory
+                // holds other groups too.
                 let shown = if stop == Stop::Removed {
                     &Stop::Gone
                 } else {
@@ -241,21 +284,27 @@ impl Table {
                 replica.halt(shown, &mut self.frame, &mut self.budget);
                 entry.remains.push(replica);
             }
+            // The replica was never opened, so its calls are still in its mailbox.
             None => {
                 entry.shared.close(&stop);
-                (entry.shared)
+                entry
+                    .shared
                     .fail_waiting(&Error::Stopped(stop.clone()), std::time::Duration::MAX);
             }
         }
         entry.count(&mut self.counts);
-        // The task that drops the remains also tells the handles that they are gone.
+
+        // The task that drops the remains also tells the handles that the replica has finished.
+        // This placeholder ensures that there is such a task.
         entry.remains.push(Box::new(()));
-        (entry.stop, entry.due) = (Some(stop), Instant::MAX);
+        entry.stop = Some(stop);
+        entry.due = Instant::MAX;
         self.stopped.push(seat);
     }
 }
 
 impl Entry {
+    /// Updates this replica's contribution to the host's counts.
     fn count(&mut self, counts: &mut Counts) {
         let share = |replica| Share::of(replica, self.group != CATALOG);
         let new = self.replica.as_deref().map(share).unwrap_or_default();
@@ -265,11 +314,13 @@ impl Entry {
     }
 }
 
-/// The cure for a node of its own is an empty directory, which here would take all groups with it.
+/// Rewrites the advice in an error message. A standalone node is told to start with an empty
+/// directory, which on a host would lose the replicas of all groups.
 fn with_cure_for_one_member(stop: Stop) -> Stop {
     const CURE: &str = "replace only this member, with `move_member` from this host to itself";
-    /// How the cure of `node_io::Error::Damaged` begins.
+    /// The first words of the advice in `node_io::Error::Damaged`.
     const DAMAGED: &str = "remove this node from its cluster";
+
     let with_cure = |why: &str| {
         let start = why
             .find(REJOIN)
@@ -278,6 +329,7 @@ fn with_cure_for_one_member(stop: Stop) -> Stop {
             .min()?;
         Some(format!("{}{CURE}", why.get(..start)?))
     };
+
     match stop {
         Stop::State(why) => Stop::State(with_cure(&why).unwrap_or(why)),
         Stop::Storage(kind @ ErrorKind::InvalidData, why) => {

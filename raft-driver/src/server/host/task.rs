@@ -1,4 +1,7 @@
-//! Tasks: all work of a host that blocks or runs the user's code. None of it runs on the loop.
+//! Tasks: all work of a host that blocks or runs the user's code.
+//!
+//! The event loop runs none of them. It hands each to a thread pool, and gets it back with its
+//! result.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,10 +12,13 @@ use crate::server::job::{Job, Work};
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Hosted;
 
+/// Builds a replica from its stored data.
 pub(super) type Open = Box<dyn FnOnce() -> io::Result<Box<Hosted>> + Send>;
 
-/// Each has the seat of its replica. [`run`](Self::run) turns some into their results.
+/// A piece of work, or its result after [`run`](Self::run). The `u32` is the replica's seat: the
+/// number that the catalog has given it.
 pub(crate) enum Task {
+    /// Writes the records of all replicas to the shared journal. The result is that of the write.
     Journal(Box<Journal>, Result<(), Stop>),
     Job(u32, Job),
     Open(u32, Open),
@@ -22,12 +28,12 @@ pub(crate) enum Task {
     Closed(u32),
 }
 
-/// Tasks of one lane do not wait for those of another.
+/// A class of tasks with its own thread pool, so that they never wait for tasks of another class.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Lane {
     Journal,
     Apply,
-    /// All tasks of the catalog's member.
+    /// All tasks of the catalog's replica.
     Catalog,
     Open,
     /// Saving snapshots, and closing replicas.
@@ -36,12 +42,14 @@ pub(crate) enum Lane {
     Transfer,
 }
 
+/// Calls `run`, and turns a panic into an error.
 fn guarded<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
 }
 
 impl Task {
-    /// A state that panics when it is dropped changes nothing any more.
+    /// Drops a value that may own a state machine. A panic in its destructor is ignored, because
+    /// the replica has already stopped.
     pub(super) fn discard<T>(remains: T) {
         let _ = catch_unwind(AssertUnwindSafe(|| drop(remains)));
     }
@@ -71,6 +79,7 @@ impl Task {
         }
     }
 
+    /// Does the work on the current thread, and returns the task with its result.
     pub(crate) fn run(self) -> Self {
         match self {
             Task::Journal(mut journal, _) => {
@@ -82,8 +91,10 @@ impl Task {
                 Task::Job(seat, job)
             }
             Task::Open(seat, open) => {
-                let opened =
-                    guarded(|| open().map_err(|it| it.downcast().unwrap_or_else(Stop::storage)));
+                // The I/O error may wrap a `Stop`, for example if the state machine has failed.
+                let opened = guarded(|| {
+                    open().map_err(|error| error.downcast().unwrap_or_else(Stop::storage))
+                });
                 Task::Opened(seat, opened)
             }
             Task::Close(seat, close) => {

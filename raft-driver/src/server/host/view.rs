@@ -1,8 +1,9 @@
 //! A host's own copy of the catalog, which it keeps in the first stream of its journal.
 //!
-//! Committed commands reach it from the catalog's replica, if the host has one, or from any host
-//! with a later copy. The host acts on a change only once that is durable. So the copy is the
-//! tombstone of each replica that it no longer lists, and groups start without the catalog's group.
+//! Committed commands reach the copy from the catalog's replica, if the host has one, or from any
+//! host with a later copy. The host acts on a change only once it is durable. So the copy serves as
+//! the tombstone of each replica that it no longer lists, and groups can start while the catalog's
+//! group is unavailable.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -17,28 +18,28 @@ use crate::network::lock;
 use crate::server::prelude::*;
 use crate::server::{Context, StateMachine};
 
-/// No seat has this number.
+/// The journal stream of the copy. Replicas use their seat numbers, which are never zero.
 pub(super) const STREAM: u32 = 0;
-/// A host that lacks more commands gets the whole catalog.
+/// How many commands are kept for hosts that lag. A host that lacks more gets the whole catalog.
 const RECENT_MAX: usize = 1024;
-/// The commands in the stream are replaced by the whole catalog when they are as long, or this long.
+/// The stream is compacted once its commands are larger than both the whole catalog and this size.
 const COMMANDS_BYTES_MIN: usize = 16 << 10;
 
-/// The order of the variants is stored.
+/// A change of the copy. The order of the variants is part of the stored format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Update {
     Whole(Box<Catalog>),
-    /// The accepted commands after a version.
+    /// A version, and the accepted commands that follow it.
     Commands(u64, Vec<Command>),
 }
 
 /// A record of the stream: the id of the host's directory, and a change of the copy.
 type Record = (u64, Option<Update>);
 
-/// The version after a command, or why it was refused.
+/// The catalog's version after a command, or why the command was refused.
 pub(super) type Answer = Result<u64, String>;
 
-/// What the catalog's replica has applied, on its way to the host's loop.
+/// The updates that the catalog's replica has applied, and that the event loop has not taken yet.
 pub(super) type Feed = Arc<Mutex<Vec<Update>>>;
 
 /// The state machine of the catalog's group.
@@ -50,10 +51,11 @@ impl StateMachine for State {
     type Snapshot = Catalog;
 
     fn apply(&mut self, command: Command, _: &Context) -> Answer {
-        let before = self.0.version;
-        self.0.apply(&command)?;
-        lock(&self.1).push(Update::Commands(before, vec![command]));
-        Ok(self.0.version)
+        let State(catalog, feed) = self;
+        let before = catalog.version;
+        catalog.apply(&command)?;
+        lock(feed).push(Update::Commands(before, vec![command]));
+        Ok(catalog.version)
     }
 
     fn freeze(&self) -> Catalog {
@@ -61,24 +63,32 @@ impl StateMachine for State {
     }
 
     fn restore(&mut self, snapshot: Catalog) -> io::Result<()> {
-        *lock(&self.1) = vec![Update::Whole(Box::new(snapshot.clone()))];
-        self.0 = snapshot;
+        let State(catalog, feed) = self;
+        // The snapshot supersedes all updates that are still in the feed.
+        *lock(feed) = vec![Update::Whole(Box::new(snapshot.clone()))];
+        *catalog = snapshot;
         Ok(())
     }
 }
 
+/// The copy, and the updates on their way into it: from `waiting` through `writing` to `catalog`.
 pub(super) struct View {
+    /// The random id of the host's directory.
     pub(super) disk: u64,
-    /// As far as it is durable.
+    /// The catalog with all durable updates applied.
     pub(super) catalog: Option<Catalog>,
-    /// The commands that have led to it.
+    /// The latest commands that were applied to `catalog`, oldest first.
     recent: VecDeque<Command>,
-    /// The cluster and the version that it has once all updates are applied.
+    /// The cluster and the version that `catalog` will have once all received updates are applied.
     pub(super) received: Option<(u64, u64)>,
+    /// The updates for the next journal write.
     waiting: Vec<Update>,
+    /// The updates in the journal write that is in flight.
     writing: Vec<Update>,
-    /// Of the last record with the whole catalog, and of those after it.
-    stored_bytes: (usize, usize),
+    /// The size of the last record with the whole catalog.
+    whole_bytes: usize,
+    /// The size of the records after that one.
+    commands_bytes: usize,
 }
 
 fn invalid(why: impl ToString) -> io::Error {
@@ -87,7 +97,7 @@ fn invalid(why: impl ToString) -> io::Error {
 }
 
 impl View {
-    /// A new directory gets the id `disk`, durably.
+    /// Reads the copy from the journal. A new directory gets the id `disk`, durably.
     pub(super) fn open(journal: &mut Journal, disk: u64) -> io::Result<Self> {
         let mut view = View {
             disk,
@@ -96,50 +106,62 @@ impl View {
             received: None,
             waiting: Vec::new(),
             writing: Vec::new(),
-            stored_bytes: (0, 0),
+            whole_bytes: 0,
+            commands_bytes: 0,
         };
+
         let stream = journal.stream(STREAM);
         if stream.numbers().is_empty() {
             view.push(&mut journal.commit, None);
             journal.run()?;
         }
+
+        // Replay each record as if it had just been written.
         for number in stream.numbers() {
             let bytes = stream.read(number)?;
             let (disk, update): Record = postcard::from_bytes(&bytes).map_err(invalid)?;
-            (view.disk, view.writing) = (disk, update.into_iter().collect());
-            view.stored_bytes.1 += bytes.len();
+            view.disk = disk;
+            view.writing = update.into_iter().collect();
+            view.commands_bytes += bytes.len();
             view.handle_written()?;
         }
+
         stream.table().cached.clear();
-        view.received = view.catalog.as_ref().map(|it| (it.cluster, it.version));
+        view.received = view
+            .catalog
+            .as_ref()
+            .map(|catalog| (catalog.cluster, catalog.version));
         Ok(view)
     }
 
     pub(super) fn cluster(&self) -> Option<u64> {
-        self.catalog.as_ref().map(|it| it.cluster)
+        self.catalog.as_ref().map(|catalog| catalog.cluster)
     }
 
     pub(super) fn version(&self) -> u64 {
-        self.catalog.as_ref().map_or(0, |it| it.version)
+        self.catalog.as_ref().map_or(0, |catalog| catalog.version)
     }
 
-    /// The catalog, if it knows this host's directory. An earlier one may let the host found groups
-    /// that it has founded before.
+    /// The catalog, if it lists `host` with this directory. An earlier version may tell the host to
+    /// bootstrap groups that it has already bootstrapped.
     pub(super) fn own(&self, host: u64) -> Option<&Catalog> {
-        let knows = |it: &&Catalog| it.hosts.get(&host).and_then(|it| it.disk) == Some(self.disk);
-        self.catalog.as_ref().filter(knows)
+        let catalog = self.catalog.as_ref()?;
+        let listed_disk = catalog.hosts.get(&host)?.disk;
+        (listed_disk == Some(self.disk)).then_some(catalog)
     }
 
-    /// Takes what is new of an update.
+    /// Queues the part of an update that is new for the next write.
     pub(super) fn receive(&mut self, update: Update) {
         match (update, &mut self.received) {
-            (Update::Whole(it), Some((cluster, known)))
-                if it.cluster != *cluster || it.version <= *known => {}
+            (Update::Whole(catalog), Some((cluster, known)))
+                if catalog.cluster != *cluster || catalog.version <= *known => {}
             (Update::Whole(catalog), received) => {
                 *received = Some((catalog.cluster, catalog.version));
                 self.waiting = vec![Update::Whole(catalog)];
             }
             (Update::Commands(after, mut commands), Some((_, known))) => {
+                // Skip the commands that are already known. If there is a gap before the first
+                // command, the update is of no use.
                 let old = known.checked_sub(after).map(usize::try_from);
                 if let Some(Ok(old)) = old
                     && old < commands.len()
@@ -153,49 +175,63 @@ impl View {
         }
     }
 
-    /// What a host with this version lacks.
+    /// The update that brings a copy with this version up to date, unless it already is.
     pub(super) fn since(&self, version: u64) -> Option<Update> {
-        let catalog = self.catalog.as_ref().filter(|it| it.version > version)?;
+        let catalog = self
+            .catalog
+            .as_ref()
+            .filter(|catalog| catalog.version > version)?;
         let lacking = usize::try_from(catalog.version - version).ok();
-        Some(
-            match lacking.and_then(|it| self.recent.len().checked_sub(it)) {
-                Some(old) => Update::Commands(version, self.recent.range(old..).cloned().collect()),
-                None => Update::Whole(Box::new(catalog.clone())),
-            },
-        )
+        let first = lacking.and_then(|count| self.recent.len().checked_sub(count));
+        Some(match first {
+            Some(first) => Update::Commands(version, self.recent.range(first..).cloned().collect()),
+            None => Update::Whole(Box::new(catalog.clone())),
+        })
     }
 
+    /// Adds a record to the next write. Unless it holds commands, it replaces all earlier records.
     fn push(&mut self, commit: &mut Commit, update: Option<&Update>) {
-        // A record has no part that postcard cannot write.
+        // Cannot fail: postcard can encode every part of a record.
         let bytes = postcard::to_stdvec(&(self.disk, update)).unwrap_or_default();
         let replaces = !matches!(update, Some(Update::Commands(..)));
-        match replaces {
-            true => self.stored_bytes = (bytes.len(), 0),
-            false => self.stored_bytes.1 += bytes.len(),
+        if replaces {
+            self.whole_bytes = bytes.len();
+            self.commands_bytes = 0;
+        } else {
+            self.commands_bytes += bytes.len();
         }
         commit.records.push((STREAM, bytes, replaces));
     }
 
     /// Adds the waiting updates to the next write. Call it only while no write is in flight.
     pub(super) fn write(&mut self, commit: &mut Commit) {
-        let (waiting, (whole, commands)) = (mem::take(&mut self.waiting), self.stored_bytes);
-        if !waiting.is_empty() && commands > whole.max(COMMANDS_BYTES_MIN) {
+        let waiting = mem::take(&mut self.waiting);
+        if !waiting.is_empty() && self.commands_bytes > self.whole_bytes.max(COMMANDS_BYTES_MIN) {
+            // Compact the stream. With no write in flight, `catalog` contains all stored commands.
             let whole = self.catalog.clone().map(Box::new).map(Update::Whole);
             self.push(commit, whole.as_ref());
         }
-        waiting.iter().for_each(|it| self.push(commit, Some(it)));
+        for update in &waiting {
+            self.push(commit, Some(update));
+        }
         self.writing = waiting;
     }
 
-    /// Applies the updates that have become durable. Returns the groups that they may have changed,
-    /// unless there were no updates.
+    /// Applies the updates that have become durable. Returns the ids of the groups that they may
+    /// have changed, or `None` if there were no updates.
     pub(super) fn handle_written(&mut self) -> io::Result<Option<Vec<u32>>> {
-        let (mut changed, has_news) = (Vec::new(), !self.writing.is_empty());
+        let mut changed = Vec::new();
+        let has_updates = !self.writing.is_empty();
         for update in mem::take(&mut self.writing) {
             match (update, &mut self.catalog) {
                 (Update::Whole(new), old) => {
-                    changed.extend(old.iter().chain([&*new]).flat_map(|it| it.groups.keys()));
-                    (*old, self.recent) = (Some(*new), VecDeque::new());
+                    changed.extend(
+                        old.iter()
+                            .chain([&*new])
+                            .flat_map(|catalog| catalog.groups.keys()),
+                    );
+                    *old = Some(*new);
+                    self.recent = VecDeque::new();
                 }
                 (Update::Commands(after, commands), Some(catalog)) if catalog.version == after => {
                     for command in commands {
@@ -206,8 +242,9 @@ impl View {
                 (Update::Commands(..), _) => return Err(invalid("a change of it is missing")),
             }
         }
+
         let excess = self.recent.len().saturating_sub(RECENT_MAX);
         self.recent.drain(..excess);
-        Ok(has_news.then_some(changed))
+        Ok(has_updates.then_some(changed))
     }
 }
