@@ -1,4 +1,8 @@
 //! Queues work for the state machine while it is busy with the previous batch.
+//!
+//! There are two batches: the running job owns one, and committed commands and reads are added to
+//! the other. The state machine applies the commands of a batch in *runs*, and answers their calls
+//! at the end of each run.
 
 use std::any::Any;
 use std::mem;
@@ -17,35 +21,41 @@ use crate::server::applier::{App, Applier, Batch, Item, Output};
 use crate::server::job::Work;
 use crate::server::prelude::*;
 
-/// With this much waiting, committed entries stay in the window. When that is full, calls wait.
+/// Once the queued batch is this large, committed entries stay in the log window. When the window
+/// is full too, new commands wait.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// A run takes no more commands after this long, because its answers wait for its end.
+/// A run takes no more commands after this long, because its answers are delayed until it ends.
 const RUN_TIME_MAX: Duration = Duration::from_millis(10);
 
 pub(super) struct Applying {
+    /// The owner of the state. `None` while a job has it.
     applier: Option<Box<Applier>>,
+    /// The work for the next job.
     pub(super) batch: Batch,
-    /// The applied index.
+    /// The last index that the state is known to have applied.
     pub(super) applied: LogIndex,
     /// The applied index once the running job has finished.
-    started: LogIndex,
+    running_until: LogIndex,
     started_at: Instant,
-    /// As [`Applier::progress`], and when the running job began or was last seen to advance.
-    progress: (Arc<AtomicU64>, Instant),
+    /// Shared with [`Applier::progress`], so that it can be read while the job runs.
+    progress: Arc<AtomicU64>,
+    /// When the running job began, or was last seen to advance.
+    progress_at: Instant,
     pub(super) local: LocalReads,
-    /// Whether the queued batch, and the running job, restore a snapshot.
-    restores: [bool; 2],
+    /// Whether the queued batch restores a snapshot.
+    is_restore_queued: bool,
+    /// Whether the running job restores a snapshot.
+    is_restore_running: bool,
 }
 
 impl Applying {
     pub(super) fn new(app: Box<dyn App>, applied: LogIndex) -> Self {
-        let (batch, outputs) = (Batch::default(), Vec::new());
         let progress = Arc::default();
         Applying {
             applier: Some(Box::new(Applier {
                 app,
-                batch,
-                outputs,
+                batch: Batch::default(),
+                outputs: Vec::new(),
                 size_bytes: None,
                 watches: Vec::new(),
                 progress: Arc::clone(&progress),
@@ -53,17 +63,21 @@ impl Applying {
             })),
             batch: Batch::default(),
             applied,
-            started: applied,
+            running_until: applied,
             started_at: Instant::ZERO,
-            progress: (progress, Instant::ZERO),
+            progress,
+            progress_at: Instant::ZERO,
             local: LocalReads::default(),
-            restores: [false; 2],
+            is_restore_queued: false,
+            is_restore_running: false,
         }
     }
 
     /// Binds the state to its cluster at once. Only for the start, while no job is running.
     pub(super) fn bind(&mut self, cluster: GroupId) -> Result<(), Stop> {
-        (self.applier.as_mut()).map_or(Ok(()), |applier| applier.app.bind(cluster))
+        self.applier
+            .as_mut()
+            .map_or(Ok(()), |applier| applier.app.bind(cluster))
     }
 
     pub(super) fn room_bytes(&self) -> usize {
@@ -77,20 +91,21 @@ impl Applying {
     /// Whether the running batch has taken too long. A restore has no time limit.
     pub(super) fn is_late(&self, env: &Env) -> bool {
         let is_late = self.applier.is_none() && env.since(self.started_at) > env.stall_timeout();
-        is_late && !self.restores[1]
+        is_late && !self.is_restore_running
     }
 
     /// The last index of the running batch, if none of its runs has ended for too long.
     pub(super) fn stalled_at(&self, env: &Env) -> Option<LogIndex> {
-        let is_stalled = self.is_late(env) && env.since(self.progress.1) > env.stall_timeout();
-        is_stalled.then_some(self.started)
+        let is_stalled = self.is_late(env) && env.since(self.progress_at) > env.stall_timeout();
+        is_stalled.then_some(self.running_until)
     }
 
     /// Notes how far the running batch has come, and frees the watches that have ended.
     pub(super) fn review(&mut self, now: Instant) {
-        let index = LogIndex::new(self.progress.0.load(Ordering::Relaxed));
+        let index = LogIndex::new(self.progress.load(Ordering::Relaxed));
         if index > self.applied {
-            (self.applied, self.progress.1) = (index, now);
+            self.applied = index;
+            self.progress_at = now;
         }
         if let Some(applier) = &mut self.applier {
             applier.watches.retain(|(_, reply)| !reply.is_done());
@@ -98,40 +113,56 @@ impl Applying {
     }
 
     pub(super) const fn is_restoring(&self) -> bool {
-        matches!(self.restores, [true, _] | [_, true])
+        self.is_restore_queued || self.is_restore_running
     }
 
+    /// Queues the replacement of the state by a loaded snapshot.
     pub(super) fn restore(&mut self, value: Box<dyn Any + Send>) {
         self.batch.push(Item::Restore(value));
-        self.restores[0] = true;
+        self.is_restore_queued = true;
     }
 
+    /// Starts a job for the queued batch, unless one is running. The batch ends at `delivered`.
     fn start(&mut self, env: &mut Env, delivered: LogIndex) {
         if self.batch.items.is_empty() {
+            // Entries without a command never reach the state, but count as applied.
             if self.applier.is_some() {
                 self.applied = delivered;
             }
         } else if let Some(mut applier) = self.applier.take() {
             mem::swap(&mut applier.batch, &mut self.batch);
-            (self.started, self.restores) = (delivered, [false, self.restores[0]]);
-            (self.started_at, self.progress.1) = (env.now, env.now);
+            self.running_until = delivered;
+            self.is_restore_running = mem::take(&mut self.is_restore_queued);
+            self.started_at = env.now;
+            self.progress_at = env.now;
             env.start(Work::Apply(applier));
         }
     }
 
+    /// Takes the applier back from its job, and returns the states that it has frozen.
     pub(super) fn handle_done(&mut self, mut applier: Box<Applier>) -> Vec<Output> {
         let outputs = mem::take(&mut applier.outputs);
-        (self.applier, self.applied, self.restores[1]) = (Some(applier), self.started, false);
+        self.applier = Some(applier);
+        self.applied = self.running_until;
+        self.is_restore_running = false;
         outputs
     }
 
-    /// Frees the buffers if no job runs or waits, and says whether that is so.
+    /// Frees the buffers if no job is running or queued. Returns whether it did.
     pub(super) fn trim(&mut self) -> bool {
-        let idle = (self.applier.as_mut()).filter(|_| self.batch.items.is_empty());
-        idle.map(|applier| (applier.batch, self.batch) = Default::default())
-            .is_some()
+        let Some(applier) = self
+            .applier
+            .as_mut()
+            .filter(|_| self.batch.items.is_empty())
+        else {
+            return false;
+        };
+        applier.batch = Batch::default();
+        self.batch = Batch::default();
+        true
     }
 
+    /// Drops the queued reads whose calls have ended.
     pub(super) fn purge(&mut self) {
         let is_over = |item: &Item| matches!(item, Item::Look(_, reply) if reply.is_done());
         self.batch.items.retain(|item| !is_over(item));
@@ -139,16 +170,18 @@ impl Applying {
 }
 
 impl Replica {
-    /// For a host on real time, before the first turn.
+    /// Limits the duration of each run. A runtime on real time calls this before the first turn. A
+    /// simulation does not, because it must not depend on a real clock.
     pub(crate) fn limit_run_time(&mut self) {
         if let Some(applier) = &mut self.applying.applier {
             applier.run_time_max = Some(RUN_TIME_MAX);
         }
     }
 
-    /// Starts a job for all that waits for the state, unless one is running.
+    /// Starts a job for all work that waits for the state, unless one is running.
     pub(super) fn start_applying(&mut self) {
-        let (applying, mut delivered) = (&mut self.applying, LogIndex::ZERO);
+        let applying = &mut self.applying;
+        let mut delivered = LogIndex::ZERO;
         if let Some(raft) = self.machine.raft() {
             applying.local.release(raft, &mut applying.batch);
             delivered = raft.delivered();

@@ -12,10 +12,10 @@ use crate::server::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
 use crate::server::storage::{Storage, saver};
 
-/// Says which backup an error is about.
+/// Adds the backup's path to an error.
 pub(super) fn within(path: &Path, error: &io::Error) -> io::Error {
-    let why = match error.get_ref().and_then(|it| it.downcast_ref()) {
-        // Its own text is about a data directory, and advises to empty that.
+    let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        // This error's own message has advice for a data directory, which does not fit a backup.
         Some(node_io::Error::Damaged { offset, cause, .. }) => {
             format!("it is damaged at byte {offset}: {cause}; use another copy")
         }
@@ -25,7 +25,7 @@ pub(super) fn within(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), why)
 }
 
-/// The header of a backup.
+/// Reads only the header of a backup.
 pub(crate) fn inspect(path: &Path, format: Format) -> io::Result<Loaded> {
     let (folder, file) = saver::split(path)?;
     if !path.exists() {
@@ -35,7 +35,8 @@ pub(crate) fn inspect(path: &Path, format: Format) -> io::Result<Loaded> {
     (format.load)(reader, None, Extent::Header)
 }
 
-/// Gives all bytes of a backup to `each`, and returns its name as a snapshot.
+/// Passes all bytes of a backup to `each`, block by block. Returns the description that the backup
+/// has as a snapshot: its last entry, size and checksum.
 pub(super) fn read(
     path: &Path,
     format: Format,
@@ -46,20 +47,25 @@ pub(super) fn read(
         let why = "it is a checkpoint, and holds no state";
         return Err(io::Error::new(ErrorKind::InvalidData, why));
     }
+
     let (folder, file) = saver::split(path)?;
     let (mut reader, size) = Storage::new(folder).open_snapshot(file)?;
-    let (mut checksum, mut block) = (None, vec![0; 1 << 20]);
+    let mut checksum = None;
+    let mut block = vec![0; 1 << 20];
     while let len @ 1.. = reader.read(&mut block)? {
         let bytes = block.get(..len).unwrap_or_default();
         checksum = Some((format.checksum)(checksum, bytes));
         each(bytes)?;
     }
+
+    // A snapshot must end at an entry, and a backup from before the first command names none.
+    let last = if header.last == EntryId::ZERO {
+        EntryId::new(LogIndex::new(1), Term::new(1))
+    } else {
+        header.last
+    };
     Ok(Snapshot {
-        // A snapshot needs an entry, and a backup from before the first command names none.
-        last: match header.last == EntryId::ZERO {
-            true => EntryId::new(LogIndex::new(1), Term::new(1)),
-            false => header.last,
-        },
+        last,
         size,
         checksum: low_half(checksum.unwrap_or(0)),
     })

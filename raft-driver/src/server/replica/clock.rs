@@ -1,8 +1,9 @@
 //! The leader's contribution to the cluster's clock.
 //!
-//! A leader stamps each command with the time since its log last changed before its term. All earlier
-//! commands had been stamped by then. So its first stamp is at most the time since the command before,
-//! whichever leader accepted that, and the clocks of two nodes are never compared.
+//! A leader stamps each command with the time that has passed since its log last changed before its
+//! term began. All earlier commands had been stamped by then. So its first stamp is at most the
+//! time since the previous command, whichever leader accepted that one, and the clocks of two nodes
+//! are never compared.
 
 use std::time::SystemTime;
 
@@ -15,15 +16,17 @@ use crate::server::Machine;
 
 #[derive(Default)]
 pub(super) struct LeaderClock {
-    /// The end of the log, and when that was first seen.
+    /// The last entry of the log, and when it was first seen there.
     last: (EntryId, Instant),
-    /// The term in which this node has led last, and what its stamps count from.
+    /// The last term in which this node has led, and the instant that its stamps count from.
     origin: (Term, Instant),
 }
 
 impl LeaderClock {
-    /// Call it in every turn, before any command is proposed.
+    /// Tracks the log and the leadership. Call it in every turn, before any command is proposed.
     pub(super) fn observe(&mut self, now: Instant, raft: &Machine) {
+        // Check this before `last` is updated: the entry that a new leader appends at the start of
+        // its term must not count as a change.
         if raft.is_leader() && self.origin.0 != raft.term() {
             self.origin = (raft.term(), self.last.1);
         }
@@ -32,7 +35,7 @@ impl LeaderClock {
         }
     }
 
-    /// The wall clock and the monotonic clock for a command, in microseconds.
+    /// The wall time and the monotonic stamp for a command, in microseconds.
     pub(super) const fn stamps(&self, env: &Env) -> (u64, u64) {
         let wall = env.real().as_micros().saturating_add(env.wall_offset);
         (wall, env.real().saturating_since(self.origin.1).as_micros())
@@ -40,11 +43,10 @@ impl LeaderClock {
 }
 
 impl Replica {
+    /// Notes that the wall clock shows `wall` at the instant `now`.
     pub(crate) fn set_wall_clock(&mut self, now: Instant, wall: SystemTime) {
-        let wall = Duration::from(
-            wall.duration_since(SystemTime::UNIX_EPOCH)
-                .unwrap_or_default(),
-        );
+        let since_epoch = wall.duration_since(SystemTime::UNIX_EPOCH);
+        let wall = Duration::from(since_epoch.unwrap_or_default());
         self.env.wall_offset = wall.as_micros().saturating_sub(now.as_micros());
     }
 }

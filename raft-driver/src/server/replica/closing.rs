@@ -10,17 +10,21 @@ use crate::server::prelude::*;
 use crate::server::shared::Mail;
 use crate::server::{Error, Stop};
 
-/// The steps of a graceful shutdown, and when each ends at the latest.
+/// The steps of a graceful shutdown, each with its deadline.
 #[derive(Clone, Copy)]
 pub(super) enum Closing {
+    /// The node waits for its open calls to end.
     Draining(Instant),
+    /// The node was the leader, and waits for its successor to take over.
     Transferring(Instant),
 }
 
 impl Replica {
-    /// Ends in [`Stop::Shutdown`] when there is nothing more to wait for.
+    /// Advances a graceful shutdown. Returns [`Stop::Shutdown`] when there is nothing more to wait
+    /// for.
     pub(super) fn close(&mut self, closing: Closing) -> Result<(), Stop> {
-        let (env, now) = (&self.env, self.env.now);
+        let env = &self.env;
+        let now = env.now;
         let raft = self.machine.raft_mut().ok_or(Stop::Shutdown)?;
         match closing {
             Closing::Draining(until) => {
@@ -28,27 +32,36 @@ impl Replica {
                 if now < until && raft.leader().is_some() && !self.deadlines.is_empty() {
                     return Ok(());
                 }
+
+                // Transferring leadership saves the others an election timeout. A follower, or a
+                // leader without a successor, stops at once.
                 let successor = membership::successor(env, raft).ok_or(Stop::Shutdown)?;
                 raft.transfer(now, successor).map_err(|_| Stop::Shutdown)?;
                 self.closing = Some(Closing::Transferring(env.after_election_min()));
                 self.report.next_review = now;
                 Ok(())
             }
-            // The successor may need this node's vote.
+            // Stay until another node leads, because the successor may need this node's vote.
             Closing::Transferring(until) => {
-                match now < until && (raft.is_leader() || raft.leader().is_none()) {
-                    true => Ok(()),
-                    false => Err(Stop::Shutdown),
+                if now < until && (raft.is_leader() || raft.leader().is_none()) {
+                    Ok(())
+                } else {
+                    Err(Stop::Shutdown)
                 }
             }
         }
     }
 
-    /// Says why the node has stopped, then ends all calls and cancels long jobs. It is not served again.
+    /// Publishes why the node has stopped, ends all calls and cancels long jobs. The replica must
+    /// not be served again.
     pub(crate) fn halt(&mut self, stop: &Stop) {
         self.env.shared.close(stop);
         self.store.cancel();
-        let (error, mut mail) = (Error::Stopped(stop.clone()), Vec::new());
+
+        // The mailbox is closed now. Its last calls join the open ones, to fail with them, and its
+        // finished jobs are kept for `close_journal`.
+        let error = Error::Stopped(stop.clone());
+        let mut mail = Vec::new();
         self.env.shared.collect(&mut mail);
         for mail in mail {
             match mail {
@@ -58,6 +71,7 @@ impl Replica {
                 Mail::Shutdown => {}
             }
         }
+
         self.deadlines.halt(&error);
         self.applying.local.end_watches(&error);
     }
@@ -65,12 +79,13 @@ impl Replica {
     /// Marks the journal as cleanly closed. Call it after [`halt`](Self::halt), with the jobs that
     /// were still running.
     pub(crate) fn close_journal(mut self, jobs: impl IntoIterator<Item = Job>) -> Result<(), Stop> {
+        // Get the journal back from its job. After a failed write it must not be marked as clean.
         for job in mem::take(&mut self.env.jobs).into_iter().chain(jobs) {
             if let (Work::Journal(log), None) = (job.work, job.failure) {
                 self.store.log = Some(log);
             }
         }
-        let closed = (self.store.log).and_then(|log| Some(log.journal?.close()));
+        let closed = self.store.log.and_then(|log| Some(log.journal?.close()));
         closed.unwrap_or(Ok(())).map_err(Stop::storage)
     }
 }

@@ -1,4 +1,8 @@
-//! All open calls, wherever they wait, so that each ends at its deadline or when the node stops.
+//! Tracks all open calls, wherever they wait, so that each ends at its deadline or when the node
+//! stops.
+//!
+//! A call that ends normally is not removed at once. Its item stays until a later sweep finds it
+//! done.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,7 +15,8 @@ use crate::server::call::Reply;
 use crate::server::{Error, Position, Waiting};
 
 pub(super) struct Deadlines {
-    /// In the order of their arrival, which is about that in which they end.
+    /// Each call with its deadline, in order of arrival. That is roughly the order in which they
+    /// end.
     calls: VecDeque<(Instant, Reply)>,
     /// At this length, completed calls are swept out.
     len_max: usize,
@@ -28,18 +33,25 @@ impl Deadlines {
         }
     }
 
+    /// Adds calls that share one deadline.
     pub(super) fn push(&mut self, deadline: Instant, replies: &[Reply]) {
+        // Sweeping only when the length has doubled keeps the amortised cost of a call constant.
         if self.calls.len() >= self.len_max {
             self.calls.retain(|(_, reply)| !reply.is_done());
             self.len_max = 2 * self.calls.len() + 64;
         }
-        (self.calls).extend(replies.iter().map(|reply| (deadline, Arc::clone(reply))));
+        self.calls
+            .extend(replies.iter().map(|reply| (deadline, Arc::clone(reply))));
         self.next = self.next.min(deadline);
     }
 
     /// Frees the calls at the front that have ended.
     pub(super) fn free_ended(&mut self) {
-        let ended = self.calls.iter().take_while(|(_, it)| it.is_done()).count();
+        let ended = self
+            .calls
+            .iter()
+            .take_while(|(_, reply)| reply.is_done())
+            .count();
         if ended > 0 {
             self.calls.drain(..ended);
         }
@@ -56,18 +68,21 @@ impl Deadlines {
         }
     }
 
-    /// This call has no deadline any more.
+    /// Removes the deadline of a call. It still ends when the node stops.
     pub(super) fn lift(&mut self, reply: &Reply) {
         let found = self
             .calls
             .iter_mut()
-            .rfind(|(_, it)| Arc::ptr_eq(it, reply));
-        found.into_iter().for_each(|call| call.0 = Instant::MAX);
+            .rfind(|(_, other)| Arc::ptr_eq(other, reply));
+        if let Some((deadline, _)) = found {
+            *deadline = Instant::MAX;
+        }
     }
 
-    /// Gives up the calls that are due, and counts them.
+    /// Fails the calls whose deadline has passed, and returns their number.
     pub(super) fn expire(&mut self, now: Instant, error_of: impl Fn(&Reply) -> Error) -> u64 {
-        let (mut expired, mut next) = (0, Instant::MAX);
+        let mut expired = 0;
+        let mut next = Instant::MAX;
         self.calls.retain(|(deadline, reply)| {
             if reply.is_done() {
                 return false;
@@ -80,12 +95,15 @@ impl Deadlines {
             reply.give_up(error_of(reply));
             false
         });
-        // The search must not take most of the time while many calls expire one after the other.
+
+        // The scan is linear. Pause in proportion, so that it does not take most of the time while
+        // many calls expire one after the other.
         let pause = Duration::from_micros(1000 + self.calls.len() as u64);
         self.next = next.max(now.saturating_add(pause));
         expired
     }
 
+    /// Fails all open calls.
     pub(super) fn halt(&mut self, error: &Error) {
         for (_, reply) in self.calls.drain(..) {
             // A callback that panics must not keep the others from being called.
@@ -94,26 +112,28 @@ impl Deadlines {
     }
 }
 
+/// Identifies a call by the address of its allocation.
 fn address(reply: &Reply) -> *const () {
     Arc::as_ptr(reply).cast()
 }
 
 impl Replica {
-    /// The errors of the calls that wait for something else than this node, by their addresses.
-    fn own_errors(&self) -> BTreeMap<*const (), Error> {
+    /// The timeout errors of the calls that wait for something other than this node, by `address`:
+    /// a log position, or a member that lags.
+    fn specific_errors(&self) -> BTreeMap<*const (), Error> {
         let Some(raft) = self.raft() else {
             return BTreeMap::new();
         };
-        let (cluster, applied_index) = (raft.group(), self.applying.applied.value());
+
+        let cluster = raft.group();
+        let applied_index = self.applying.applied.value();
         let reads = self.applying.local.awaited().map(|(index, reply)| {
             let position = Position { cluster, index };
-            (
-                address(reply),
-                Error::NotReached {
-                    position,
-                    applied_index,
-                },
-            )
+            let error = Error::NotReached {
+                position,
+                applied_index,
+            };
+            (address(reply), error)
         });
         let lagging = |reply| (address(reply), Error::Unavailable(Waiting::CatchingUp));
         reads
@@ -121,15 +141,19 @@ impl Replica {
             .collect()
     }
 
+    /// Fails the calls whose deadline has passed, each with the best known reason.
     pub(super) fn expire(&mut self) {
-        let (waiting, own_errors) = match self.waiting() {
+        // If the node is not ready, that explains every timeout.
+        let (waiting, specific_errors) = match self.waiting() {
             Some(waiting) => (waiting, BTreeMap::new()),
-            None => (Waiting::Backlog, self.own_errors()),
+            None => (Waiting::Backlog, self.specific_errors()),
         };
         let expired = self.deadlines.expire(self.env.real(), |reply| {
-            let own = own_errors.get(&address(reply)).cloned();
-            own.unwrap_or_else(|| Error::Unavailable(waiting.clone()))
+            let specific = specific_errors.get(&address(reply)).cloned();
+            specific.unwrap_or_else(|| Error::Unavailable(waiting.clone()))
         });
+
+        // Free the memory that the expired calls hold in the other queues.
         if expired > 0 {
             self.env.counters.calls_timed_out += expired;
             self.proposals.purge();

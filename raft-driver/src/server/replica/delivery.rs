@@ -1,5 +1,6 @@
-//! Takes committed entries from the protocol: commands go to the state, and the node's own entries
-//! to its list of members and its verifier.
+//! Takes committed entries from the protocol, and passes them on. Commands go to the state machine.
+//! Internal entries, which the nodes propose themselves, also go to the list of members or the
+//! verifier.
 
 use raft_core::Committed;
 
@@ -9,29 +10,37 @@ use crate::server::call::answer;
 use crate::server::envelope::{self, Note};
 
 impl Replica {
-    /// Passes what is committed to the state, as far as that keeps up.
+    /// Queues committed entries for the state machine, until its next batch is full.
     pub(super) fn deliver(&mut self) -> Result<(), Stop> {
         let Some(raft) = self.machine.raft_mut() else {
             return Ok(());
         };
-        let (env, before) = (&mut self.env, raft.delivered());
+        let env = &mut self.env;
+        let before = raft.delivered();
+
         while !self.applying.is_full() {
+            // The fast path takes many ordinary commands at once. All other entries come singly.
             if runs::deliver(env, raft, &mut self.proposals, &mut self.applying) {
                 continue;
             }
+
             match raft.poll_committed() {
                 Some(Committed::Command(entry)) => {
+                    // This is `Some` if the command was submitted at this node.
                     let mut proposal = self.proposals.decide(env, &entry);
                     let is_internal =
                         env.format.has_envelopes && envelope::is_internal(entry.payload);
                     if is_internal && let Some(note) = envelope::note_in(entry.payload) {
-                        let (batch, reply) =
-                            (&mut self.applying.batch, proposal.map(|it| it.reply));
+                        let batch = &mut self.applying.batch;
+                        let reply = proposal.map(|proposal| proposal.reply);
+                        // A note's call is answered here or by the verifier, not by the state.
                         batch.push_command(&entry, None);
                         match note {
                             Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
                             Note::Floor(version) => {
                                 self.membership.roster.raise_floor(version);
+                                // Health probes commit such a note, and wait for the members'
+                                // summaries to show its index.
                                 env.peers.awaited = entry.id.index;
                                 reply.iter().for_each(|reply| answer(reply, ()));
                             }
@@ -39,17 +48,20 @@ impl Replica {
                         self.report.next_review = env.now;
                         continue;
                     } else if is_internal {
-                        let again = self.membership.apply(env, &entry, proposal.take());
-                        self.proposals.retry(again);
+                        // Any other internal entry is a change of the list of members.
+                        let to_retry = self.membership.apply(env, &entry, proposal.take());
+                        self.proposals.retry(to_retry);
                         self.report.next_review = env.now;
                     } else {
                         env.counters.commands_committed += 1;
                     }
-                    (self.applying.batch).push_command(&entry, proposal.map(|it| it.reply));
+                    let reply = proposal.map(|proposal| proposal.reply);
+                    self.applying.batch.push_command(&entry, reply);
                 }
                 Some(Committed::Snapshot(name)) => {
                     let mut loaded = self.incoming.take_installed(env, &name)?;
-                    // A leader of commit 14c6d6c0 writes no floor into its snapshots.
+                    // Keep the known version floor: a leader of commit 14c6d6c0 writes none into
+                    // its snapshots.
                     loaded.roster.raise_floor(self.membership.roster.floor);
                     self.proposals.skip_to(name.last);
                     self.membership.replace(loaded.roster);
@@ -59,6 +71,8 @@ impl Replica {
                 None => break,
             }
         }
+
+        // Retry or fail the proposals that the delivered entries have displaced.
         if raft.delivered() > before {
             self.proposals.settle(env, raft);
         }

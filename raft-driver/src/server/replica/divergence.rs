@@ -1,8 +1,11 @@
-//! Stops a member whose state is not that of the others, and keeps it stopped with a file, because
-//! a restart would cure nothing.
+//! Stops a member whose state has diverged from that of the others. A marker file keeps it stopped,
+//! because a restart would cure nothing.
 //!
-//! A leader contradicts a committed entry only if some member has started from an older copy of its
-//! directory. This node may then have the only copy of some commands, and its reads would be wrong.
+//! There are two causes. Either a comparison of digests shows that a majority has another state, or
+//! a leader contradicts an entry that this node has committed.
+//!
+//! The second happens only if some member has started from an older copy of its directory. This
+//! node may then have the only copy of some commands, and its reads would be wrong.
 
 use std::io::{self, ErrorKind};
 
@@ -15,15 +18,18 @@ use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::{Machine, Stop};
 
-/// It is empty after a comparison of states, and otherwise has the word `contradicted`.
+/// The marker file. It is empty if a comparison of digests has failed, and otherwise holds the word
+/// `contradicted`.
 const FILE: &str = "diverged";
 const CONTRADICTED: &[u8] = b"contradicted";
 
 pub(super) struct Divergence {
     storage: Storage,
-    /// What a state on disk had applied at the start, perhaps in a term that was not stored.
+    /// The index that a state on disk had applied at the start. It may have been committed in a
+    /// term that this node has not stored.
     pub(super) contained: Option<LogIndex>,
-    /// A leader's log has differed from those entries. That leader may be from before that term.
+    /// Whether a leader's log has conflicted with the entries up to `contained`. That proves
+    /// nothing yet, because the leader may be from before the term that committed them.
     is_in_doubt: bool,
 }
 
@@ -64,7 +70,8 @@ impl Divergence {
         Err(io::Error::new(ErrorKind::InvalidData, why))
     }
 
-    /// A recovered cluster has no other state to differ from.
+    /// Removes the marker file after a recovery, since the new cluster has no other state to differ
+    /// from.
     pub(super) fn forget(&mut self) -> io::Result<()> {
         if self.storage.len(FILE)?.is_some() {
             self.storage.remove(FILE)?;
@@ -73,6 +80,7 @@ impl Divergence {
         Ok(())
     }
 
+    /// Writes the marker file, and returns the reason to stop.
     fn stop(&mut self, cause: &[u8], why: String) -> Stop {
         if let Err(error) = file::store(&mut self.storage, FILE, cause) {
             tracing::error!("do not restart this node from its directory: {error}");
@@ -89,6 +97,7 @@ impl Divergence {
         self.stop(CONTRADICTED, why)
     }
 
+    /// Handles a message that the protocol has dropped. Fails if the message proves a divergence.
     pub(super) fn handle_dropped(
         &mut self,
         from: NodeId,
@@ -99,15 +108,20 @@ impl Divergence {
         if reason != DropReason::ConflictBelowCommit {
             return Ok(());
         }
+
+        // The commit index is not merely that of the state on disk, so the conflict is real.
         if Some(commit) > self.contained {
             return Err(self.stop_contradicted(from));
         }
-        // A node that has forgotten the term of a commit may listen to a leader from before it.
+
+        // A node that has forgotten the term of a commit may accept messages from an earlier
+        // leader. `check_frame` decides whether this is such a case.
         self.is_in_doubt = true;
         Ok(())
     }
 
-    /// A deposed leader never commits its conflicting entry. One that does has contradicted this node.
+    /// Fails if a frame turns a suspected conflict into a proven one. A deposed leader never
+    /// commits its conflicting entry, so a leader that does has contradicted this node.
     pub(super) fn check_frame(
         &mut self,
         raft: &Machine,

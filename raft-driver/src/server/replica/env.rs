@@ -19,30 +19,38 @@ use crate::server::shared::Shared;
 use crate::server::{Counters, Error, Event, Settings};
 
 pub(super) struct Env {
+    /// The replica's clock, as of the current input or turn.
     pub(super) now: Instant,
     /// On a host of many groups: the microseconds by which `now` is behind [real](Self::real) time.
     pub(super) lag: i64,
     /// The offset of the wall clock from real time, in microseconds.
     pub(super) wall_offset: u64,
-    /// When the last frame of the leader arrived.
+    /// When the last frame from the leader arrived.
     pub(super) leader_heard: Instant,
-    /// On a host of many groups: when the group last fell quiet, and until when it was.
+    /// The start and the end of the group's latest quiescence. It is `Some` exactly on a host of
+    /// many groups.
     pub(super) quiet: Option<(Instant, Instant)>,
-    /// The commit index at the last two samples, and when the next one is due.
+    /// The commit index at the last two samples, the older first, and when the next sample is due.
     pub(super) commit_samples: ([LogIndex; 2], Instant),
     pub(super) heartbeat: Duration,
+    /// The shortest election timeout.
     pub(super) election_min: Duration,
+    /// The longest election timeout.
     pub(super) election_max: Duration,
     pub(super) settings: Settings,
     pub(super) peers: Peers,
     pub(super) format: Format,
     pub(super) shared: Arc<Shared>,
     pub(super) counters: Counters,
+    /// The jobs that the runtime has not taken yet.
     pub(super) jobs: VecDeque<Job>,
-    /// Room for the longest frame. A host of many groups lends its own for each turn.
+    /// A buffer for the longest frame. On a host of many groups, the replica borrows the host's for
+    /// each turn.
     pub(super) frame: Vec<u8>,
+    /// A buffer for encoding driver messages.
     pub(super) message: Vec<u8>,
-    /// What a host of many groups lets a queue of forwarded commands or of chunks hold.
+    /// The limit that a host of many groups sets for a queue of forwarded commands or of snapshot
+    /// chunks.
     pub(super) queued_bytes_max: usize,
 }
 
@@ -54,6 +62,7 @@ impl Env {
         link.send(to, &self.message);
     }
 
+    /// Queues a job for the runtime.
     pub(super) fn start(&mut self, work: Work) {
         self.jobs.push_back(work.into());
     }
@@ -66,22 +75,27 @@ impl Env {
         self.now.saturating_since(earlier)
     }
 
-    /// The time for deadlines and for the clocks of commands.
+    /// Real time, which a host never slows. It is used for deadlines and for the timestamps of
+    /// commands.
     pub(super) const fn real(&self) -> Instant {
         Instant::from_micros(self.now.as_micros().saturating_add_signed(self.lag))
     }
 
+    /// Whether the replica runs on a host of many groups.
     pub(super) const fn is_hosted(&self) -> bool {
         self.quiet.is_some()
     }
 
-    /// For how long a member that was last heard `at` has been silent. The time in which the group
-    /// was quiet does not count, unless the member was silent before.
+    /// How long a member that was last heard from `at` has been silent. The time in which the group
+    /// was quiescent does not count, unless the member was already silent before.
     pub(super) fn silence(&self, at: Instant) -> Duration {
-        let quiet = (self.quiet).filter(|(from, _)| at.saturating_add(self.election_max) >= *from);
+        let quiet = self
+            .quiet
+            .filter(|(from, _)| at.saturating_add(self.election_max) >= *from);
         self.since(quiet.map_or(at, |(_, until)| at.max(until)))
     }
 
+    /// Records the commit index twice per shortest election timeout, for `caught_up`.
     pub(super) fn sample_commit(&mut self, commit: LogIndex) {
         let ([_, newer], due) = self.commit_samples;
         if self.now >= due {
@@ -92,9 +106,11 @@ impl Env {
 
     /// A member whose log reaches this index lags by less than an election timeout.
     pub(super) const fn caught_up(&self) -> LogIndex {
-        self.commit_samples.0[0]
+        let ([older, _], _) = self.commit_samples;
+        older
     }
 
+    /// The instant one shortest election timeout from now.
     pub(super) const fn after_election_min(&self) -> Instant {
         self.now.saturating_add(self.election_min)
     }
@@ -114,18 +130,21 @@ impl Env {
 
     /// The longest payload, which is the same at the leader and at a follower.
     pub(super) fn payload_bytes_max(&self, raft: &Machine) -> usize {
-        let of_frame = (self.frame.len()).saturating_sub(COMMAND_HEADER_BYTES + size_of::<u64>());
+        let header_bytes = COMMAND_HEADER_BYTES + size_of::<u64>();
+        let frame_limit = self.frame.len().saturating_sub(header_bytes);
         // A witness holds no commands, so its own window says nothing about the group's limit.
-        match raft.is_witness() {
-            true => of_frame,
-            false => of_frame.min(raft.payload_bytes_max()),
+        if raft.is_witness() {
+            frame_limit
+        } else {
+            frame_limit.min(raft.payload_bytes_max())
         }
     }
 
-    /// The error for a payload that is longer.
+    /// The error for a payload that exceeds `payload_bytes_max`.
     pub(super) fn too_large(&self, raft: &Machine, payload: &[u8]) -> Error {
+        // The caller knows nothing of the envelope, so the limit is reported without it.
         let envelope = Envelope::read(payload).filter(|_| self.format.has_envelopes);
-        let header_bytes = match envelope.map(|it| it.body) {
+        let header_bytes = match envelope.map(|envelope| envelope.body) {
             Some(Body::Command { bytes, .. }) => payload.len() - bytes.len(),
             Some(Body::Change { .. } | Body::Note(_)) | None => 0,
         };
@@ -133,19 +152,21 @@ impl Env {
         Error::TooLarge { bytes_max }
     }
 
-    /// At the leader: the other members.
+    /// At the leader: the other members, with their replication progress.
     pub(super) fn followers(raft: &Machine) -> impl Iterator<Item = (NodeId, MemberProgress)> {
         others(raft).filter_map(|node| Some((node, raft.progress(node)?)))
     }
 
-    /// At the leader: whether a member is this node, or has answered lately.
+    /// At the leader: whether a member is this node, or has responded within an election timeout.
     pub(super) fn is_heard(&self, raft: &Machine, node: NodeId) -> bool {
-        let is_fresh = |it: MemberProgress| self.silence(it.contact) < self.election_max;
+        let is_fresh =
+            |progress: MemberProgress| self.silence(progress.contact) < self.election_max;
         node == raft.identity().node || raft.progress(node).is_some_and(is_fresh)
     }
 }
 
-/// A pause that doubles with each failure in a row.
+/// Exponential backoff: the pause doubles with each consecutive failure, from 1 to 64 election
+/// timeouts.
 #[derive(Default)]
 pub(super) struct Backoff {
     until: Instant,

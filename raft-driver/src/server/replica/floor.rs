@@ -3,11 +3,12 @@
 //!
 //! Callers send new kinds of commands once `common_version` allows it, and an older program might
 //! decode those and ignore a field. So `common_version` reports only a floor that is committed, and
-//! such a program stops at that entry. Snapshots need no more: each has the version of its writer.
+//! an older program stops at the entry that raises it. Snapshots need no extra protection, because
+//! each records the version of its writer.
 //!
-//! Commit 14c6d6c0 knows no floor. While a member may run it, or the version is held, the entry has
-//! a form that it ignores. Otherwise the entry has a form at which that release stops, so that a
-//! rollback to it is safe too.
+//! The release at commit 14c6d6c0 knows no floor. While a member may run that release, or the
+//! setting `version_held` is in use, the entry has a form that the release ignores. Otherwise it
+//! has a form at which the release stops, so that a rollback to it is safe too.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -24,10 +25,12 @@ use crate::server::roster::Roster;
 pub(super) struct Floor {
     /// Since when all members have announced a version above the floor.
     exceeded_since: Option<Instant>,
+    /// The call of the entry in flight that raises the floor.
     proposal: Option<Reply>,
 }
 
 impl Floor {
+    /// Proposes a higher floor once all members support it.
     pub(super) fn review(
         &mut self,
         env: &Env,
@@ -36,30 +39,35 @@ impl Floor {
         proposals: &mut Proposals,
     ) {
         let common = raft.common_version();
-        self.proposal.take_if(|it| it.is_done());
+        self.proposal.take_if(|reply| reply.is_done());
         if common <= list.floor || self.proposal.is_some() {
             self.exceeded_since = None;
             return;
         }
-        let is_new = |node| env.summary(node).is_some();
+
+        // A member that sends summaries runs a release that knows the floor.
+        let sends_summaries = |node| env.summary(node).is_some();
         let has_waited =
             env.since(*self.exceeded_since.get_or_insert(env.now)) > env.summary_age_max();
-        let is_certain = raft.is_leader() && others(raft).all(is_new);
-        let readers = match is_certain {
-            true if env.settings.version_held == u8::MAX => Readers::Current,
-            true => Readers::All,
-            // A follower may have lost the floor in a snapshot of commit 14c6d6c0.
-            false if has_waited => Readers::All,
-            false => return,
+        let is_certain = raft.is_leader() && others(raft).all(sends_summaries);
+        let readers = if is_certain && env.settings.version_held == u8::MAX {
+            Readers::Current
+        } else if is_certain || has_waited {
+            // After the wait a follower proposes too, because it may have lost the floor in a
+            // snapshot from commit 14c6d6c0.
+            Readers::All
+        } else {
+            return;
         };
+
         let reply = self.proposal.insert(Slot::<()>::new(None)).clone();
         proposals.push(envelope::note(Note::Floor(common), readers), reply);
     }
 }
 
-/// Whether a member is known to reach the floor. One that does not is about to stop, and must not
-/// get a vote.
+/// Whether a member's version is known to reach the floor. A member below it is about to stop, and
+/// must not become a voter.
 pub(super) fn is_reached(env: &Env, raft: &Machine, list: &Roster, node: NodeId) -> bool {
-    let version = env.summary(node).map(|it| it.version);
+    let version = env.summary(node).map(|summary| summary.version);
     version.unwrap_or_else(|| raft.common_version()) >= list.floor
 }

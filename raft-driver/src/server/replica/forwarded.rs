@@ -1,7 +1,10 @@
 //! The leader's deduplication of forwarded commands, so that it proposes none twice.
 //!
-//! A command has a number, and names the term that it is for; no node leads in one term twice. The
-//! messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
+//! A follower numbers the commands that it forwards, and repeats them until they are answered. Each
+//! names the term that it is meant for. No node leads twice in one term, so the history need only
+//! cover the current term, and is not stored.
+//!
+//! The messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
 
 use std::collections::VecDeque;
 
@@ -15,24 +18,30 @@ use crate::server::prelude::*;
 
 /// How many sequence numbers of each sender are remembered.
 pub(super) const SPAN: u32 = 8192;
-/// How many starts of senders are remembered in one term.
+/// How many senders are remembered in one term. A node that restarts counts as a new sender.
 const SENDERS_MAX: usize = 64;
 /// The index in an answer for a command that was not proposed, and never will be.
 pub(super) const REFUSED: LogIndex = LogIndex::ZERO;
-/// The index in an answer for a command that came too long ago.
+/// The index in an answer for a command whose number is too old to be remembered.
 pub(super) const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
 
+/// The leader's knowledge of one forwarded command.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
+    /// The command has not been received, or was dropped for lack of room.
     Absent,
+    /// The command waits to be proposed.
     Queued,
+    /// The command was proposed at this index, or the index is `REFUSED`.
     Answered(LogIndex),
 }
 
+/// A sliding window over the commands of one node since one of its starts.
 struct Sender {
     node: NodeId,
+    /// The highest number received.
     latest: Number,
-    /// From the latest number backwards. Those beyond the end are absent.
+    /// Indexed by the distance back from `latest`. The commands beyond the end are absent.
     fates: VecDeque<Fate>,
     /// How many numbers are remembered, at most [`SPAN`].
     span: u32,
@@ -46,6 +55,7 @@ pub(super) struct Forwarded {
 }
 
 impl Forwarded {
+    /// Notes that this node leads in `term`, and forgets the senders of an earlier term.
     pub(super) fn lead(&mut self, term: Term) {
         if term != self.term {
             self.term = term;
@@ -53,18 +63,28 @@ impl Forwarded {
         }
     }
 
-    /// Forgets the oldest start of the node that has started most often, which is not running.
+    /// Forgets the oldest start of the node that has started most often. That process no longer
+    /// runs, so it repeats no commands.
     fn forget_one(&mut self) {
-        let starts = |of: &Sender| self.senders.iter().filter(|it| it.node == of.node).count();
+        let starts = |sender: &Sender| {
+            self.senders
+                .iter()
+                .filter(|other| other.node == sender.node)
+                .count()
+        };
         let most = self.senders.iter().map(starts).max();
-        let oldest = self.senders.iter().position(|it| Some(starts(it)) == most);
+        let oldest = self
+            .senders
+            .iter()
+            .position(|sender| Some(starts(sender)) == most);
         self.senders.remove(oldest.unwrap_or(0));
     }
 
-    /// The slot for a command's result, unless its number is too old.
+    /// The slot for a command's result, or `None` if its number is too old.
     pub(super) fn fate(&mut self, node: NodeId, number: Number) -> Option<&mut Fate> {
-        let is_it = |it: &Sender| it.node == node && it.latest.start == number.start;
-        if !self.senders.iter().any(is_it) {
+        let is_sender =
+            |sender: &Sender| sender.node == node && sender.latest.start == number.start;
+        if !self.senders.iter().any(is_sender) {
             if self.senders.len() >= SENDERS_MAX {
                 self.forget_one();
             }
@@ -75,14 +95,21 @@ impl Forwarded {
                 span: SPAN,
             });
         }
-        let sender = self.senders.iter_mut().find(|it| is_it(it))?;
+        let sender = self.senders.iter_mut().find(|sender| is_sender(sender))?;
+
+        // Numbers wrap around, so one that is less than half the range ahead counts as newer. It
+        // slides the window forward.
         let ahead = number.count.wrapping_sub(sender.latest.count);
         if ahead < 1 << 31 {
             let added = ahead.min(SPAN);
             sender.fates.truncate((SPAN - added) as usize);
-            (0..added).for_each(|_| sender.fates.push_front(Fate::Absent));
-            (sender.latest, sender.span) = (number, SPAN.min(sender.span + added));
+            for _ in 0..added {
+                sender.fates.push_front(Fate::Absent);
+            }
+            sender.latest = number;
+            sender.span = SPAN.min(sender.span + added);
         }
+
         let back = sender.latest.count.wrapping_sub(number.count);
         let back = (back < sender.span).then_some(back as usize)?;
         if back >= sender.fates.len() {
@@ -94,12 +121,14 @@ impl Forwarded {
     /// Frees the memory of an idle group. All numbers so far count as forgotten.
     pub(super) fn trim(&mut self) {
         for sender in &mut self.senders {
-            (sender.fates, sender.span) = (VecDeque::new(), 0);
+            sender.fates = VecDeque::new();
+            sender.span = 0;
         }
     }
 }
 
-/// When a sender repeats its unanswered commands, after it has done so this many times in a row.
+/// When a sender next repeats its unanswered commands, if it has already repeated them `times`
+/// times in a row.
 pub(super) fn repeat_time(env: &Env, times: u32) -> Instant {
     let pause = env
         .election_min
@@ -113,14 +142,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn restarts_of_one_sender_made_the_leader_forget_another() {
-        let (mut forwarded, answer) = (Forwarded::default(), Fate::Answered(LogIndex::new(7)));
-        let (steady, restless) = (NodeId::new(2), NodeId::new(3));
+    fn restarts_of_one_sender_do_not_evict_another() {
+        let mut forwarded = Forwarded::default();
+        let answer = Fate::Answered(LogIndex::new(7));
+        let steady = NodeId::new(2);
+        let restarting = NodeId::new(3);
         let first = |start| Number { start, count: 0 };
+
         *forwarded.fate(steady, first(0)).unwrap() = answer;
         for start in 0..3 * SENDERS_MAX as u32 {
-            *forwarded.fate(restless, first(start)).unwrap() = Fate::Queued;
+            *forwarded.fate(restarting, first(start)).unwrap() = Fate::Queued;
         }
+
         assert!(forwarded.fate(steady, first(0)).copied() == Some(answer));
         assert_eq!(forwarded.senders.len(), SENDERS_MAX);
     }

@@ -1,8 +1,11 @@
-//! A replica on a host of many groups: it borrows the host's buffers, and sleeps while its group is
-//! [quiet](raft_core::ConfigBuilder::quiet_after).
+//! A replica on a host of many groups.
 //!
-//! A sleeping replica has no timer, no review and no buffers. It watches no member, so its host has
-//! to [wake](Hosted::wake) it when another host fails or returns.
+//! `Hosted` wraps the replica of a standalone node. It borrows the host's buffers for each turn,
+//! has a clock that the host may slow, and sleeps while its group is
+//! [quiescent](raft_core::ConfigBuilder::quiet_after).
+//!
+//! A sleeping replica has no timer, no periodic review and no buffers. It does not monitor the
+//! other members, so its host has to [wake](Hosted::wake) it when another host fails or returns.
 
 mod clock;
 mod condition;
@@ -40,9 +43,9 @@ use placement::Steering;
 pub(crate) use window::Budget;
 use window::{Window, raft_of};
 
-/// What a host lends to the replica whose turn it is.
+/// The host's resources, which a replica borrows for one turn.
 pub(crate) struct Turn<'a> {
-    /// By the host's clock.
+    /// The time on the host's clock.
     pub(crate) now: Instant,
     /// How many times slower than real time that clock runs.
     pub(crate) slowdown: u64,
@@ -55,42 +58,56 @@ pub(crate) struct Turn<'a> {
 
 pub(crate) struct Hosted {
     replica: Replica,
+    /// The replica's records in the host's shared journal.
     stream: Stream,
     clock: Clock,
-    /// After a restart, until its first record is written: whether it is the one that is to lead.
-    is_first: Option<bool>,
+    /// Whether the placement wants this member to lead. It is set only after a restart, until the
+    /// first record is written.
+    is_preferred_leader: Option<bool>,
     window: Window,
     steering: Steering,
     export: Export,
+    /// Whether the group was quiescent at the previous input.
     was_quiet: bool,
     is_asleep: bool,
 }
 
 impl Found {
-    /// Reads a stream, and says how large a window its last records have got.
+    /// Replays a replica's stream of the journal. Also returns the size of the log window that was
+    /// allocated for it.
     fn read_stream(
         stream: Stream,
         storage: &Storage,
         shared: Arc<Shared>,
     ) -> io::Result<(Self, usize)> {
         let engine = crate::Machine::engine();
-        let (mut index, mut tail) = (Index::default(), Vec::new());
+
+        // All records are indexed, but only the tail, from the last full record on, has to fit into
+        // the window.
+        let mut index = Index::default();
+        let mut tail = Vec::new();
         for number in stream.numbers() {
             let record = stream.read(number)?;
-            let summary = (engine.decode)(&record).map(|it| Summary::of(&it));
+            let summary = (engine.decode)(&record).map(|decoded| Summary::of(&decoded));
             match &summary {
                 Some(Summary { full: Some(_), .. }) => tail.clear(),
-                // It was dropped, and is only still on the disk.
+                // A record before the first full one was dropped, but is still on the disk.
                 Some(_) if tail.is_empty() && number + 1 < stream.numbers().end => continue,
                 Some(_) | None => {}
             }
             let bytes = record.len() as u64 + OVERHEAD_BYTES;
-            (summary.into_iter()).for_each(|it| index.push(Place::Number(number), 0, bytes, it));
+            if let Some(summary) = summary {
+                index.push(Place::Number(number), 0, bytes, summary);
+            }
             tail.push(record);
         }
+
         let bytes = Window::bytes_to_restore(tail.iter().map(Vec::len).sum());
         let mut recovered = (engine.open)(vec![0; bytes]).map_err(unusable)?;
-        (tail.iter().try_for_each(|it| recovered.replay(it))).map_err(unusable)?;
+        for record in &tail {
+            recovered.replay(record).map_err(unusable)?;
+        }
+
         let found = Found {
             journal: Records::Stream(stream, storage.clone()),
             index,
@@ -113,15 +130,19 @@ impl Hosted {
         let (found, bytes) = Found::read_stream(stream.clone(), storage, shared)?;
         let window = Window::new(seat, bytes, parts.settings.window());
         let mut replica = Replica::open(parts, storage, found, seed)?;
-        replica.outgoing.takes_turns = true;
+
+        // The link and the disk are shared with other groups, so catching up a member must use them
+        // sparingly.
+        replica.outgoing.shares_link = true;
         replica.store.may_export = false;
         replica.store.replaces_copies = true;
         replica.store.drop_unindexed();
+
         Ok(Box::new(Hosted {
             replica,
             stream,
             clock: Clock::default(),
-            is_first: None,
+            is_preferred_leader: None,
             window,
             steering: Steering::new(seat),
             export: Export::None,
@@ -130,23 +151,26 @@ impl Hosted {
         }))
     }
 
-    /// For a host on real time, before the first turn.
+    /// Limits how long the state applies commands without answering. A host on real time calls this
+    /// before the first turn.
     pub(crate) fn limit_run_time(&mut self) {
         self.replica.limit_run_time();
     }
 
-    /// Before the first turn: names the member that is to lead.
+    /// Names the member that should lead. Call it before the first turn.
     pub(crate) fn prefer(&mut self, first: Option<NodeId>) {
         let raft = self.replica.raft().filter(|raft| raft.is_voter());
-        self.is_first = raft.zip(first).map(|(raft, it)| raft.identity().node == it);
+        self.is_preferred_leader = raft
+            .zip(first)
+            .map(|(raft, first)| raft.identity().node == first);
     }
 
-    /// Precedes each use: says how far the host's clock is behind real time.
+    /// Sets how far the host's clock is behind real time. Call it before each use of the replica.
     pub(crate) const fn set_lag(&mut self, lag: Duration) {
         self.clock.host_lag = lag;
     }
 
-    /// Starts the replica's clock.
+    /// Starts the replica's clock, and charges its window to the budget.
     pub(crate) fn begin(&mut self, now: Instant, lag: Duration, budget: &mut Budget) {
         self.clock.begin(now, lag);
         self.window.enter(budget);
@@ -164,30 +188,39 @@ impl Hosted {
         self.is_asleep
     }
 
-    /// The bytes of its records in the journal, or zero while a member catches up and needs them.
-    /// Under load that member would otherwise begin again for ever. It takes time in proportion to
-    /// the number of records.
+    /// The size of the replica's records in the journal, or zero while a member needs them to catch
+    /// up. Under load, that member would otherwise start over for ever.
+    ///
+    /// This takes time in proportion to the number of records.
     pub(crate) fn sheddable_bytes(&self) -> u64 {
-        let (env, store) = (&self.replica.env, &self.replica.store);
+        let env = &self.replica.env;
+        let store = &self.replica.store;
         let bytes = self
             .stream
             .table()
             .locations
             .iter()
-            .map(|it| it.bytes)
+            .map(|location| location.bytes)
             .sum();
         let Some(raft) = self.raft().filter(|_| !self.is_asleep) else {
             return bytes;
         };
+
+        // A member needs the records if it is being sent a snapshot, or entries that have left the
+        // window.
         let sent = self
             .replica
             .outgoing
             .snapshots()
             .map(|name| name.last.index);
         let on_disk = store.index.start().index..raft.base().index;
-        let heard = Env::followers(raft).filter(|(_, it)| env.since(it.contact) < SILENCE_MAX);
-        let behind = (heard.map(|(_, it)| it.matched)).filter(|it| on_disk.contains(it));
-        // As on a node of its own, a much longer log is not worth keeping.
+        let responsive =
+            Env::followers(raft).filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
+        let behind = responsive
+            .map(|(_, progress)| progress.matched)
+            .filter(|matched| on_disk.contains(matched));
+
+        // As on a standalone node, a log that is much larger than the state is not worth keeping.
         let kept_max = store.quota.state_bytes().saturating_mul(4);
         match behind.chain(sent).next() {
             Some(_) if bytes <= kept_max => 0,
@@ -195,21 +228,32 @@ impl Hosted {
         }
     }
 
-    /// Precedes each input. Returns the replica's own time.
+    /// Brings the replica's clock and its record of quiescence up to date. Call it before each
+    /// input, with the host's time. Returns the replica's own time.
     fn prepare(&mut self, now: Instant) -> Instant {
         self.replica.env.lag = self.clock.lag(now);
-        let (now, replica) = (self.clock.read(now), &mut self.replica);
+        let now = self.clock.read(now);
+        let replica = &mut self.replica;
+
+        // Extend the period of quiescence up to now, so that it does not count as silence.
         let is_quiet = replica.raft().is_some_and(Machine::is_quiet);
         if let Some((from, until)) = replica.env.quiet.as_mut().filter(|_| is_quiet) {
-            (*from, *until) = (if self.was_quiet { *from } else { now }, now);
+            if !self.was_quiet {
+                *from = now;
+            }
+            *until = now;
             replica.reads.note_quiet(now);
         }
-        (self.was_quiet, self.is_asleep, replica.env.now) = (is_quiet, false, now);
+
+        self.was_quiet = is_quiet;
+        self.is_asleep = false;
+        replica.env.now = now;
         now
     }
 
     pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
-        // Forwarding wakes no follower, and this one must notice if its leader does not answer.
+        // Forwarding a command does not end a follower's quiescence. Wake it, so that it notices if
+        // its leader does not answer.
         let needs_leader = matches!(
             mail,
             Mail::Commands(..)
@@ -222,6 +266,8 @@ impl Hosted {
                 )
         );
         let woken = if needs_leader { self.wake(now) } else { Ok(()) };
+
+        // Pass the mail on even if waking has failed, so that `halt` finds its call and ends it.
         let now = self.prepare(now);
         self.replica.handle_mail(now, mail).and(woken)
     }
@@ -236,13 +282,17 @@ impl Hosted {
         if self.handle_claim(from, frame) {
             return Ok(());
         }
-        // A candidate asks again unless it is refused, and in a moment this member would not refuse.
-        let is_early = self.is_first.is_some()
+
+        // Just after a restart this member would refuse a pre-vote that it will grant in a moment.
+        // So drop the request: a candidate asks again unless it is refused.
+        let is_early = self.is_preferred_leader.is_some()
             && now < Instant::ZERO.saturating_add(self.replica.env.election_min);
         if is_early && self.raft().is_some_and(|raft| raft.is_campaign(frame)) {
             return Ok(());
         }
-        (self.window).make_room(&mut self.replica, frame.len(), turn.budget);
+
+        self.window
+            .make_room(&mut self.replica, frame.len(), turn.budget);
         mem::swap(&mut self.replica.env.frame, turn.frame);
         let handled = self.replica.handle_frame(now, from, frame, turn.link);
         mem::swap(&mut self.replica.env.frame, turn.frame);
@@ -250,20 +300,23 @@ impl Hosted {
         handled
     }
 
-    /// Ends the quiet. A follower then campaigns unless it hears its leader.
+    /// Ends quiescence. A follower then campaigns unless it hears from its leader.
     pub(crate) fn wake(&mut self, now: Instant) -> Result<(), Stop> {
         let now = self.prepare(now);
         let raft = self.replica.machine.raft_mut();
-        (raft.filter(|it| it.is_quiet())).map_or(Ok(()), |raft| Ok(raft.wake(now)?))
+        if let Some(raft) = raft.filter(|raft| raft.is_quiet()) {
+            raft.wake(now)?;
+        }
+        Ok(())
     }
 
-    /// The process of a host seems to have ended.
+    /// Reports that the process of another host seems to have ended.
     pub(crate) fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
         let now = self.prepare(now);
         self.replica.handle_peer_down(now, peer);
     }
 
-    /// Drops as much of the log as a snapshot allows, whatever a member that lags still needs.
+    /// Drops as much of the log as a snapshot allows, even if a lagging member still needs it.
     pub(crate) fn shed_log(&mut self) {
         if let Some(raft) = self.replica.machine.raft() {
             self.replica.store.shed(raft.delivered());
@@ -272,15 +325,20 @@ impl Hosted {
 
     /// Does all pending work, and returns when the next turn is due, by the host's clock.
     pub(crate) fn serve(&mut self, turn: Turn<'_>) -> Result<Instant, Stop> {
-        let (now, replica) = (self.prepare(turn.now), &mut self.replica);
+        let now = self.prepare(turn.now);
+        let replica = &mut self.replica;
         let wall = turn.wall.checked_add(self.clock.began.into());
         replica.set_wall_clock(Instant::ZERO, wall.unwrap_or(turn.wall));
-        let reviews = now >= replica.report.next_review;
-        if reviews {
-            // The probes of all followers together must leave an election timeout without a read.
+
+        let is_review_due = now >= replica.report.next_review;
+        if is_review_due {
+            // Followers check their health with reads, and each read keeps the group awake. Space
+            // them out, so that an election timeout can pass without any.
             let members = replica.raft().map_or(0, |raft| raft.members().count());
             replica.reads.probe_delay = replica.env.election_max.saturating_mul(2 * members as u64);
-            // Idle time is real time. Otherwise a slowdown keeps more groups awake, and so grows.
+
+            // The idle time before quiescence is measured in real time. Otherwise a slowdown would
+            // keep more groups awake, which would increase the slowdown.
             let interval = replica.env.heartbeat.as_micros().max(1);
             let count = replica.env.election_max.as_micros().div_ceil(interval);
             let count = u8::try_from((count / turn.slowdown).max(2)).unwrap_or(u8::MAX);
@@ -288,23 +346,26 @@ impl Hosted {
                 raft.set_idle_heartbeats(count);
             }
         }
-        if reviews || replica.store.is_wanted {
+        if is_review_due || replica.store.is_wanted {
             self.export.review(replica, &mut turn.budget.exports);
         }
+
         self.window.fit(replica, turn.budget);
         mem::swap(&mut replica.env.frame, turn.frame);
         let served = replica.serve(now, turn.link);
         mem::swap(&mut replica.env.frame, turn.frame);
         served?;
         self.window.count_queues(replica, turn.budget);
-        if reviews && self.needs_news() {
+
+        if is_review_due && self.must_stay_awake() {
             self.wake(turn.now)?;
         }
-        self.is_asleep = reviews && self.fall_asleep();
-        Ok(match self.is_asleep {
-            true => self.next_verification(turn.now),
-            false => self.next_turn(turn.now, turn.slowdown),
-        })
+        self.is_asleep = is_review_due && self.fall_asleep();
+        if self.is_asleep {
+            Ok(self.next_verification(turn.now))
+        } else {
+            Ok(self.next_turn(turn.now, turn.slowdown))
+        }
     }
 
     /// When a sleeping leader wakes for `verify_interval`. The groups of a host do so at different
@@ -314,36 +375,50 @@ impl Hosted {
         let Some(interval) = self.replica.env.settings.verify_interval.filter(|_| leads) else {
             return Instant::MAX;
         };
-        let (interval, last) = (Duration::from(interval), self.replica.verifier.begun.1);
-        let late =
-            (interval.saturating_div(1024)).saturating_mul(u64::from(self.window.seat % 256));
+
+        let interval = Duration::from(interval);
+        let last = self.replica.verifier.begun.1;
+        let stagger = interval
+            .saturating_div(1024)
+            .saturating_mul(u64::from(self.window.seat % 256));
         let soonest = self.replica.report.next_review;
-        let due = last.saturating_add(interval).saturating_add(late);
+        let due = last.saturating_add(interval).saturating_add(stagger);
         self.clock.host_at(now, due.max(soonest))
     }
 
+    /// When a replica that is awake needs its next turn, by the host's clock.
     fn next_turn(&mut self, now: Instant, slowdown: u64) -> Instant {
-        let (replica, env) = (&self.replica, &self.replica.env);
-        let led = replica.raft().filter(|raft| raft.leader().is_some());
-        match self.is_first.take_if(|_| replica.store.log.is_some()) {
-            _ if led.is_some() => self.clock.end_pause(now),
+        let replica = &self.replica;
+        let env = &replica.env;
+        let with_leader = replica.raft().filter(|raft| raft.leader().is_some());
+
+        // After a restart, once the journal is idle, adjust the clock so that the preferred leader
+        // campaigns first. The module `clock` explains how.
+        match self
+            .is_preferred_leader
+            .take_if(|_| replica.store.log.is_some())
+        {
+            _ if with_leader.is_some() => self.clock.end_pause(now),
             Some(true) => self.clock.skip(now, env.election_max, Duration::ZERO),
             Some(false) => self.clock.skip(now, env.election_min, env.election_min),
             None => {}
         }
+
         // The regular review takes no turn of its own if one for a heartbeat comes soon.
         let mut review = replica.report.next_review;
-        if review > env.now && led.is_some_and(|raft| !raft.is_quiet()) {
+        if review > env.now && with_leader.is_some_and(|raft| !raft.is_quiet()) {
             review = review.saturating_add(env.heartbeat.min(REVIEW_INTERVAL_MAX));
         }
-        // Deadlines are in real time, and pass while this clock is slowed or stands still.
+
+        // Deadlines are in real time, and pass while this clock is slowed or paused.
         let left = replica.deadlines.next.saturating_since(env.real());
         let left = Duration::from_micros(left.as_micros().div_ceil(slowdown));
         let timer = self.clock.host_at(now, replica.first_timer(review));
         timer.min(now.saturating_add(left))
     }
 
-    /// Frees the buffers, and says whether the status is final and nothing else needs a timer.
+    /// Returns whether the replica can sleep: its status is final, and nothing needs a timer. If
+    /// so, it has freed its buffers.
     fn fall_asleep(&mut self) -> bool {
         let replica = &mut self.replica;
         // A group of one has no heartbeats to stop.
@@ -352,6 +427,8 @@ impl Hosted {
             (raft.is_quiet() || (is_alone(raft) && self.window.is_idle(&replica.env)))
                 && raft.delivered() == raft.last().index
         };
+
+        // The `trim` calls come last, because each frees buffers if its part is idle.
         let is_idle = replica.machine.raft().is_some_and(is_quiet)
             && replica.report.next_review > replica.env.now
             && replica.env.jobs.is_empty()
@@ -379,9 +456,9 @@ impl Hosted {
         self.replica.poll_job()
     }
 
-    /// Ends all calls, and returns what the replica has of the host's. After a panic that may be the
-    /// buffer for frames.
+    /// Ends all calls, and gives back the replica's share of the host's resources.
     pub(crate) fn halt(&mut self, stop: &Stop, frame: &mut Vec<u8>, budget: &mut Budget) {
+        // After a panic in a turn, the replica still has the host's frame buffer.
         if frame.is_empty() {
             mem::swap(&mut self.replica.env.frame, frame);
         }

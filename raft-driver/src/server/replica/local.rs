@@ -1,7 +1,8 @@
-//! Local reads that wait: for a position in the log, or as a watch for a change of the state.
+//! Local reads that have to wait: reads after a position in the log, and watches for changes of the
+//! state.
 //!
 //! A watch begins when the node is ready, and has a deadline only until then. The applier holds its
-//! closure, and its call is kept here, so that it also fails while `apply` hangs.
+//! closure, but its call is also kept here, so that it can be failed while `apply` hangs.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +15,13 @@ use crate::server::{Error, Machine, Waiting};
 
 #[derive(Default)]
 pub(super) struct LocalReads {
-    /// Those that wait for the node to have a cluster, or to be ready.
+    /// The requests that wait for the node to have a cluster or, if they are watches, to be ready.
     new: Vec<(Deferred, Reply)>,
-    /// Whether `new` may hold one that need not wait.
-    has_news: bool,
-    /// By the index that they wait for.
+    /// Whether `new` may hold a request that need not wait any more.
+    must_check_new: bool,
+    /// The reads that wait for a log index, by that index.
     after: BTreeMap<u64, Vec<(Look, Reply)>>,
+    /// The calls of the watches that have begun.
     watches: Vec<Reply>,
     is_ready: bool,
 }
@@ -27,19 +29,19 @@ pub(super) struct LocalReads {
 impl LocalReads {
     pub(super) fn push(&mut self, deferred: Deferred, reply: Reply) {
         self.new.push((deferred, reply));
-        self.has_news = true;
+        self.must_check_new = true;
     }
 
     /// The reads that wait for an index.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (u64, &Reply)> {
         let after = self.after.iter();
-        after.flat_map(|(index, same)| same.iter().map(|(_, reply)| (*index, reply)))
+        after.flat_map(|(index, reads)| reads.iter().map(|(_, reply)| (*index, reply)))
     }
 
-    /// Puts those whose time has come behind all delivered commands.
+    /// Adds the reads that need not wait any more to the batch, behind all delivered commands.
     pub(super) fn release(&mut self, raft: &Machine, batch: &mut Batch) {
-        if self.has_news {
-            self.sort(raft.group(), batch);
+        if self.must_check_new {
+            self.dispatch_new(raft.group(), batch);
         }
         while let Some(first) = self.after.first_entry()
             && *first.key() <= raft.delivered().value()
@@ -50,9 +52,11 @@ impl LocalReads {
         }
     }
 
-    fn sort(&mut self, cluster: GroupId, batch: &mut Batch) {
-        self.has_news = false;
-        let may_begin = |(it, _): &mut _| self.is_ready || matches!(it, Deferred::After(..));
+    /// Files the new reads under their indexes, and begins the new watches if the node is ready.
+    fn dispatch_new(&mut self, cluster: GroupId, batch: &mut Batch) {
+        self.must_check_new = false;
+        let may_begin =
+            |(deferred, _): &mut _| self.is_ready || matches!(deferred, Deferred::After(..));
         for (deferred, reply) in self.new.extract_if(.., may_begin) {
             match deferred {
                 Deferred::After(position, _) if position.cluster != cluster => {
@@ -62,34 +66,40 @@ impl LocalReads {
                     )));
                 }
                 Deferred::After(position, look) => {
-                    let same = self.after.entry(position.index).or_default();
-                    same.push((look, reply));
+                    let reads = self.after.entry(position.index).or_default();
+                    reads.push((look, reply));
                 }
                 Deferred::Watch(look, watch) => {
                     self.watches.push(Reply::clone(&watch));
                     batch.push(Item::Look(look, watch));
+                    // This ends only the request to begin. The watch has a call of its own.
                     answer(&reply, ());
                 }
             }
         }
     }
 
-    /// Takes the reason for waiting that was published, and frees the calls that have ended.
+    /// Takes the published reason why the node is not ready, if any, and frees the calls that have
+    /// ended.
     pub(super) fn review(&mut self, waiting: Option<Waiting>) {
         self.is_ready = waiting.is_none();
+        // A node that is not ready may miss changes, and a silent watch would hide that.
         if let Some(waiting) = waiting {
             self.end_watches(&Error::Unavailable(waiting));
         }
+
         self.watches.retain(|watch| !watch.is_done());
         self.new.retain(|(_, reply)| !reply.is_done());
-        self.has_news = !self.new.is_empty();
-        self.after.retain(|_, same| {
-            same.retain(|(_, reply)| !reply.is_done());
-            !same.is_empty()
+        self.must_check_new = !self.new.is_empty();
+        self.after.retain(|_, reads| {
+            reads.retain(|(_, reply)| !reply.is_done());
+            !reads.is_empty()
         });
     }
 
     pub(super) fn end_watches(&mut self, error: &Error) {
-        (self.watches.drain(..)).for_each(|watch| watch.fail(error.clone()));
+        for watch in self.watches.drain(..) {
+            watch.fail(error.clone());
+        }
     }
 }

@@ -1,5 +1,9 @@
 //! Reconciles Raft's configuration with the [list of members](crate::server::roster), and completes
-//! the calls that wait for that. A cluster of bare commands has no list, and admits every node.
+//! the calls that wait for that.
+//!
+//! The list is replicated through the log, and says which nodes should be members. The leader
+//! changes the configuration one step at a time until the two agree. A cluster of bare commands,
+//! whose entries have no envelopes, has no list and admits every node.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -30,46 +34,55 @@ const BLOCKED: u8 = 2;
 
 #[derive(Default)]
 pub(super) struct Membership {
+    /// The list of members. After a restore or a recovery it is at first that of the old cluster.
     pub(super) roster: Roster,
     has_new_addresses: bool,
     /// The addresses for the first list.
     listed: BTreeMap<NodeId, String>,
-    /// Committed changes with their term, and their callers.
+    /// Committed changes that have not been carried out yet, each with its term and its call.
     awaited: Vec<(Change, Term, Reply)>,
-    /// A committed transfer, and the term in which it was asked for.
+    /// A committed leadership transfer: its target, if it names one, and the term of its entry.
     transfer: Option<(Option<NodeId>, Term)>,
     /// The term in which this node has proposed the first list.
-    begun: Term,
-    /// Changes that need a member that is not sound, and when each is proposed again.
+    first_list_term: Term,
+    /// Changes that depend on a member that is not ready, and when each is proposed again.
     postponed: Vec<(Instant, Proposal)>,
     /// The leader's last refusal to admit this node, and when it expires.
     refusal: Option<(u8, Instant)>,
     /// Incarnations that this leader has replaced, and until when their late requests are ignored.
     replaced: Vec<(Identity, Instant)>,
-    /// What was reported last, so that it is not repeated.
+    /// The blocked change that was reported last, so that the event is not repeated.
     blocked: Option<(NodeId, ChangeError)>,
     pub(super) is_removed: bool,
-    /// On a host: the leader may take this node for another incarnation, although it is heard.
+    /// On a host: whether the leader may know this node as another incarnation, although this node
+    /// hears from it.
     pub(super) is_in_doubt: bool,
 }
 
-fn seat(raft: &Machine, node: NodeId) -> Option<Seat> {
-    raft.members().find(|seat| seat.identity.node == node)
+fn find_member(raft: &Machine, node: NodeId) -> Option<Seat> {
+    raft.members().find(|member| member.identity.node == node)
 }
 
+/// The voters, of the incoming configuration if a change is in progress.
 pub(super) fn voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
-    let voters = raft.members().filter(|seat| seat.standing.is_in_incoming());
-    voters.map(|seat| seat.identity.node)
+    let voters = raft
+        .members()
+        .filter(|member| member.standing.is_in_incoming());
+    voters.map(|member| member.identity.node)
 }
 
+/// Whether no configuration change is in progress.
 pub(super) fn is_settled(raft: &Machine) -> bool {
     raft.configuration_index() <= raft.commit() && !raft.is_joint()
 }
 
-/// At the leader: the other voter with the longest log, of those that answer. Sound ones come first.
+/// At the leader: the best target for a leadership transfer among the other voters that respond.
+/// Ready voters come first, and then those with the longest log.
 pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
-    let may_lead = |node| seat(raft, node).is_some_and(|it| it.standing == Standing::Voter);
-    let voters = Env::followers(raft).filter(|(it, _)| may_lead(*it) && env.is_heard(raft, *it));
+    let may_lead =
+        |node| find_member(raft, node).is_some_and(|member| member.standing == Standing::Voter);
+    let voters =
+        Env::followers(raft).filter(|(node, _)| may_lead(*node) && env.is_heard(raft, *node));
     let best = voters.max_by_key(|(node, progress)| {
         (
             is_sound(env, raft, *node),
@@ -80,23 +93,25 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
     best.map(|(node, _)| node)
 }
 
-/// At the leader: refuses a change that would stop commands, or postpones it.
+/// At the leader: decides whether a change is safe to make now. It is refused if it depends on
+/// members that do not respond, and postponed if they respond but are not ready.
 pub(super) fn judge(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
     match envelope::change_in(payload) {
         Some((Change::Remove(id) | Change::Demote(id), ..)) => {
+            // A majority of the remaining voters must be able to commit.
             let others = || voters(raft).filter(|node| node.value() != id);
             let heard = others().filter(|node| env.is_heard(raft, *node));
             if 2 * heard.count() <= others().count() {
                 return Verdict::Refused;
             }
-            // A voter whose disk or state hangs still answers.
+            // A voter whose disk or state hangs still responds, so check its summary too.
             let own = raft.identity().node;
             let sound = others().filter(|node| *node == own || is_sound(env, raft, *node));
             if 2 * sound.count() <= others().count() {
                 return Verdict::Postponed;
             }
         }
-        // The leader takes no commands until its successor has the whole log.
+        // The leader accepts no commands until its successor has the whole log.
         Some((Change::Transfer(Some(id)), ..)) if id != raft.identity().node.value() => {
             if !env.is_heard(raft, NodeId::new(id)) {
                 return Verdict::Refused;
@@ -121,8 +136,10 @@ impl Membership {
         }
     }
 
+    /// Adopts the list from a snapshot.
     pub(super) fn replace(&mut self, roster: Roster) {
-        (self.roster, self.has_new_addresses) = (roster, true);
+        self.roster = roster;
+        self.has_new_addresses = true;
     }
 
     /// The list, if it is that of this cluster.
@@ -137,7 +154,8 @@ impl Membership {
         Roster::for_backup(raft.group(), addresses)
     }
 
-    /// Whether the initial members are not all voters yet. The list comes only after that.
+    /// Whether some initial members are not voters yet. The first list is proposed only after they
+    /// all are, so a list proves that the bootstrap has ended.
     pub(super) fn is_bootstrapping(
         &self,
         raft: &Machine,
@@ -146,17 +164,16 @@ impl Membership {
         admission.is_bootstrapping() && self.list(raft).is_none()
     }
 
+    /// The members' addresses, if they may have changed since the last call.
     pub(super) fn poll_addresses(&mut self, raft: &Machine) -> Option<BTreeMap<NodeId, String>> {
         let is_new = mem::take(&mut self.has_new_addresses);
         let members = self.list(raft).filter(|_| is_new)?.iter();
-        Some(
-            members
-                .map(|(node, it)| (node, it.address.clone()))
-                .collect(),
-        )
+        let addresses = members.map(|(node, listing)| (node, listing.address.clone()));
+        Some(addresses.collect())
     }
 
-    /// Applies a committed change. Returns its proposal if that has to be made again.
+    /// Applies a committed change to the list. `own` is its proposal, if this node made it. Returns
+    /// that proposal if it has to be made again.
     pub(super) fn apply(
         &mut self,
         env: &Env,
@@ -165,18 +182,22 @@ impl Membership {
     ) -> Option<Proposal> {
         let (change, group, verdict) = envelope::change_in(entry.payload)?;
         let Some(result) = self.roster.apply(group, verdict, &change) else {
+            // The change came before the cluster's first list, and had no effect.
             return own;
         };
         if verdict == Verdict::Postponed && result.is_ok() {
             let due = env.now.saturating_add(env.election_min.saturating_div(2));
-            let open = own.filter(|it| it.reply.enter(Phase::Queued));
+            let open = own.filter(|proposal| proposal.reply.enter(Phase::Queued));
             self.postponed.extend(open.map(|proposal| (due, proposal)));
             return None;
         }
+
         self.has_new_addresses = true;
         if let (Change::Transfer(to), Ok(())) = (&change, result) {
             self.transfer = Some((to.map(NodeId::new), entry.id.term));
         }
+
+        // The call stays open until the configuration shows the change.
         let reply = own?.reply;
         match result {
             Ok(()) if reply.enter(Phase::Recorded) => {
@@ -188,7 +209,7 @@ impl Membership {
         None
     }
 
-    /// The calls that wait for a member to become sound.
+    /// The calls that wait for a member to become ready.
     pub(super) fn postponed(&self) -> impl Iterator<Item = &Reply> {
         self.postponed.iter().map(|(_, proposal)| &proposal.reply)
     }
@@ -199,8 +220,8 @@ impl Membership {
             .filter(|_| raft.is_leader() && raft.last_delivered().term == raft.term())
     }
 
-    /// At the leader: tells the listed nodes that do not answer where to ask, because all their
-    /// seeds may have been replaced.
+    /// At the leader: tells the listed nodes that do not respond where to request admission,
+    /// because all their seed nodes may have been replaced.
     pub(super) fn invite(
         &self,
         env: &mut Env,
@@ -225,41 +246,49 @@ impl Membership {
         admission: &Admission<MEMBERS_MAX>,
     ) {
         let founders = admission.founders();
+        // A delayed request from a replaced incarnation must not evict the incarnation after it.
         self.replaced.retain(|(_, until)| env.now < *until);
         if self.replaced.iter().any(|(old, _)| *old == newcomer) {
             return;
         }
-        let (node, caught_up) = (newcomer.node, env.caught_up());
+
+        let node = newcomer.node;
+        let caught_up = env.caught_up();
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
-        let changed = match (self.current_list(raft), seat(raft, node)) {
+        let changed = match (self.current_list(raft), find_member(raft, node)) {
             _ if !env.format.has_envelopes || is_bootstrapping => {
                 admission::admit::<_, MEMBERS_MAX>(raft, env.now, newcomer, founders, caught_up)
             }
+            // The list may be incomplete. The newcomer will ask again.
             (None, _) => Ok(()),
             (Some(list), _) if list.get(node).is_none() => {
-                let (group, reason) = (raft.group(), NOT_LISTED);
+                let group = raft.group();
+                let reason = NOT_LISTED;
                 return env.send(link, node, DriverMessage::Refused { group, reason });
             }
             (Some(_), None) => raft
                 .change(env.now, &[Step::AddLearner(newcomer)])
                 .map(drop),
-            // Its directory was emptied, so the votes and acknowledgements of its last incarnation
-            // are lost.
+            // The node has lost its directory, and with it the votes and acknowledgements of its
+            // last incarnation. Remove that one; a later request adds the new one.
             (Some(_), Some(old)) if old.identity != newcomer => {
                 let until = env.now.saturating_add(admission.request_age_max());
                 let removed = raft.change(env.now, &[Step::Remove(node)]);
                 removed.map(|_| self.replaced.push((old.identity, until)))
             }
+            // The node is already a member. Promoting it is left to `reconcile`.
             (Some(_), Some(_)) => Ok(()),
         };
+
         if self.is_blocked(env, node, changed) {
-            let (group, reason) = (raft.group(), BLOCKED);
+            let group = raft.group();
+            let reason = BLOCKED;
             env.send(link, node, DriverMessage::Refused { group, reason });
         }
     }
 
-    /// Reports a refusal that is not transient.
+    /// Whether a configuration change has failed for a lasting reason. If so, reports that once.
     fn is_blocked(&mut self, env: &Env, node: NodeId, result: Result<(), ChangeError>) -> bool {
         use ReconfigureError::{NotEstablished, NotLeader, Pending, Transferring};
         let error = match result {
@@ -269,7 +298,7 @@ impl Membership {
             )) => {
                 return false;
             }
-            Err(ChangeError::Stranger(stranger)) if stranger == node => return false,
+            Err(ChangeError::Stranger(unknown)) if unknown == node => return false,
             Err(error) => error,
         };
         if self.blocked.replace((node, error)) != Some((node, error)) {
@@ -279,9 +308,10 @@ impl Membership {
         true
     }
 
+    /// Remembers for a while that the leader has refused to admit this node.
     pub(super) fn note_refusal(&mut self, env: &Env, reason: u8) {
-        let lately = env.election_max.max(clocks::Duration::from_secs(1));
-        self.refusal = Some((reason, env.now.saturating_add(lately)));
+        let lifetime = env.election_max.max(clocks::Duration::from_secs(1));
+        self.refusal = Some((reason, env.now.saturating_add(lifetime)));
     }
 
     /// Why the leader does not admit this node.
@@ -292,6 +322,8 @@ impl Membership {
         }
     }
 
+    /// Detects this node's removal, and resumes postponed changes and transfers. At the leader it
+    /// also proposes the first list, and moves the configuration towards the list.
     pub(super) fn review(
         &mut self,
         env: &Env,
@@ -305,12 +337,17 @@ impl Membership {
             // list.
             self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
         } else if admission.was_admitted() && is_settled(raft) && !raft.is_leader() {
-            let is_unlisted = self.list(raft).is_some_and(|it| it.get(me.node).is_none());
+            let is_unlisted = self
+                .list(raft)
+                .is_some_and(|list| list.get(me.node).is_none());
             self.is_removed |= is_unlisted || !env.format.has_envelopes;
         }
+
         for (_, proposal) in self.postponed.extract_if(.., |(due, _)| *due <= env.now) {
             proposals.retry(Some(proposal));
         }
+
+        // A transfer applies only in its own term, so that a later leader does not repeat it.
         if let Some((to, term)) = self.transfer.take()
             && term == raft.term()
             && let Some(to) = to.or_else(|| successor(env, raft))
@@ -318,16 +355,20 @@ impl Membership {
             // This fails on any node but the leader. The caller observes the result.
             let _ = raft.transfer(env.now, to);
         }
+
         if !env.format.has_envelopes
             || !raft.is_established()
             || self.is_bootstrapping(raft, admission)
         {
             return;
         }
-        if self.list(raft).is_none() && mem::replace(&mut self.begun, raft.term()) != raft.term() {
+        // Propose the first list, at most once in each term. It has the current voters.
+        if self.list(raft).is_none()
+            && mem::replace(&mut self.first_list_term, raft.term()) != raft.term()
+        {
             let listing = |node: NodeId| {
-                let (address, is_voter) =
-                    (self.listed.get(&node).cloned().unwrap_or_default(), true);
+                let address = self.listed.get(&node).cloned().unwrap_or_default();
+                let is_voter = true;
                 (node.value(), Listing { address, is_voter })
             };
             let change = Change::Begin(voters(raft).map(listing).collect());
@@ -338,16 +379,19 @@ impl Membership {
         }
     }
 
-    /// Takes one step. Voters are added before others are removed, to preserve fault tolerance.
+    /// At the leader: makes one configuration change towards the list. Voters are added before
+    /// others are removed, to preserve fault tolerance.
     fn reconcile(&mut self, env: &Env, raft: &mut Machine) {
         let Some(list) = self.current_list(raft) else {
             return;
         };
+
         // A learner without the current configuration may yet apply an earlier removal, and stop.
         let caught_up = env.caught_up().max(raft.configuration_index());
         let caught_up = caught_up.max(LogIndex::new(1));
-        let step = |seat: Seat| {
-            let (node, is_voter) = (seat.identity.node, seat.standing != Standing::Learner);
+        let step = |member: Seat| {
+            let node = member.identity.node;
+            let is_voter = member.standing != Standing::Learner;
             match list.get(node).map(|listing| listing.is_voter) {
                 None => Some((node, Step::Remove(node))),
                 Some(false) if is_voter => Some((node, Step::Demote(node))),
@@ -362,9 +406,11 @@ impl Membership {
             }
         };
         let mut steps: Vec<(NodeId, Step)> = raft.members().filter_map(step).collect();
-        // A host may drop several members at once. Without the silent ones the rest have a quorum.
-        let waits = |node| env.is_hosted() && env.is_heard(raft, node);
-        steps.sort_by_key(|(node, step)| (!matches!(step, Step::Promote(_)), waits(*node)));
+
+        // A host may drop several members at once. The silent ones go first, so that the rest keep
+        // a quorum.
+        let goes_last = |node| env.is_hosted() && env.is_heard(raft, node);
+        steps.sort_by_key(|(node, step)| (!matches!(step, Step::Promote(_)), goes_last(*node)));
         for (node, step) in steps {
             let changed = raft.change(env.now, &[step]).map(drop);
             if changed.is_ok() {
@@ -373,16 +419,22 @@ impl Membership {
             }
             self.is_blocked(env, node, changed);
         }
+
+        // The time for which voters stay loyal to a silent leader is part of the configuration too.
         if raft.stickiness() != env.election_min {
             raft.set_stickiness(env.election_min);
         }
     }
 
+    /// Ends the calls whose change has been carried out, or has become impossible.
     pub(super) fn answer_callers(&mut self, raft: &Machine) {
-        let (roster, is_removed) = (&self.roster, self.is_removed);
+        let roster = &self.roster;
+        let is_removed = self.is_removed;
         self.awaited.retain(|(change, term, reply)| {
-            let standing = |id: &u64| seat(raft, NodeId::new(*id)).map(|seat| seat.standing);
+            let standing =
+                |id: &u64| find_member(raft, NodeId::new(*id)).map(|member| member.standing);
             let is_done = match change {
+                // A later change has removed the node again.
                 Change::Add(id, _) | Change::Promote(id)
                     if roster.get(NodeId::new(*id)).is_none() =>
                 {
@@ -391,12 +443,15 @@ impl Membership {
                 }
                 Change::Transfer(Some(id)) => raft.leader() == Some(NodeId::new(*id)),
                 Change::Transfer(None) => raft.term() > *term && raft.leader().is_some(),
+                // A removed node may never see the final configuration committed.
                 Change::Remove(id) if is_removed && *id == raft.identity().node.value() => true,
                 _ if !is_settled(raft) => false,
                 Change::Begin(_) | Change::Place(..) => true,
                 Change::Add(id, listing) if !listing.is_voter => standing(id).is_some(),
                 Change::Add(id, _) | Change::Promote(id) => standing(id) == Some(Standing::Voter),
-                Change::Demote(id) => standing(id).is_none_or(|it| it == Standing::Learner),
+                Change::Demote(id) => {
+                    standing(id).is_none_or(|standing| standing == Standing::Learner)
+                }
                 Change::Remove(id) => standing(id).is_none(),
             };
             if is_done {

@@ -1,5 +1,8 @@
-//! Builds a replica from its directory: reads the journal, [rebuilds](super::rebuilt) the state, and
-//! restarts the protocol. It also begins a cluster from a backup or from one survivor.
+//! Builds a replica from its directory: reads the journal, [rebuilds](super::rebuilt) the state,
+//! and restarts the protocol.
+//!
+//! It can also create a cluster, either by *restoring* a backup, or by *recovering* from the
+//! directory of one survivor of a lost cluster.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
@@ -47,15 +50,15 @@ use crate::server::storage::saver::Saver;
 use crate::server::storage::stream::{Place, Records};
 use crate::server::{Settings, Stop};
 
-/// What a start does besides resuming from the directory.
+/// How a node starts, besides resuming from its directory.
 pub(crate) enum Begin {
-    /// With an empty directory it bootstraps or joins, by its seeds.
+    /// With an empty directory, the node bootstraps or joins a cluster, depending on its seeds.
     Seeds,
-    /// With an empty directory it creates a cluster from this backup, with all of its seeds.
+    /// With an empty directory, the node and all its seeds create a cluster from this backup.
     Restore(PathBuf),
-    /// If the directory belongs to this cluster, it leaves it and creates one of its own.
+    /// If the directory belongs to this cluster, the node leaves it and creates one of its own.
     Recover(GroupId),
-    /// It has no network and only writes backups, so it may have diverged.
+    /// The node has no network and only writes backups, so it may start even if it has diverged.
     Salvage,
 }
 
@@ -71,13 +74,14 @@ pub(crate) struct Parts {
     pub(crate) format: Format,
 }
 
-/// What the journal holds.
+/// The contents of a journal that has been read.
 pub(crate) struct Found {
     pub(super) journal: Records,
     pub(super) index: Index,
     pub(super) engine: Engine,
+    /// The protocol's state after replaying the records.
     pub(super) recovered: Box<dyn Stored>,
-    /// On a host of many groups, whose handles exist before the replica is open.
+    /// Set on a host of many groups, where handles exist before the replica is open.
     pub(super) shared: Option<Arc<Shared>>,
 }
 
@@ -85,6 +89,7 @@ pub(super) fn invalid(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
+/// Explains why the protocol cannot be restarted from the journal.
 pub(super) fn unusable(error: RestoreError) -> io::Error {
     match error {
         RestoreError::ForeignRecord => invalid(
@@ -99,6 +104,7 @@ pub(super) fn unusable(error: RestoreError) -> io::Error {
 }
 
 impl Found {
+    /// Reads and replays the journal of a standalone node.
     pub(crate) fn read(engine: Engine, storage: &Storage, settings: &Settings) -> io::Result<Self> {
         let mut options = Options::new();
         // A test's small log should not take as much room as a real one.
@@ -108,16 +114,23 @@ impl Found {
         options.reserve_bytes = options.reserve_bytes.min(options.segment_bytes);
         let mut journal = Journal::new(storage.clone(), options);
         prepare_journal(&mut journal)?;
+
         let mut recovered = (engine.open)(vec![0; settings.window()]).map_err(unusable)?;
-        let (mut index, mut replayed, mut last) = (Index::default(), Ok(()), None);
+        let mut index = Index::default();
+        let mut replayed = Ok(());
+        let mut last = None;
         journal.recover(|position, record| {
+            // The records of one batch share a position, and are numbered within it.
             let number = last
                 .filter(|(at, _)| *at == position)
-                .map_or(0, |(_, it)| it + 1);
+                .map_or(0, |(_, previous)| previous + 1);
             last = Some((position, number));
+
+            // The callback cannot fail, so keep the first error and skip the remaining records.
             replayed = replayed.and_then(|()| recovered.replay(record.bytes));
             if let (Ok(()), Some(decoded)) = (replayed, (engine.decode)(record.bytes)) {
                 let len = record.bytes.len();
+                // The overhead of a batch is counted with its first record.
                 let bytes = if number == 0 {
                     stored_bytes(len)
                 } else {
@@ -127,6 +140,7 @@ impl Found {
             }
         })?;
         replayed.map_err(unusable)?;
+
         Ok(Found {
             journal: Records::Own(Box::new(journal)),
             index,
@@ -140,6 +154,7 @@ impl Found {
         self.recovered.records()
     }
 
+    /// Whether the journal holds no log, as in a new directory.
     pub(crate) fn is_blank(&self) -> bool {
         self.index.cuts().next().is_none()
     }
@@ -154,13 +169,16 @@ impl Found {
     }
 
     pub(crate) fn close(self) -> io::Result<()> {
-        Ok((self.journal.into_own()).map_or(Ok(()), |mut it| it.close())?)
+        if let Some(mut journal) = self.journal.into_own() {
+            journal.close()?;
+        }
+        Ok(())
     }
 }
 
 impl Replica {
-    /// `seed` differs at every start. The replica's clock begins at zero. A new cluster's first
-    /// record is durable when this returns.
+    /// Builds a replica, whose clock begins at zero. `seed` must differ at every start. A new
+    /// cluster's first record is durable when this returns.
     pub(crate) fn open(
         parts: Parts,
         storage: &Storage,
@@ -173,7 +191,10 @@ impl Replica {
     }
 
     fn build(parts: Parts, storage: &Storage, found: Found, seed: u64) -> io::Result<Self> {
-        let (settings, format, now) = (parts.settings, parts.format, Instant::ZERO);
+        let settings = parts.settings;
+        let format = parts.format;
+        let now = Instant::ZERO;
+
         let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
         config = config.commands_version(format.version.min(settings.version_held));
         let is_hosted = found.shared.is_some();
@@ -186,6 +207,7 @@ impl Replica {
         let config = config
             .build()
             .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
+
         let mut state = Rebuilt {
             app: parts.app,
             format,
@@ -197,7 +219,10 @@ impl Replica {
         let is_new = found.is_new_cluster(&parts.begin, storage)?;
         let own_files = (!is_hosted).then(|| storage.clone());
         let mut origin = Origin::load(own_files, found.stored(), parts.listed)?;
+
         let mut divergence = Divergence::new(state.storage.clone());
+        // A diverged node must not rejoin its cluster, but its data may still be recovered or
+        // salvaged.
         if !(is_new || origin.is_recovering() || matches!(parts.begin, Begin::Salvage)) {
             divergence.check_start()?;
         }
@@ -205,15 +230,20 @@ impl Replica {
         if let (Begin::Restore(path), false) = (&parts.begin, is_new) {
             origin.check_backup(path, format)?;
         }
+
+        // Rebuild the state up to the start of the log window.
         remove_leftovers(&mut state.storage);
         if !found.is_blank() {
             let applied = state.load(&found.index)?;
             state.replay(&found, applied)?;
         }
-        let (is_blank, base) = (found.is_blank(), found.records().snapshot().last.index);
+
+        let is_blank = found.is_blank();
+        let base = found.records().snapshot().last.index;
         let recovered = found.recovered;
         let machine = match &parts.begin {
-            // The first member sends the others the state, as it would to any newcomer.
+            // Only the first seed imports the backup, and sends the others the state as it would to
+            // any newcomer. They read their copies just to identify them.
             Begin::Restore(path) if is_new && seeds.first() != Some(&parts.id) => {
                 let file = backup::read(path, format, |_| Ok(()));
                 origin.note_backup(Some(file.map_err(|error| backup::within(path, &error))?))?;
@@ -231,8 +261,9 @@ impl Replica {
                     state.app.bind(raft.group())?;
                     Machine::Member(raft)
                 } else {
-                    // It may only have lost its disk. So it stays blank, as in a bootstrap, and
-                    // the snapshot counts once a record names it.
+                    // The node may only have lost its disk while its cluster still runs. So it
+                    // stays blank, as in a bootstrap, and the snapshot counts once a record names
+                    // it.
                     state.snapshot = None;
                     origin.prepared = Some(raft);
                     let spare = (found.engine.open)(vec![0; settings.window()]);
@@ -252,16 +283,22 @@ impl Replica {
             }
             _ => Machine::Member(state.resume(config, recovered, seed)?),
         };
+
+        // A state on disk must not be ahead of the log. A prepared restore is exempt, because it
+        // has no log yet.
         let contained = state.app.applied_index().map(LogIndex::new);
-        let (applied, last) = machine
-            .raft()
-            .map_or_else(Default::default, |it| (it.delivered(), it.last().index));
-        if let Some(contained) = contained.filter(|it| *it > last && origin.prepared.is_none()) {
+        let (applied, last) = machine.raft().map_or_else(Default::default, |raft| {
+            (raft.delivered(), raft.last().index)
+        });
+        if let Some(contained) =
+            contained.filter(|index| *index > last && origin.prepared.is_none())
+        {
             return Err(invalid(format!(
                 "the state has applied index {contained}, and the log ends at {last}, so they do not \
                  belong together; put the right directory back, or {REJOIN}"
             )));
         }
+
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)
             .with_election_timeout(settings.election_timeout_min.into());
         if let Some(raft) = machine.raft() {
@@ -269,7 +306,9 @@ impl Replica {
             // Not every journal names its cluster before the protocol is restarted.
             origin.check_owner(&*state.app)?;
         }
-        let (files, quota) = (&state.storage, Quota::new(&settings, &*state.app)?);
+
+        let files = &state.storage;
+        let quota = Quota::new(&settings, &*state.app)?;
         divergence.contained = contained;
         let mut verifier = Verifier::new(divergence);
         verifier.replayed = last;
@@ -321,6 +360,9 @@ impl Replica {
             closing: None,
             origin,
         };
+
+        // Write a new cluster's first record now, by running its jobs on this thread. On a host,
+        // only the shared journal's task can write it.
         if let Some(raft) = replica.machine.raft_mut().filter(|_| is_new && !is_hosted) {
             replica.store.start(&mut replica.env, raft);
             while let Some(mut job) = replica.poll_job() {
@@ -328,6 +370,7 @@ impl Replica {
                 replica.handle_mail(now, Mail::Done(job))?;
             }
         }
+
         replica.finish_origin()?;
         replica.store.enforce_quota(&replica.env);
         replica.publish();

@@ -1,70 +1,75 @@
-//! The file `origin`: how this node came into its cluster. A start trusts it over its arguments.
+//! The file `origin`, which records how this node came into its cluster. A start trusts it over its
+//! arguments.
 //!
-//! It is stored before the first record of that cluster, and counts only if the journal names the
-//! same cluster. Directories of earlier releases have none, and those releases ignore it.
+//! The file is stored before the first journal record of that cluster, and counts only if the
+//! journal names the same cluster. Directories of earlier releases have none, and those releases
+//! ignore it.
 //!
 //! A node that restores a backup may only have lost its disk, while its cluster still runs. The
-//! backup does not tell: the file may have been written by that cluster since. So the node listens
-//! before it serves, and stops if any running cluster knows it. With a list of members it need not
-//! stop: it creates the cluster only if all of them are empty, and otherwise rejoins.
+//! backup cannot show that, because the running cluster may have written the file since its
+//! restore. So the node *listens* before it serves, and stops if any running cluster knows it. A
+//! node that was given a list of members need not stop: it creates the cluster only if all of them
+//! are empty, and otherwise rejoins.
+
+mod transitions;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use clocks::{Duration, Instant};
 use node_io::peer::{History, Lineage, Predecessor};
 use node_io::{ClusterId, Directory as _, file};
 use quorum::NodeId;
-use raft_core::{EntryId, GroupId, LogIndex, Snapshot};
+use raft_core::{EntryId, GroupId, Snapshot};
 use serde::{Deserialize, Serialize};
 
+use super::backup;
 use super::open::Begin;
-use super::{Replica, backup};
-use crate::admission::{self, Admission};
+use crate::admission::Admission;
 use crate::data::REJOIN;
 use crate::disk::low_half;
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
 use crate::protocol::Replay;
-use crate::server::applier::{App, Format, Item};
+use crate::server::Machine;
+use crate::server::applier::{App, Format};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
-use crate::server::{Machine, Stop};
 use crate::state::fnv1a;
 
 const FILE: &str = "origin";
-/// Holds the id of the cluster that this directory was recovered from.
+/// The file with the id of the cluster that this directory was recovered from.
 const RECOVERED: &str = "recovered";
-/// Identifies the backup that the node was first started with.
+/// The file that identifies the backup with which the node was first started.
 const RESTORED: &str = "restored";
-/// How long a restored node listens, in multiples of the longest election timeout. In that time the
-/// members elect a leader, which finds this node silent and invites it.
-const LISTENING_TIMEOUTS: u32 = 4;
-/// The members may have the default timeouts, even if this node has shorter ones.
-const LISTENING_TIME_MIN: Duration = Duration::from_secs(4);
 
 /// The index, the size and the checksum of a backup.
 type Backup = (u64, u64, u32);
 
-/// The order of the variants is stored.
+/// How the node came into a cluster. The order of the variants is part of the stored format.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum Began {
-    /// Under an earlier release.
+    /// An earlier release has created the directory, and has recorded nothing.
     Unknown,
+    /// The node has joined an existing cluster.
     Joined,
-    /// It has created the cluster for these members and addresses, and not all of them vote yet.
+    /// The node has bootstrapped the cluster for these members and addresses, and not all of them
+    /// are voters yet.
     Founding(BTreeMap<u64, String>),
+    /// The cluster's bootstrap has ended.
     Formed,
-    /// It has restored a backup, and has not listened for members to the end.
+    /// The node has restored a backup, and has not finished listening for a running cluster.
     Restoring(Backup),
+    /// The node has restored a backup, and no running cluster has contacted it.
     Restored(Backup),
-    /// It has restored a backup, and has heard this cluster, which knows it.
+    /// The node has restored a backup, but this running cluster knows it. It must not start again.
     Superseded(u64),
+    /// The node has created the cluster from its log of a lost one.
     Recovered,
 }
 
+/// One record of the file.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Fact {
     cluster: u64,
@@ -74,23 +79,25 @@ struct Fact {
 pub(super) struct Origin {
     /// `None` on a host of many groups, whose catalog has these facts.
     storage: Option<Storage>,
-    /// The last is the current one. During a recovery the lost cluster's comes before it, until the
-    /// journal and the state have moved to the new cluster.
+    /// The contents of the file. The last fact is the current one. During a recovery the lost
+    /// cluster's comes before it, until the journal and the state have moved to the new cluster.
     facts: Vec<Fact>,
     /// The addresses in this start's list, and those of the initial members.
     pub(super) addresses: BTreeMap<NodeId, String>,
-    /// The restored cluster, while the node listens.
+    /// The protocol instance of a restored cluster, held back while the node listens.
     held: Option<Box<Machine>>,
-    /// The restored cluster, until all listed members have said that they are empty.
+    /// The protocol instance of a restored cluster, held back until all listed members have said
+    /// that they are empty.
     pub(super) prepared: Option<Box<Machine>>,
-    /// The state has the backup, but the node has joined a running cluster. No handshake has compared
-    /// their backups if the transport is custom, and a whole log must not be applied to this state.
+    /// Whether the state holds the backup, but the node has joined a running cluster. A log that
+    /// begins at index 1 must then not be applied to this state. With a custom transport, no
+    /// handshake has compared the backups.
     needs_snapshot: bool,
     /// The backup that the node was first started with.
     backup: Option<Backup>,
 }
 
-fn wrong(why: String) -> io::Error {
+fn invalid_input(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
 
@@ -98,12 +105,13 @@ fn identify(name: Snapshot) -> Backup {
     (name.last.index.value(), name.size, name.checksum)
 }
 
-/// The same in one number, which nodes compare.
+/// Hashes the identity of a backup into one number, which nodes compare.
 fn fingerprint((index, size, checksum): Backup) -> u64 {
     let words = [index, size, checksum.into()].map(u64::to_le_bytes);
     fnv1a(None, words.as_flattened())
 }
 
+/// Formats a cluster id for an error message.
 fn describe(cluster: u64) -> String {
     format!("{cluster} ({})", ClusterId::new(cluster))
 }
@@ -117,8 +125,8 @@ fn superseded(cluster: u64) -> String {
     )
 }
 
-/// Whether this start creates a cluster from a backup or from the directory. `records` are those of
-/// a journal that has any. It writes nothing.
+/// Whether this start creates a cluster, from a backup or from the directory. `records` is `None`
+/// if the journal is empty. Nothing is written.
 pub(super) fn is_new_cluster(
     begin: &Begin,
     records: Option<&dyn Replay>,
@@ -129,30 +137,38 @@ pub(super) fn is_new_cluster(
         Begin::Restore(_) => return Ok(records.is_none()),
         Begin::Recover(lost) => lost.value(),
     };
+
     let empty = "it is empty, so it cannot be recovered from; start the node with `join`";
-    let survivor = records.ok_or_else(|| wrong(empty.into()))?.survivor();
-    let is_done = file::load(storage, RECOVERED)?.is_some_and(|it| it == lost.to_le_bytes());
-    match survivor.map(|it| it.group.value()) {
+    let survivor = records
+        .ok_or_else(|| invalid_input(empty.into()))?
+        .survivor();
+    let is_done =
+        file::load(storage, RECOVERED)?.is_some_and(|stored| stored == lost.to_le_bytes());
+    match survivor.map(|survivor| survivor.group.value()) {
         Ok(group) if group == lost => Ok(true),
+        // The node was restarted with the same arguments after its recovery.
         _ if is_done => Ok(false),
-        Ok(group) => Err(wrong(format!(
+        Ok(group) => Err(invalid_input(format!(
             "it belongs to cluster {}, and not to {}",
             describe(group),
             describe(lost)
         ))),
-        Err(error) => Err(wrong(format!("it cannot be recovered from: {error}"))),
+        Err(error) => Err(invalid_input(format!(
+            "it cannot be recovered from: {error}"
+        ))),
     }
 }
 
 impl Origin {
-    /// The file of a directory without a journal is left over from an interrupted start.
+    /// Reads the file. Fails if a running cluster has superseded this node's restore.
     pub(super) fn load(
         mut storage: Option<Storage>,
         records: Option<&dyn Replay>,
         addresses: BTreeMap<NodeId, String>,
     ) -> io::Result<Self> {
-        let bytes = records.and(storage.as_mut());
-        let bytes = bytes.map_or(Ok(None), |storage| file::load(storage, FILE))?;
+        // Without a journal, the file is left over from an interrupted start, and is ignored.
+        let source = records.and(storage.as_mut());
+        let bytes = source.map_or(Ok(None), |storage| file::load(storage, FILE))?;
         let facts = bytes.map_or(Ok(Vec::new()), |bytes| postcard::from_bytes(&bytes));
         let unknown = |_| node_io::Error::damaged(FILE, 0, "it is unknown; upgrade this node");
         let mut origin = Origin {
@@ -164,15 +180,16 @@ impl Origin {
             needs_snapshot: false,
             backup: None,
         };
-        if let Some(survivor) = records.and_then(|it| it.survivor().ok()) {
+
+        if let Some(survivor) = records.and_then(|records| records.survivor().ok()) {
             origin.select(survivor.group);
         }
         origin.backup = match origin.began() {
-            Some(Began::Superseded(cluster)) => return Err(wrong(superseded(*cluster))),
+            Some(Began::Superseded(cluster)) => return Err(invalid_input(superseded(*cluster))),
             Some(Began::Restoring(backup) | Began::Restored(backup)) => Some(*backup),
             Some(Began::Joined | Began::Founding(_) | Began::Formed) => {
                 let storage = origin.storage.as_mut();
-                let bytes = storage.map_or(Ok(None), |it| file::load(it, RESTORED))?;
+                let bytes = storage.map_or(Ok(None), |storage| file::load(storage, RESTORED))?;
                 bytes.and_then(|bytes| postcard::from_bytes(&bytes).ok())
             }
             None | Some(Began::Unknown | Began::Recovered) => None,
@@ -180,10 +197,11 @@ impl Origin {
         Ok(origin)
     }
 
-    /// Forgets what is not about the cluster that the journal names.
+    /// Makes the fact about `group`, the cluster that the journal names, the current one. Later
+    /// facts are from an interrupted start, and are dropped.
     fn select(&mut self, group: GroupId) {
         let cluster = group.value();
-        match self.facts.iter().position(|it| it.cluster == cluster) {
+        match self.facts.iter().position(|fact| fact.cluster == cluster) {
             Some(position) => self.facts.truncate(position + 1),
             None => {
                 let began = Began::Unknown;
@@ -205,8 +223,9 @@ impl Origin {
         self.facts.len() > 1
     }
 
-    /// Mixes the backup into the answer "I am empty too", and out of it again. So the first member
-    /// counts no node with another backup, even on a transport without a handshake.
+    /// XORs the backup's fingerprint into the stamp of the answer "I am empty too". The sender and
+    /// the receiver both apply it, so the stamp is valid only if their backups match. So the first
+    /// member counts no node with another backup, even on a transport without a handshake.
     pub(super) fn salt<'a>(&self, message: DriverMessage<'a>) -> DriverMessage<'a> {
         match (message, self.backup) {
             (DriverMessage::BlankToo { stamp }, Some(backup)) => DriverMessage::BlankToo {
@@ -223,9 +242,10 @@ impl Origin {
 
     fn store_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let storage = self.storage.as_mut();
-        Ok(storage.map_or(Ok(()), |it| file::store(it, name, bytes))?)
+        Ok(storage.map_or(Ok(()), |storage| file::store(storage, name, bytes))?)
     }
 
+    /// Durably replaces all facts with this one.
     fn replace(&mut self, group: GroupId, began: Began) -> io::Result<()> {
         let cluster = group.value();
         self.facts = vec![Fact { cluster, began }];
@@ -236,7 +256,7 @@ impl Origin {
     pub(super) fn check_owner(&self, app: &dyn App) -> io::Result<()> {
         let owner = app.owner().filter(|_| app.applied_index() != Some(0));
         match owner.map(GroupId::value).zip(self.facts.last()) {
-            Some((owner, own)) if self.facts.iter().all(|it| it.cluster != owner) => {
+            Some((owner, own)) if self.facts.iter().all(|fact| fact.cluster != owner) => {
                 let why = format!(
                     "the state belongs to cluster {}, and this directory to cluster {}; put the \
                      right state back, or {REJOIN}",
@@ -258,10 +278,11 @@ impl Origin {
             );
             return Ok(());
         }
-        let is_same = match self
+
+        let compared = self
             .backup
-            .map(|it| (it, backup::read(path, format, |_| Ok(()))))
-        {
+            .map(|stored| (stored, backup::read(path, format, |_| Ok(()))));
+        let is_same = match compared {
             Some((stored, Ok(name))) => identify(name) == stored,
             Some((_, Err(error))) if error.kind() == ErrorKind::NotFound => {
                 tracing::warn!("there is no backup {path:?}; going on with the directory's data");
@@ -274,10 +295,15 @@ impl Origin {
             "the directory has other data; {GO_BACK}, or to keep the data, start the node with \
              `bootstrap` or `join`"
         );
-        (is_same.then_some(())).ok_or_else(|| backup::within(path, &wrong(why)))
+        if is_same {
+            Ok(())
+        } else {
+            Err(backup::within(path, &invalid_input(why)))
+        }
     }
 
-    /// Call it at each start with an empty directory.
+    /// Records which backup the node starts from, if any. Call it at each start with an empty
+    /// directory.
     pub(super) fn note_backup(&mut self, name: Option<Snapshot>) -> io::Result<()> {
         let Some(storage) = &mut self.storage else {
             return Ok(());
@@ -292,7 +318,8 @@ impl Origin {
         Ok(())
     }
 
-    /// Call it before the first record of a restored or recovered cluster.
+    /// Records which cluster this one succeeds. Call it before the first record of a restored or
+    /// recovered cluster.
     pub(super) fn note_lineage(
         &mut self,
         raft: &Machine,
@@ -309,12 +336,14 @@ impl Origin {
         Ok(lineage.store(storage)?)
     }
 
-    /// Call it before the first record of a cluster that is restored with one member.
+    /// Records a restore. Call it before the first record of a cluster that is restored with one
+    /// member.
     pub(super) fn note_restore(&mut self, raft: &Machine, name: Snapshot) -> io::Result<()> {
         self.replace(raft.group(), Began::Restoring(identify(name)))
     }
 
-    /// Call it before the first record of a recovered cluster. The survivor's log ends at `last`.
+    /// Records a recovery. Call it before the first record of the new cluster. The survivor's log
+    /// ends at `last`.
     pub(super) fn note_recovery(
         &mut self,
         raft: &Machine,
@@ -323,24 +352,35 @@ impl Origin {
         last: EntryId,
     ) -> io::Result<()> {
         let members = roster.iter().filter(|_| roster.is_of(lost));
-        let mut addresses: Vec<_> = members.map(|(_, it)| it.address.clone()).collect();
+        let mut addresses: Vec<_> = members
+            .map(|(_, listing)| listing.address.clone())
+            .collect();
         // The survivor may have moved since it was added.
-        let history = self.storage.as_mut().and_then(|it| History::load(it).ok()?);
-        addresses.extend(history.and_then(|it| it.own_address().map(String::from)));
+        let history = self
+            .storage
+            .as_mut()
+            .and_then(|storage| History::load(storage).ok()?);
+        addresses.extend(history.and_then(|history| history.own_address().map(String::from)));
         let predecessor = Predecessor {
             cluster: ClusterId::new(lost.value()),
             addresses,
             last: (last.term.value().into(), last.index.value()),
         };
+
         self.backup = None;
         self.note_lineage(raft, Some(predecessor))?;
         self.store_file(RECOVERED, &lost.value().to_le_bytes())?;
-        let (cluster, began) = (raft.group().value(), Began::Recovered);
-        self.facts.push(Fact { cluster, began });
+
+        // Keep the lost cluster's fact: after a crash, the journal or the state may still name it.
+        self.facts.push(Fact {
+            cluster: raft.group().value(),
+            began: Began::Recovered,
+        });
         self.store()
     }
 
-    /// Takes the cluster of a restarted node, and gives `admission` what is stored of it.
+    /// After a restart: selects the fact about the node's cluster, and tells `admission` how far
+    /// the bootstrap had come.
     pub(super) fn recall(
         &mut self,
         raft: &Machine,
@@ -357,8 +397,10 @@ impl Origin {
                     self.addresses.entry(node).or_insert(address);
                 }
             }
-            // A formed cluster has a list of members in its log. Without lists, it may as well
-            // have shrunk before its first command, and the guess must not become permanent.
+            // An earlier release has stored nothing, so `admission` has guessed from the log. With
+            // lists of members the guess is reliable, because a formed cluster has one in its log.
+            // Without them, the cluster may as well have shrunk before its first command, and the
+            // guess must not become permanent.
             Some(Began::Unknown) if is_bootstrapping && format.has_envelopes => {
                 let founders = admission.founders().to_vec();
                 admission.resume_founding(&founders);
@@ -370,117 +412,10 @@ impl Origin {
         Ok(())
     }
 
+    /// The fact for a bootstrap in progress, with the initial members and their addresses.
     fn founding(&self, admission: &Admission<MEMBERS_MAX>) -> Began {
         let address = |node| self.addresses.get(node).cloned().unwrap_or_default();
         let founders = admission.founders().iter();
-        Began::Founding(founders.map(|it| (it.value(), address(it))).collect())
-    }
-}
-
-impl Replica {
-    /// Stores what admission has decided, before the journal gets a record that depends on it. That
-    /// happens only twice for a directory, so the event loop may block on it.
-    pub(super) fn review_origin(&mut self) -> Result<(), Stop> {
-        let has_begun = self.raft().is_some();
-        if let Some(restored) = self.origin.prepared.take_if(|_| has_begun) {
-            self.origin.needs_snapshot = !self.admission.is_founding();
-            if self.admission.is_founding() {
-                // Admission has just created an empty cluster, of which nothing is stored or sent.
-                self.machine = admission::Machine::Member(restored);
-            }
-        }
-        let has_first_entry = |raft: &Machine| raft.entry(LogIndex::new(1)).is_some();
-        if self.origin.needs_snapshot && self.raft().is_some_and(has_first_entry) {
-            let why = "the running cluster has not begun with this node's backup; to join it, start \
-                       with an empty state and without the backup";
-            return Err(Stop::State(why.into()));
-        }
-        let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
-            return match self.env.now >= self.listening_end() {
-                true => self.end_listening(),
-                false => Ok(()),
-            };
-        };
-        let began = match (origin.began(), self.admission.is_founding()) {
-            (None, true) => origin.founding(&self.admission),
-            (None, false) if !raft.is_voter() => Began::Joined,
-            (None | Some(Began::Founding(_)), false) => Began::Formed,
-            (Some(_), _) => return Ok(()),
-        };
-        if origin.began().is_none() {
-            self.applying.batch.push(Item::Bind(raft.group()));
-        }
-        origin.replace(raft.group(), began).map_err(Stop::storage)
-    }
-
-    /// Ends a start, once the journal names its cluster. Binding the state completes a recovery.
-    /// A restored node is then in no cluster, as far as others can tell, until it has listened.
-    pub(super) fn finish_origin(&mut self) -> io::Result<()> {
-        let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
-            return Ok(());
-        };
-        self.applying.bind(raft.group())?;
-        if origin.is_recovering() {
-            self.verifier.divergence.forget()?;
-            origin.facts.drain(..origin.facts.len() - 1);
-            origin.store()?;
-        }
-        if let (Some(Began::Restoring(_)), Some(_)) = (origin.began(), &origin.storage) {
-            origin.held = self.machine.take();
-        }
-        Ok(())
-    }
-
-    fn listening_end(&self) -> Instant {
-        let time = self
-            .env
-            .election_max
-            .saturating_mul(LISTENING_TIMEOUTS.into());
-        Instant::ZERO.saturating_add(time.max(LISTENING_TIME_MIN))
-    }
-
-    pub(crate) const fn is_listening(&self) -> bool {
-        self.origin.is_listening()
-    }
-
-    /// The backup from which this node, which is in no cluster yet, is to restore one.
-    pub(crate) fn restoring(&self) -> Option<u64> {
-        let backup = self.origin.backup.filter(|_| self.raft().is_none());
-        backup.map(fingerprint)
-    }
-
-    /// Takes a message that arrives while the node listens.
-    pub(super) fn overhear(&mut self, message: DriverMessage<'_>) -> Result<(), Stop> {
-        match message {
-            DriverMessage::Member { group, .. } | DriverMessage::Newcomer { group, .. } => {
-                self.note_known(group)
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// A member of this cluster knows the node.
-    pub(crate) fn note_known(&mut self, cluster: GroupId) -> Result<(), Stop> {
-        let own = self.origin.held.as_ref().map(|raft| raft.group());
-        let Some(own) = own.filter(|own| *own != cluster) else {
-            return Ok(());
-        };
-        let stored = self.origin.replace(own, Began::Superseded(cluster.value()));
-        stored.map_err(Stop::storage)?;
-        Err(Stop::Network(superseded(cluster.value())))
-    }
-
-    /// No member of a running cluster has been heard. A host whose transport has a handshake knows
-    /// that before the replica does.
-    pub(crate) fn end_listening(&mut self) -> Result<(), Stop> {
-        let origin = &mut self.origin;
-        if let Some(&Began::Restoring(backup)) = origin.began()
-            && let Some(raft) = origin.held.take()
-        {
-            let stored = origin.replace(raft.group(), Began::Restored(backup));
-            stored.map_err(Stop::storage)?;
-            self.machine = admission::Machine::Member(raft);
-        }
-        Ok(())
+        Began::Founding(founders.map(|node| (node.value(), address(node))).collect())
     }
 }

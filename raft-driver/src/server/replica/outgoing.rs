@@ -1,5 +1,7 @@
-//! How a leader serves members that need what has left its window: with entries from the journal
-//! where it has them, and else with a snapshot followed by those entries.
+//! How a leader catches up members that need entries from before its log window.
+//!
+//! If the journal still has those entries, they are read from there and *lent* to the protocol,
+//! which sends them. Otherwise the member gets a snapshot, followed by the entries after it.
 //!
 //! A transfer keeps its snapshot and the log after it while newer snapshots are made, up to the
 //! limit of [`Store::review`].
@@ -25,26 +27,29 @@ use crate::server::storage::fetcher::{Fetcher, Task};
 const CHUNK_BYTES_MAX: usize = 256 << 10;
 /// How many chunks one job reads.
 const CHUNKS_PER_READ: u64 = 8;
+/// How many bytes of old entries one job reads.
 const LOAN_BYTES_MAX: usize = 4 << 20;
 /// The log is kept for a member that has been silent for less than this.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Outgoing {
-    /// With its task while the result waits to be sent.
+    /// `None` while a job has it. It keeps its task until the result has been sent.
     fetcher: Option<Box<Fetcher>>,
-    /// At most one for each member.
+    /// The protocol's requests for old entries, at most one for each member.
     fetches: VecDeque<Fetch>,
+    /// The snapshot transfers in progress, by receiver.
     transfers: BTreeMap<NodeId, Transfer>,
-    /// Members for which a transfer is to begin.
-    wanting: BTreeSet<NodeId>,
+    /// The members for which a transfer is to begin.
+    needing_snapshot: BTreeSet<NodeId>,
     /// The term in which the transfers began.
     term: Term,
-    /// Entries up to here could not be read or sent.
+    /// Entries up to this index could not be read or sent, so a member that needs them gets a
+    /// snapshot.
     unreadable: LogIndex,
-    /// Whose chunks were read last, if the last job has read chunks.
-    turn: Option<NodeId>,
-    /// The link is shared with other groups, so each job reads only one chunk's worth.
-    pub(super) takes_turns: bool,
+    /// The member for which the last job has read snapshot chunks. `None` if it has read entries.
+    last_receiver: Option<NodeId>,
+    /// Whether the link is shared with other groups. If so, each job reads only one chunk's worth.
+    pub(super) shares_link: bool,
 }
 
 impl Outgoing {
@@ -53,41 +58,48 @@ impl Outgoing {
             fetcher: Some(Box::new(fetcher)),
             fetches: VecDeque::new(),
             transfers: BTreeMap::new(),
-            wanting: BTreeSet::new(),
+            needing_snapshot: BTreeSet::new(),
             term: Term::ZERO,
             unreadable: LogIndex::ZERO,
-            turn: None,
-            takes_turns: false,
+            last_receiver: None,
+            shares_link: false,
         }
     }
 
-    /// Frees the buffers if no job runs or waits, and says whether that is so.
+    /// Frees the buffers if no job or transfer is in progress. Returns whether that is so.
     pub(super) fn trim(&mut self) -> bool {
         let idle = self.fetcher.as_mut().filter(|_| self.transfers.is_empty());
         idle.map(|fetcher| fetcher.shrink()).is_some()
     }
 
+    /// The snapshots that are being sent.
     pub(super) fn snapshots(&self) -> impl Iterator<Item = Snapshot> {
         self.transfers.values().map(|transfer| transfer.name)
     }
 
+    /// The acknowledged and the total bytes of the snapshot that a member is being sent.
     pub(super) fn progress(&self, node: NodeId) -> Option<(u64, u64)> {
-        (self.transfers.get(&node)).map(|it| (it.acknowledged, it.name.size))
+        let transfer = self.transfers.get(&node)?;
+        Some((transfer.acknowledged, transfer.name.size))
     }
 
     pub(super) fn acknowledged_bytes(&self) -> u64 {
-        self.transfers.values().map(|it| it.acknowledged).sum()
+        self.transfers
+            .values()
+            .map(|transfer| transfer.acknowledged)
+            .sum()
     }
 
     pub(super) fn want_snapshot(&mut self, to: NodeId) {
-        self.wanting.insert(to);
+        self.needing_snapshot.insert(to);
     }
 
     pub(super) fn handle_done(&mut self, fetcher: Box<Fetcher>) {
         self.fetcher = Some(fetcher);
     }
 
-    /// Sees each frame before Raft does.
+    /// Checks whether a frame acknowledges snapshot chunks. Call it before the protocol handles the
+    /// frame.
     pub(super) fn note_frame(&mut self, env: &Env, raft: &Machine, from: NodeId, frame: &[u8]) {
         if let Some(transfer) = self.transfers.get_mut(&from)
             && let Some(stored) = raft.stored_bytes(frame, &transfer.name)
@@ -96,7 +108,7 @@ impl Outgoing {
         }
     }
 
-    /// At that time the link still carried data for this member.
+    /// Notes that the link still carried data for this member at the instant `at`.
     pub(super) fn handle_backlog(&mut self, to: NodeId, at: Instant) {
         if let Some(transfer) = self.transfers.get_mut(&to) {
             transfer.handle_backlog(at);
@@ -109,27 +121,44 @@ impl Outgoing {
         if mem::replace(&mut self.term, raft.term()) != raft.term() {
             self.transfers.clear();
         }
+
         self.transfers.retain(|to, transfer| {
-            let (index, Some(progress)) = (transfer.name.last.index, raft.progress(*to)) else {
+            let index = transfer.name.last.index;
+            let Some(progress) = raft.progress(*to) else {
                 return false;
             };
             if progress.matched >= index {
                 env.counters.snapshots_sent += 1;
-                let (to, index) = (*to, index.value());
-                env.report(Event::SnapshotSent { to, index });
+                env.report(Event::SnapshotSent {
+                    to: *to,
+                    index: index.value(),
+                });
                 return false;
             }
+
             transfer.handle_timeout(env.now, env.election_min);
+            // Until the first acknowledgement, switching to a newer snapshot loses nothing.
             let is_outdated = transfer.acknowledged == 0 && store.sendable(index.next()).is_some();
-            let is_lent = progress.catching_up != CatchingUp::Replicating;
-            is_lent && !is_outdated && index >= start && env.since(progress.contact) < SILENCE_MAX
+            let is_catching_up = progress.catching_up != CatchingUp::Replicating;
+            is_catching_up
+                && !is_outdated
+                && index >= start
+                && env.since(progress.contact) < SILENCE_MAX
         });
-        let present = Env::followers(raft).filter(|(_, it)| env.since(it.contact) < SILENCE_MAX);
-        let matched = present.map(|(_, it)| it.matched).filter(|it| *it >= start);
+
+        // Keep the log for the members that can still catch up from it, and after each snapshot
+        // that is being sent.
+        let responsive =
+            Env::followers(raft).filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
+        let matched = responsive
+            .map(|(_, progress)| progress.matched)
+            .filter(|matched| *matched >= start);
         let sent = self.snapshots().map(|name| name.last.index);
         matched.chain(sent).min().unwrap_or(LogIndex::new(u64::MAX))
     }
 
+    /// Sends the result of the last read, takes the protocol's new requests, and starts the next
+    /// read.
     pub(super) fn serve(
         &mut self,
         env: &mut Env,
@@ -137,28 +166,34 @@ impl Outgoing {
         link: &mut dyn Link,
         store: &mut Store,
     ) {
-        if let Some(mut fetcher) = self.fetcher.take_if(|it| it.task.is_some()) {
+        if let Some(mut fetcher) = self.fetcher.take_if(|fetcher| fetcher.task.is_some()) {
             self.send(env, raft, link, store, &mut fetcher);
             self.fetcher = Some(fetcher);
         }
+
         while let Some(fetch) = raft.poll_fetch() {
             let transfer = self.transfers.get(&fetch.to());
-            if transfer.is_some_and(|it| fetch.after() < it.name.last.index) {
+            // The snapshot that the member is being sent covers the start of this request.
+            if transfer.is_some_and(|transfer| fetch.after() < transfer.name.last.index) {
                 continue;
             }
-            self.fetches.retain(|it| it.to() != fetch.to());
+            self.fetches.retain(|other| other.to() != fetch.to());
             self.fetches.push_back(fetch);
         }
-        if self.fetches.is_empty() && self.transfers.is_empty() && self.wanting.is_empty() {
+        if self.fetches.is_empty() && self.transfers.is_empty() && self.needing_snapshot.is_empty()
+        {
             return;
         }
+
+        // A member whose entries are no longer available needs a snapshot instead.
         let first = store.index.start().index.max(self.unreadable);
-        let too_old = self.fetches.iter().filter(|it| it.after() < first);
-        self.wanting.extend(too_old.map(Fetch::to));
+        let too_old = self.fetches.iter().filter(|fetch| fetch.after() < first);
+        self.needing_snapshot.extend(too_old.map(Fetch::to));
         self.fetches.retain(|fetch| fetch.after() >= first);
-        for to in mem::take(&mut self.wanting) {
+        for to in mem::take(&mut self.needing_snapshot) {
             self.begin(env, raft, store, to, first);
         }
+
         if self.fetcher.is_some()
             && let Some(task) = self.next_task(link, store)
             && let Some(mut fetcher) = self.fetcher.take()
@@ -168,7 +203,9 @@ impl Outgoing {
         }
     }
 
-    /// Raft asks again with each heartbeat, so nothing is remembered if there is no snapshot yet.
+    /// Begins a transfer of a snapshot that reaches at least `first`, or asks the store to make
+    /// one. The protocol repeats its request with each heartbeat, so the member need not be
+    /// remembered meanwhile.
     fn begin(&mut self, env: &Env, raft: &Machine, store: &mut Store, to: NodeId, first: LogIndex) {
         let Some(matched) = raft
             .matched(to)
@@ -176,12 +213,16 @@ impl Outgoing {
         else {
             return;
         };
+
         let name = store.sendable(first.max(matched.next()));
-        let Some((name, cut)) = name.and_then(|it| Some((it, store.index.cut(it.last.index)?)))
+        let Some((name, cut)) =
+            name.and_then(|name| Some((name, store.index.cut(name.last.index)?)))
         else {
             store.is_wanted = true;
             return;
         };
+
+        // Each chunk's frame also carries the configuration at the snapshot.
         let room = raft.chunk_bytes_max(to, env.frame.len());
         let room = room.saturating_sub(cut.configuration.len());
         let transfer = Transfer::new(
@@ -192,25 +233,37 @@ impl Outgoing {
         self.transfers.insert(to, transfer);
     }
 
-    /// Reads of old entries alternate with snapshot transfers, and the members take turns.
+    /// Chooses the next read. Reads of old entries alternate with reads of snapshot chunks, and the
+    /// members take turns.
     fn next_task(&mut self, link: &dyn Link, store: &Store) -> Option<Task> {
-        let (chunks, loan_bytes) = match self.takes_turns {
-            true => (1, CHUNK_BYTES_MAX),
-            false => (CHUNKS_PER_READ, LOAN_BYTES_MAX),
+        let (chunks, entries_bytes) = if self.shares_link {
+            (1, CHUNK_BYTES_MAX)
+        } else {
+            (CHUNKS_PER_READ, LOAN_BYTES_MAX)
         };
+
+        // Round robin: take the first member after the last receiver, or else the first of all.
         let ready = self.transfers.iter().filter(|(to, _)| !link.is_busy(**to));
-        let ranges = ready.filter_map(|(to, it)| Some((*to, it.name, it.poll_range(chunks)?)));
-        let range = ranges.min_by_key(|(to, ..)| Some(*to) <= self.turn);
-        let loan = self.fetches.iter().position(|it| !link.is_busy(it.to()));
-        if let Some(position) = loan.filter(|_| range.is_none() || self.turn.is_some()) {
+        let ranges = ready
+            .filter_map(|(to, transfer)| Some((*to, transfer.name, transfer.poll_range(chunks)?)));
+        let range = ranges.min_by_key(|(to, ..)| Some(*to) <= self.last_receiver);
+
+        let next_fetch = self
+            .fetches
+            .iter()
+            .position(|fetch| !link.is_busy(fetch.to()));
+        if let Some(position) =
+            next_fetch.filter(|_| range.is_none() || self.last_receiver.is_some())
+        {
             let fetch = self.fetches.remove(position)?;
-            let bytes_max = loan_bytes.min(fetch.bytes_max() as usize);
-            self.turn = None;
+            let bytes_max = entries_bytes.min(fetch.bytes_max() as usize);
+            self.last_receiver = None;
             let plan = store.index.plan(fetch.after(), fetch.last(), bytes_max);
             return Some(Task::Loan(fetch, plan));
         }
+
         let (to, name, (offset, len)) = range?;
-        self.turn = Some(to);
+        self.last_receiver = Some(to);
         Some(Task::Chunks {
             to,
             name,
@@ -219,7 +272,7 @@ impl Outgoing {
         })
     }
 
-    /// Sends what a job has read, if it is still needed.
+    /// Sends the data that a job has read, if it is still needed.
     fn send(
         &mut self,
         env: &mut Env,
@@ -231,13 +284,17 @@ impl Outgoing {
         match (fetcher.task.take(), &fetcher.result) {
             (Some(Task::Loan(fetch, _)), Ok(prev)) => {
                 self.fetches
-                    .retain(|it| (it.to(), it.after()) != (fetch.to(), fetch.after()));
-                let (next, entries) = (fetch.after().next(), Entries::from_bytes(&fetcher.bytes));
+                    .retain(|other| (other.to(), other.after()) != (fetch.to(), fetch.after()));
+
+                // An entry that does not fit the member's window can reach it only in a snapshot.
+                let next = fetch.after().next();
+                let entries = Entries::from_bytes(&fetcher.bytes);
                 let first = entries.iter(next).next();
                 if first.is_some_and(|entry| env.is_too_long_for(fetch.to(), entry.payload)) {
                     self.unreadable = self.unreadable.max(next);
                     return;
                 }
+
                 match raft.lend_entries(env.now, &fetch, *prev, &fetcher.bytes, &mut env.frame) {
                     Ok(frame) => {
                         env.counters.sent_bytes += frame.len() as u64;
@@ -247,7 +304,8 @@ impl Outgoing {
                     Err(error) => self.give_up_log(env, &fetch, error.to_string()),
                 }
             }
-            // It may have been dropped meanwhile, or the record of its cut was not written yet.
+            // A failed read does not prove damage: the entries may have been dropped meanwhile, or
+            // the record of their compaction was not written yet.
             (Some(Task::Loan(fetch, plan)), Err(error)) => {
                 if fetch.after() >= store.index.start().index && plan.is_covered() {
                     self.give_up_log(env, &fetch, error.to_string());
@@ -259,14 +317,17 @@ impl Outgoing {
                 }),
                 result,
             ) => {
-                let is_meant = |it: &&mut Transfer| it.name == name && it.next == Some(offset);
-                let Some(transfer) = self.transfers.get_mut(&to).filter(is_meant) else {
+                // The transfer may have been replaced or rewound while the job ran.
+                let is_current = |transfer: &&mut Transfer| {
+                    transfer.name == name && transfer.next == Some(offset)
+                };
+                let Some(transfer) = self.transfers.get_mut(&to).filter(is_current) else {
                     return;
                 };
                 if let Err(error) = result {
                     env.counters.snapshots_failed += 1;
                     env.report(Event::StorageDamaged(error.to_string()));
-                    if let Some(kept) = store.snapshot.as_mut().filter(|it| it.name == name) {
+                    if let Some(kept) = store.snapshot.as_mut().filter(|kept| kept.name == name) {
                         kept.is_sendable = false;
                     }
                 } else if send_chunks(env, raft, link, (to, transfer), offset, &fetcher.bytes) {
@@ -278,13 +339,15 @@ impl Outgoing {
         }
     }
 
+    /// Reports damage, and stops serving the entries of this fetch, so that a snapshot is sent
+    /// instead.
     fn give_up_log(&mut self, env: &Env, fetch: &Fetch, why: String) {
         self.unreadable = self.unreadable.max(fetch.last());
         env.report(Event::StorageDamaged(why));
     }
 }
 
-/// Says whether the member still needs this snapshot.
+/// Sends `bytes`, which begin at `offset`, in chunks. Returns whether the transfer is to be kept.
 fn send_chunks(
     env: &mut Env,
     raft: &mut Machine,
@@ -293,13 +356,11 @@ fn send_chunks(
     mut offset: u64,
     mut bytes: &[u8],
 ) -> bool {
-    // A snapshot without bytes takes one chunk too.
+    // Even an empty snapshot takes one chunk, so the test for the end comes last.
     loop {
         let len = bytes.len().min(transfer.chunk_bytes);
-        let (data, configuration) = (
-            bytes.split_off(..len).unwrap_or_default(),
-            &transfer.configuration,
-        );
+        let data = bytes.split_off(..len).unwrap_or_default();
+        let configuration = &transfer.configuration;
         let Some(frame) = raft.lend_chunk(
             to,
             transfer.name,
@@ -308,10 +369,12 @@ fn send_chunks(
             data,
             &mut env.frame,
         ) else {
-            // Nothing more is read. If the member has the snapshot, the next review reports that.
+            // The protocol refuses the chunk, so read no more. If the member already has the
+            // snapshot, keep the transfer for the next review to report.
             transfer.next = None;
             return raft.matched(to) >= Some(transfer.name.last.index);
         };
+
         env.counters.sent_bytes += frame.len() as u64;
         link.send(to, frame);
         offset += len as u64;

@@ -1,11 +1,11 @@
 //! Sends Raft's frames, except to members whose link is busy.
 //!
 //! When a leader has committed all of its log, it briefly delays the new commit index, to send it
-//! with the next append. With one client that saves each follower a wake-up per command.
+//! with the next append. With one client, that saves each follower a wake-up per command.
 //!
-//! On a slow link one frame can take longer than an election timeout. So votes, heartbeats and
-//! acknowledgements overtake entries, a transfer that advances counts as contact, and the protocol
-//! is told what not to send again.
+//! On a slow link, one frame can take longer than an election timeout. So votes, heartbeats and
+//! acknowledgements overtake entries, a transfer that advances counts as a sign of life, and the
+//! protocol is told not to retransmit data that is still in flight.
 
 use std::mem;
 
@@ -37,46 +37,57 @@ impl Recent {
         self.0.push((node, now));
     }
 
+    /// Forgets all activity before `oldest`, and returns the rest.
     fn since(&mut self, oldest: Instant) -> &[(NodeId, Instant)] {
         self.0.retain(|(_, at)| *at >= oldest);
         &self.0
     }
 }
 
-/// When a leader next tells its followers what is committed.
+/// Decides which members get frames in a turn.
 #[derive(Default)]
 pub(super) struct Pacing {
+    /// The commit index at the leader's previous turn.
     commit: LogIndex,
+    /// Until when the new commit index is held back.
     pub(super) held_until: Option<Instant>,
-    /// Something other than an acknowledgement of entries has happened since the last turn.
+    /// Whether something other than an acknowledgement of entries has happened since the last turn.
+    /// If so, no frames are held back.
     pub(super) is_urgent: bool,
     /// The members that get no frame in this turn.
     skipped: Vec<NodeId>,
+    /// When a long transfer to or from each node last advanced.
     contacts: Recent,
+    /// When the link to each member last had data in flight, by congestion or by a long transfer.
     backlogs: Recent,
+    /// When the link to each member was last congested.
     congestions: Recent,
 }
 
 impl Replica {
-    /// A long transfer has advanced. Call it before the frames that arrived with it are handled.
+    /// Reports that a long transfer has advanced. Call it before handling the frames that arrived
+    /// with that report.
     pub(crate) fn handle_contact(&mut self, now: Instant, peer: NodeId, contact: Contact) {
         let Some(raft) = self.machine.raft_mut() else {
             return;
         };
         match contact {
+            // The peer is sending a long frame to this node.
             Contact::Sending => {
                 raft.handle_partial_frame(now, peer);
                 if raft.leader() == Some(peer) {
                     self.env.leader_heard = now;
                 }
             }
+            // The peer is receiving a long frame from this node.
             Contact::Receiving => self.pacing.backlogs.note(peer, now),
         }
         raft.handle_contacts(&[(peer, now)]);
         self.pacing.contacts.note(peer, now);
     }
 
-    /// A peer's process seems to have ended. Call it after the frames that arrived before.
+    /// Reports that a peer's process seems to have ended. Call it after handling the frames that
+    /// arrived before.
     pub(crate) fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
         if let Some(raft) = self.machine.raft_mut() {
             raft.handle_peer_down(now, peer);
@@ -85,10 +96,12 @@ impl Replica {
 
     /// Tells the protocol which transfers are in progress.
     fn review_links(&mut self, link: &dyn Link) {
-        let (pacing, env) = (&mut self.pacing, &self.env);
+        let pacing = &mut self.pacing;
+        let env = &self.env;
         let Some(raft) = self.machine.raft_mut() else {
             return;
         };
+
         let half = env.election_min.saturating_div(2);
         if let contacts @ [_, ..] = pacing.contacts.since(env.now.saturating_sub(half)) {
             raft.handle_contacts(contacts);
@@ -96,15 +109,23 @@ impl Replica {
         if !raft.is_leader() {
             return;
         }
+
+        // The server uses no leases. Knowing that, followers can elect a successor early if this
+        // process ends.
         raft.waive_lease();
-        for node in raft.members().map(|seat| seat.identity.node) {
+        for node in raft.members().map(|member| member.identity.node) {
             if is_congested(link, node) {
                 pacing.congestions.note(node, env.now);
                 pacing.backlogs.note(node, env.now);
             }
         }
-        // The member needs some time to store what has arrived.
-        for (node, at) in (pacing.backlogs).since(env.now.saturating_sub(env.election_max)) {
+
+        // Suppress retransmissions for a while after a backlog too, because the member needs time
+        // to store the data.
+        for (node, at) in pacing
+            .backlogs
+            .since(env.now.saturating_sub(env.election_max))
+        {
             raft.handle_backlog(*node);
             self.outgoing.handle_backlog(*node, *at);
         }
@@ -113,61 +134,82 @@ impl Replica {
     /// Chooses the members that get no frame in this turn.
     pub(super) fn pace(&mut self, link: &dyn Link) {
         self.review_links(link);
-        let (pacing, now) = (&mut self.pacing, self.env.now);
+        let pacing = &mut self.pacing;
+        let now = self.env.now;
         let is_urgent = mem::take(&mut pacing.is_urgent);
         pacing.skipped.clear();
         let Some(raft) = self.machine.raft().filter(|raft| raft.is_leader()) else {
             pacing.held_until = None;
             return;
         };
-        let (commit, last) = (raft.commit(), raft.last().index);
+
+        let commit = raft.commit();
+        let last = raft.last().index;
         let before = mem::replace(&mut pacing.commit, commit);
         if commit > before {
             pacing.held_until = Some(now.saturating_add(COMMIT_DELAY));
         }
+        // A follower that has forwarded a command needs the commit index to answer its caller, and
+        // a read needs its heartbeats at once.
         let is_awaited = self.proposals.last_forwarded > before || !self.reads.is_empty();
         let may_hold = !is_urgent && !is_awaited && last == commit;
         pacing.held_until = pacing.held_until.filter(|until| may_hold && now < *until);
-        for node in raft.members().map(|seat| seat.identity.node) {
-            let has_all = || raft.progress(node).is_some_and(|it| it.next > last);
+
+        // Only a member that has been sent all entries can wait for the commit index.
+        for node in raft.members().map(|member| member.identity.node) {
+            let has_all = || {
+                raft.progress(node)
+                    .is_some_and(|progress| progress.next > last)
+            };
             if (pacing.held_until.is_some() && has_all()) || link.is_busy(node) {
                 pacing.skipped.push(node);
             }
         }
     }
 
+    /// Sends the protocol's pending frames to all members that `pace` has not skipped.
     pub(super) fn transmit(&mut self, link: &mut dyn Link) {
         let Some(raft) = self.machine.raft_mut() else {
             return;
         };
-        let (env, skipped) = (&mut self.env, &mut self.pacing.skipped);
-        let mut has_sent_much = false;
-        // The answer to an ordinary heartbeat would bring the entries again while they are being stored.
-        for &(to, _) in (self.pacing.congestions).since(env.now.saturating_sub(env.election_min)) {
+        let env = &mut self.env;
+        let skipped = &mut self.pacing.skipped;
+        let mut has_sent_long_frame = false;
+
+        // Congested members get a special heartbeat. The response to an ordinary one would cause
+        // the entries to be sent again while they are still being stored.
+        let oldest = env.now.saturating_sub(env.election_min);
+        for &(to, _) in self.pacing.congestions.since(oldest) {
             if let Some(frame) = raft.poll_overtaking_heartbeat(to, &mut env.frame) {
                 env.counters.sent_bytes += frame.len() as u64;
                 link.send_urgent(to, frame);
             }
         }
+
         while let Some(draft) = raft.poll_outgoing(env.now, Ready::Except(skipped), &mut env.frame)
         {
             if draft.wanted().is_some() {
-                // It names a cut, which has no bytes.
+                // The protocol asks for its own snapshot, which only marks where the window was
+                // compacted and has no data. `Outgoing` sends a real one.
                 self.outgoing.want_snapshot(draft.to());
             } else if let Some(frame) = draft.fill(0, &[]) {
                 env.counters.sent_bytes += frame.bytes.len() as u64;
-                match is_congested(link, frame.to) && raft.may_overtake(frame.bytes) {
-                    true => link.send_urgent(frame.to, frame.bytes),
-                    false => link.send(frame.to, frame.bytes),
+                if is_congested(link, frame.to) && raft.may_overtake(frame.bytes) {
+                    link.send_urgent(frame.to, frame.bytes);
+                } else {
+                    link.send(frame.to, frame.bytes);
                 }
-                has_sent_much |= frame.bytes.len() > 1024;
-                if frame.bytes.len() > 1024 && link.is_busy(frame.to) {
+                let is_long = frame.bytes.len() > 1024;
+                has_sent_long_frame |= is_long;
+                if is_long && link.is_busy(frame.to) {
                     skipped.push(frame.to);
                 }
             }
         }
-        if has_sent_much {
-            // The next turn handles the protocol's timeouts before it looks at the links.
+
+        if has_sent_long_frame {
+            // Report any new backlog now, because the next turn handles the protocol's timeouts
+            // before it looks at the links.
             self.review_links(link);
         }
     }

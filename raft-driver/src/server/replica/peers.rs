@@ -1,8 +1,8 @@
 //! The status summaries that members exchange, once per election timeout and on every change.
 //!
-//! The message is `11 | postcard | unheard members, if any`, and may grow at its end. Members of
-//! commit 14c6d6c0 drop it and send none, so a member without a summary may be down or of that
-//! release.
+//! The message is `11 | postcard | unheard members, if any`, and later releases may append to it.
+//! The release at commit 14c6d6c0 drops it and sends none, so a member without a summary may be
+//! down, or may run that release.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -20,21 +20,23 @@ use crate::network::Link;
 use crate::server::Machine;
 use crate::server::prelude::*;
 
+/// The first byte of a summary.
 pub(super) const KIND: u8 = 11;
 
-/// What a member says about itself.
+/// A member's report of its own status.
 #[derive(Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
     cluster: u64,
-    /// See [`Peers::stored`].
+    /// The member's [`Peers::stored`].
     pub(super) applied: u64,
-    /// Its [`VERSION`](crate::server::StateMachine::VERSION).
+    /// The [`VERSION`](crate::server::StateMachine::VERSION) of its state machine.
     pub(super) version: u8,
     pub(super) is_ready: bool,
-    /// The longest payload that its window takes, or zero if it does not know yet.
+    /// The longest payload that its log window accepts, or zero if it does not know yet.
     payload_bytes_max: u64,
-    /// Its latest digest, and whether it is computing a later one.
+    /// The latest digest of its state.
     pub(super) digested: Digested,
+    /// Whether it is computing a later digest.
     pub(super) is_digesting: bool,
     /// The [bits](bit_of) of the members whose summaries it lacks. Commit 639d299d sends none.
     #[serde(skip)]
@@ -44,8 +46,8 @@ pub(super) struct Summary {
 #[derive(Default)]
 pub(super) struct Peers {
     /// Each member's latest summary, and when it arrived.
-    heard: BTreeMap<NodeId, (Summary, Instant)>,
-    /// The last summary of this node, and when the next one is due.
+    received: BTreeMap<NodeId, (Summary, Instant)>,
+    /// The last summary that this node has sent, and when the next one is due.
     sent: (Summary, Instant),
     /// An applied index that the journal has kept up with. Paxos applies entries before it has
     /// stored them, so the applied index alone would hide a disk that hangs.
@@ -59,7 +61,7 @@ pub(super) struct Peers {
 impl Peers {
     /// The latest summary of a member, however old it is.
     pub(super) fn latest(&self, node: NodeId) -> Option<&Summary> {
-        self.heard.get(&node).map(|(summary, _)| summary)
+        self.received.get(&node).map(|(summary, _)| summary)
     }
 }
 
@@ -69,28 +71,32 @@ impl Env {
         self.election_max.saturating_mul(2)
     }
 
-    /// The summary of a member that has sent one lately.
+    /// The latest summary of a member, if it is still current.
     pub(super) fn summary(&self, node: NodeId) -> Option<&Summary> {
-        let (summary, at) = self.peers.heard.get(&node)?;
+        let (summary, at) = self.peers.received.get(&node)?;
         (self.silence(*at) < self.summary_age_max()).then_some(summary)
     }
 
     /// Whether a member is known to lack the room for an entry with this payload.
     pub(super) fn is_too_long_for(&self, node: NodeId, payload: &[u8]) -> bool {
-        (self.summary(node))
-            .is_some_and(|it| (1..payload.len() as u64).contains(&it.payload_bytes_max))
+        // A limit of zero is unknown.
+        self.summary(node)
+            .is_some_and(|summary| (1..payload.len() as u64).contains(&summary.payload_bytes_max))
     }
 }
 
 /// The members other than this node.
 pub(super) fn others(raft: &Machine) -> impl Iterator<Item = NodeId> {
-    let nodes = raft.members().map(|seat| seat.identity.node);
+    let nodes = raft.members().map(|member| member.identity.node);
     nodes.filter(|node| *node != raft.identity().node)
 }
 
 /// A member's bit in a set of members, by the order of their ids.
 pub(super) fn bit_of(raft: &Machine, node: NodeId) -> u64 {
-    1 << raft.members().filter(|it| it.identity.node < node).count()
+    1 << raft
+        .members()
+        .filter(|member| member.identity.node < node)
+        .count()
 }
 
 impl Summary {
@@ -101,7 +107,7 @@ impl Summary {
     }
 
     fn to_bytes(self) -> Vec<u8> {
-        // A summary has no part that postcard cannot write.
+        // Cannot fail: postcard can encode every part of a summary.
         let written = match self.unheard {
             0 => postcard::to_extend(&self, vec![KIND]),
             unheard => postcard::to_extend(&(self, unheard), vec![KIND]),
@@ -111,10 +117,15 @@ impl Summary {
 }
 
 impl Replica {
+    /// Advances `Peers::stored` as far as the journal is known to have kept up.
     fn review_stored(&mut self) {
-        let (applied, writes) = (self.applying.applied, self.env.counters.journal_writes);
+        let applied = self.applying.applied;
+        let writes = self.env.counters.journal_writes;
         let peers = &mut self.env.peers;
         let (applied_before, writes_before) = mem::replace(&mut peers.reviewed, (applied, writes));
+
+        // An idle journal has kept up. A busy one that has finished a write since the last review
+        // is credited with the index of that review.
         if self.store.log.is_some() {
             peers.stored = applied;
         } else if writes > writes_before {
@@ -122,6 +133,7 @@ impl Replica {
         }
     }
 
+    /// Stores a summary, if it comes from another member of this cluster.
     pub(super) fn handle_summary(&mut self, from: NodeId, bytes: &[u8]) {
         if let (Some(raft), Some(mut summary)) = (self.raft(), Summary::read(bytes))
             && summary.cluster == raft.group().value()
@@ -134,49 +146,60 @@ impl Replica {
             {
                 summary.digested = earlier.digested;
             }
-            let before = env.peers.heard.insert(from, (summary, env.now));
-            let essence = |it: Summary| (it.digested, it.is_ready);
-            if before.is_none_or(|(it, _)| essence(it) != essence(summary)) {
+
+            // A new digest or a change of readiness is acted on at once.
+            let before = env.peers.received.insert(from, (summary, env.now));
+            let key_fields = |summary: Summary| (summary.digested, summary.is_ready);
+            if before.is_none_or(|(before, _)| key_fields(before) != key_fields(summary)) {
                 self.report.next_review = env.now;
             }
         }
     }
 
+    /// Sends this node's summary to the other members, if it has changed or is due.
     pub(super) fn send_summary(&mut self, link: &mut dyn Link) {
         self.review_stored();
         let is_ready = self.waiting().is_none();
-        let (env, Some(raft)) = (&mut self.env, self.machine.raft()) else {
+        let env = &mut self.env;
+        let Some(raft) = self.machine.raft() else {
             return;
         };
-        (env.peers.heard).retain(|node, _| others(raft).any(|other| other == *node));
+
+        env.peers
+            .received
+            .retain(|node, _| others(raft).any(|other| other == *node));
         let unheard = others(raft).filter(|node| env.summary(*node).is_none());
         let summary = Summary {
             cluster: raft.group().value(),
             applied: env.peers.stored.value(),
             version: env.format.version,
             is_ready,
-            // The protocol's limit is that of this node until it has heard of a smaller one.
+            // The protocol reports this node's own limit only until it learns of a smaller one, so
+            // keep the largest value seen.
             payload_bytes_max: (raft.payload_bytes_max() as u64)
                 .max(env.peers.sent.0.payload_bytes_max),
             digested: self.verifier.digested,
             is_digesting: self.verifier.is_digesting(),
             unheard: unheard.fold(0, |bits, node| bits | bit_of(raft, node)),
         };
+
         let (sent, due) = &mut env.peers.sent;
-        // The index changes with each command, so only a probe makes it news.
+        // The applied index changes with each command, so it counts as a change only while a probe
+        // may be waiting for it.
         if sent.applied >= env.peers.awaited.value() {
             sent.applied = summary.applied;
         }
         if mem::replace(sent, summary) == summary && (env.now < *due || raft.is_quiet()) {
             return;
         }
+
         *due = env.now.saturating_add(env.election_min);
         let bytes = summary.to_bytes();
         others(raft).for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
     }
 }
 
-/// `tests/server/verify.rs` has the bytes of a digest.
+/// Pins the wire format. `tests/server/verify.rs` does that for a summary with a digest.
 #[test]
 fn a_summary_keeps_its_bytes() {
     let mut summary = Summary {

@@ -1,9 +1,11 @@
-//! The clock of a replica on a host. It follows the host's, which [may be slowed](crate::server::host).
+//! The clock of a replica on a host. It follows the host's, which [may be
+//! slowed](crate::server::host).
 //!
-//! After a restart of several hosts, each member would wait for an election timeout, a random one
-//! would win, and it would then hand over to the first of the placement. Instead each member skips
-//! the time in which it refuses votes, which only protects leases, and a server uses none. The first
-//! member also skips its election timeout, and the clocks of the others stand still meanwhile.
+//! It also speeds up the first election. After a restart of several hosts, each member would wait
+//! for an election timeout, a random one would win, and it would then transfer leadership to the
+//! first member of the placement. Instead each member skips the time in which it refuses votes.
+//! That time only protects leases, and a server uses none. The first member also skips its election
+//! timeout, while the clocks of the others are paused.
 
 use clocks::{Duration, Instant};
 
@@ -13,7 +15,8 @@ pub(super) struct Clock {
     pub(super) began: Duration,
     /// How far the host's clock is behind real time.
     pub(super) host_lag: Duration,
-    /// It shows `own` until the host's clock shows `host`, and then runs with that.
+    /// The clock shows `own` until the host's clock reaches `host`, and from then on advances with
+    /// it.
     own: Instant,
     host: Instant,
 }
@@ -21,32 +24,41 @@ pub(super) struct Clock {
 impl Clock {
     pub(super) const fn begin(&mut self, now: Instant, host_lag: Duration) {
         self.began = now.saturating_add(host_lag).saturating_since(Instant::ZERO);
-        (self.host, self.host_lag) = (now, host_lag);
+        self.host = now;
+        self.host_lag = host_lag;
     }
 
+    /// The replica's time when the host's clock shows `now`.
     pub(super) const fn read(&self, now: Instant) -> Instant {
         self.own.saturating_add(now.saturating_since(self.host))
     }
 
-    /// The microseconds by which it is behind the replica's real age.
+    /// The microseconds by which this clock is behind the replica's real age. It is negative if the
+    /// clock has skipped ahead.
     pub(super) const fn lag(&self, now: Instant) -> i64 {
         let real = now.saturating_add(self.host_lag).saturating_sub(self.began);
-        (real.as_micros().wrapping_sub(self.read(now).as_micros())).cast_signed()
+        let shown = self.read(now);
+        real.as_micros()
+            .wrapping_sub(shown.as_micros())
+            .cast_signed()
     }
 
-    /// The host's time at which it shows `at`.
+    /// The host's time at which this clock shows `at`, or `now` if it already has.
     pub(super) fn host_at(&self, now: Instant, at: Instant) -> Instant {
-        match at > self.read(now) {
-            true => self.host.saturating_add(at.saturating_since(self.own)),
-            false => now,
+        if at > self.read(now) {
+            self.host.saturating_add(at.saturating_since(self.own))
+        } else {
+            now
         }
     }
 
-    /// Goes forward to this age, and stands still there for the `pause`.
+    /// Jumps forward to `age`, and stays there for `pause`. It does nothing if the clock has
+    /// already reached `age`.
     pub(super) fn skip(&mut self, now: Instant, age: Duration, pause: Duration) {
         let own = Instant::ZERO.saturating_add(age);
         if own > self.read(now) {
-            (self.own, self.host) = (own, now.saturating_add(pause));
+            self.own = own;
+            self.host = now.saturating_add(pause);
         }
     }
 

@@ -1,4 +1,4 @@
-//! What a host counts of a member's status.
+//! The part of a member's status that its host adds up over all groups.
 
 use node_io::health::Gauges;
 
@@ -17,11 +17,12 @@ pub(crate) struct Condition {
 impl Condition {
     pub(in crate::server::replica) fn of(status: &Status) -> Self {
         let mut health = status.health.gauges(status.id);
-        // A quiet follower hears nothing new, so it leaves the group's health to its leader.
+        // A quiescent follower gets no updates, so it leaves the group's health to its leader.
         if !status.is_leader() {
             health.can_commit = status.leader.is_some();
         }
-        // A group of one or two would always be the worst, and hide the others.
+        // A group of one or two tolerates no failure. It would always be the worst, and hide the
+        // others.
         if !status.is_leader() || status.members.len() <= 2 {
             health.failure_tolerance = None;
         }
@@ -38,9 +39,12 @@ impl Hosted {
         self.replica.report.condition
     }
 
-    /// Whether the group has to stay awake, because a quiet member repeats no summary that was lost.
-    pub(super) fn needs_news(&self) -> bool {
-        let (env, Some(raft)) = (&self.replica.env, self.raft()) else {
+    /// Whether the replica waits for a summary: for a health probe, or as the leader of a voter
+    /// that responds but is not known to be ready. The group must then stay awake, because a
+    /// quiescent member does not repeat a lost summary.
+    pub(super) fn must_stay_awake(&self) -> bool {
+        let env = &self.replica.env;
+        let Some(raft) = self.raft() else {
             return false;
         };
         let mut others = voters(raft).filter(|node| *node != raft.identity().node);

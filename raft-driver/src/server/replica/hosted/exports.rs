@@ -1,17 +1,19 @@
-//! Lets only a few groups of a host at a time make a snapshot for a member that catches up.
+//! Limits how many groups of a host make an *export* at a time: a snapshot for a member that
+//! catches up.
 //!
-//! Such a snapshot freezes a state in memory, and doubles a state on disk until a checkpoint has
-//! replaced it. When a host's disk is replaced, all groups need one at once.
+//! An export freezes a state in memory, and doubles the size of a state on disk until a checkpoint
+//! has replaced it. When a host's disk is replaced, all groups need one at once.
 
 use clocks::{Duration, Instant};
 
 use crate::server::replica::Replica;
 use crate::server::shared::CATALOG_NAME;
 
+/// The limit of active exports. The catalog's group may exceed it.
 const EXPORTS_MAX: usize = 4;
-/// An export without progress for this long gives its turn to another.
+/// An export without progress for this long no longer counts as active, so another can begin.
 const STALL_TIME: Duration = Duration::from_secs(10);
-/// The same while the state is written, which shows no progress.
+/// Replaces `STALL_TIME` while the state is being written, because that shows no progress.
 const WRITING_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// How many exports of a host are in each state.
@@ -27,30 +29,40 @@ impl Exports {
     };
 }
 
+/// The state of one group's export.
 #[derive(Default)]
 pub(super) enum Export {
     #[default]
     None,
-    /// Whether the state is being written and the bytes that members have acknowledged, and since
-    /// when that is so.
+    /// The export's progress, and when that last changed. The progress is whether the state is
+    /// being written, and the bytes that members have acknowledged.
     Active((bool, u64), Instant),
+    /// The export goes on, but does not count against the limit.
     Stalled,
 }
 
 impl Export {
+    /// Starts, stalls or ends this group's export, and tells its store whether it may make one.
     pub(super) fn review(&mut self, replica: &mut Replica, all: &mut Exports) {
-        let (store, env) = (&replica.store, &replica.env);
+        let store = &replica.store;
+        let env = &replica.env;
         let progress = (store.is_writing(), replica.outgoing.acknowledged_bytes());
-        let is_catalog =
-            || (env.shared.hosting.as_ref()).is_some_and(|it| it.group == CATALOG_NAME);
-        // Stalled exports keep their room, so each of them makes the host more patient. Otherwise a
-        // receiver that hangs would soon have doubled every state here.
-        let patience = if store.is_writing() {
+        let is_catalog = || {
+            env.shared
+                .hosting
+                .as_ref()
+                .is_some_and(|hosting| hosting.group == CATALOG_NAME)
+        };
+
+        // A stalled export still takes its space, so each one lengthens the timeout. Otherwise a
+        // receiver that hangs would soon have doubled every state on this host.
+        let timeout = if store.is_writing() {
             WRITING_TIME_MAX
         } else {
             STALL_TIME
         };
-        let patience = patience.saturating_mul((all.stalled + 1).saturating_pow(2));
+        let timeout = timeout.saturating_mul((all.stalled + 1).saturating_pow(2));
+
         match *self {
             _ if !store.is_exporting() => self.end(all),
             Export::None if store.is_wanted && (all.active < EXPORTS_MAX || is_catalog()) => {
@@ -60,7 +72,7 @@ impl Export {
             Export::Active(before, _) if before != progress => {
                 *self = Export::Active(progress, env.now)
             }
-            Export::Active(_, since) if env.since(since) > patience => {
+            Export::Active(_, since) if env.since(since) > timeout => {
                 all.active -= 1;
                 all.stalled += 1;
                 *self = Export::Stalled;

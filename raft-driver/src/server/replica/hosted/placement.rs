@@ -1,13 +1,15 @@
-//! Brings the group's members and its leadership in line with the hosts' catalog.
+//! Brings the group's members and its leadership in line with its *placement*: the hosts that the
+//! catalog assigns to it.
 //!
-//! Each placement has an *epoch*, and is carried out in two revisions of the list of members: first
-//! with the members that leave, and without them once the others have caught up. The list ignores
-//! an earlier revision, so a leader whose host has an old catalog cannot bring back a member that
-//! has deleted its replica.
+//! Each placement has an *epoch*, and is carried out in two revisions of the list of members. The
+//! *wide* revision still includes the members that leave. The *narrow* one drops them, once the
+//! others have caught up. The list ignores an earlier revision, so a leader whose host has an old
+//! catalog cannot bring back a member that has deleted its replica.
 //!
-//! Raft knows incarnations, and the catalog seats. A member may still be the incarnation of an earlier
-//! seat, which its host is about to delete. So until the group has settled, each follower sends its
-//! leader a *claim*: the byte 12, and by postcard its incarnation and its seat.
+//! Raft identifies a member by its incarnation, and the catalog by a number called its *seat*. A
+//! member may still be the incarnation of an earlier seat, which its host is about to delete. So
+//! until the group has settled, each follower sends its leader a *claim* that links the two: the
+//! byte 12, followed by its incarnation and its seat in postcard's encoding.
 
 use clocks::Instant;
 use postcard::from_bytes;
@@ -25,30 +27,35 @@ use crate::server::replica::membership::is_settled;
 use crate::server::replica::soundness::Placement;
 use crate::server::roster::Change;
 
-/// Begins a claim. Only a runner has another message of this kind.
+/// The first byte of a claim. Only the firmware `runner` uses it for another message.
 const CLAIM: u8 = 12;
 
-/// What the catalog is to learn of a group: a majority of its placement votes, the hosts of the
-/// others are down, and it has no further members.
+/// A leader's report to the catalog: a majority of the placement are voters, the hosts of the
+/// others are down, and the group has no further members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Progress {
     /// Raft's id of the group.
     pub(crate) group: u64,
-    /// All of the placement vote.
+    /// Whether all members of the placement are voters.
     pub(crate) is_settled: bool,
 }
 
+/// A replica's state in carrying out its group's placement.
 #[derive(Default)]
 pub(super) struct Steering {
+    /// This replica's seat.
     seat: u32,
+    /// The call of the latest revision that this node has proposed.
     proposal: Option<Reply>,
-    /// The list's revision, and an index from its entry on, which a member that votes has reached.
+    /// The list's revision, and an index at or after its entry. A voter counts only once its log
+    /// reaches that index.
     revision: (u64, LogIndex),
+    /// No leadership transfer begins before this instant.
     next_transfer: Instant,
     /// The seats that the other members have claimed.
     claims: Vec<(Identity, u32)>,
     next_claim: Instant,
-    /// The group has not settled, so its progress may have to be reported again.
+    /// Whether the group has not settled, so that its progress may have to be reported again.
     pub(super) is_busy: bool,
 }
 
@@ -62,18 +69,17 @@ impl Steering {
 }
 
 impl Hosted {
-    /// Says whether the frame is a claim.
+    /// Records a claim from a member. Returns whether the frame was a claim.
     pub(super) fn handle_claim(&mut self, from: NodeId, frame: &[u8]) -> bool {
         let Some((&CLAIM, rest)) = frame.split_first() else {
             return false;
         };
         if let (Some(raft), Ok((incarnation, seat))) = (self.replica.raft(), from_bytes(rest)) {
-            let is_member = |it: Identity| raft.members().any(|member| member.identity == it);
-            let (claims, sender) = (
-                &mut self.steering.claims,
-                Identity::new(from, Incarnation::new(incarnation)),
-            );
-            claims.retain(|(it, _)| *it != sender && is_member(*it));
+            let is_member =
+                |identity: Identity| raft.members().any(|member| member.identity == identity);
+            let claims = &mut self.steering.claims;
+            let sender = Identity::new(from, Incarnation::new(incarnation));
+            claims.retain(|(claimant, _)| *claimant != sender && is_member(*claimant));
             claims.extend(is_member(sender).then_some((sender, seat)));
         }
         true
@@ -81,21 +87,23 @@ impl Hosted {
 
     /// At a follower: tells the leader its seat, once in each heartbeat interval.
     fn claim(&mut self, link: &mut dyn Link) {
-        let (env, steering) = (&mut self.replica.env, &mut self.steering);
+        let env = &mut self.replica.env;
+        let steering = &mut self.steering;
         if let Some(raft) = self.replica.machine.raft()
             && let Some(leader) = raft.leader().filter(|_| env.now >= steering.next_claim)
         {
             steering.next_claim = env.now.saturating_add(env.heartbeat);
             let claim = (CLAIM, raft.identity().incarnation.value(), steering.seat);
-            // Postcard can write all numbers.
+            // Cannot fail: postcard can encode all numbers.
             link.send(leader, &postcard::to_stdvec(&claim).unwrap_or_default());
         }
     }
 
-    /// Tells the probes which members the catalog has. Only a leader gets claims, so a follower
-    /// doubts every member that has a new seat.
+    /// Tells the pending health probes which members the catalog has. Only a leader gets claims, so
+    /// a follower doubts every member that has a new seat.
     fn place_probes(&mut self, group: &Group) {
-        let (steering, replica) = (&self.steering, &mut self.replica);
+        let steering = &self.steering;
+        let replica = &mut self.replica;
         let Some(raft) = replica
             .machine
             .raft()
@@ -103,6 +111,7 @@ impl Hosted {
         else {
             return;
         };
+
         let holds_seat = |member: Identity| match group.seat(member.node.value()) {
             Some(seat) if member == raft.identity() => seat.number == steering.seat,
             Some(seat) => !seat.is_new || steering.claims.contains(&(member, seat.number)),
@@ -119,7 +128,8 @@ impl Hosted {
         }
     }
 
-    /// Takes the next step, before a turn. Returns progress that the catalog may not have yet.
+    /// Takes the next step towards the placement in `group`. Call it before a turn. Returns
+    /// progress that the catalog may not have yet.
     pub(crate) fn steer(
         &mut self,
         now: Instant,
@@ -127,19 +137,31 @@ impl Hosted {
         group: &Group,
         is_down: &dyn Fn(NodeId) -> bool,
     ) -> Result<Option<Progress>, Stop> {
-        let Some((id, leads)) = self.raft().map(|it| (it.group().value(), it.is_leader())) else {
+        let Some(raft) = self.raft() else {
             return Ok(None);
         };
+        let id = raft.group().value();
+        let leads = raft.is_leader();
         self.steering.is_busy = !group.is_settled;
         self.place_probes(group);
-        // An old directory that has got its seat back may have been replaced meanwhile.
-        let (replica, own) = (&mut self.replica, self.steering.seat);
+
+        // An old directory can get its seat back after the group has replaced its incarnation. So a
+        // follower with a new seat asks for admission while its reads do not succeed.
+        let replica = &mut self.replica;
+        let own = self.steering.seat;
         replica.membership.is_in_doubt = !leads
-            && (group.seats.iter()).any(|it| it.number == own && it.is_new)
+            && group
+                .seats
+                .iter()
+                .any(|seat| seat.number == own && seat.is_new)
             && replica.reads.is_behind(&replica.env);
-        if group.formed_as.is_some_and(|it| it != id) {
+
+        // A bootstrap node whose directory was rolled back may have created a second group. Only
+        // the group that the catalog has recorded may run.
+        if group.formed_as.is_some_and(|recorded| recorded != id) {
             return Err(Stop::Removed);
-        } else if group.is_settled {
+        }
+        if group.is_settled {
             self.steering.claims = Vec::new();
             if leads {
                 self.prepare(now);
@@ -147,13 +169,16 @@ impl Hosted {
             }
             return Ok(None);
         }
+
         // Followers stay awake too, since their leader may be deleted without notice.
         self.wake(now)?;
         if !leads {
             self.claim(link);
             return Ok(None);
         }
-        let (replica, steering) = (&mut self.replica, &mut self.steering);
+
+        let replica = &mut self.replica;
+        let steering = &mut self.steering;
         let Some(raft) = replica.machine.raft() else {
             return Ok(None);
         };
@@ -163,81 +188,104 @@ impl Hosted {
         if steering.revision.0 != list.revision {
             steering.revision = (list.revision, raft.delivered());
         }
-        let (me, (revision, index)) = (raft.identity().node, steering.revision);
+        let me = raft.identity().node;
+        let (revision, index) = steering.revision;
+
+        // A seat counts if its host's member is a voter, has claimed this very seat, and has the
+        // current revision in its log.
         let votes = |seat: &Seat| {
             let node = NodeId::new(seat.host);
-            let is_seated = |it: raft_core::Seat| match node == me {
-                true => steering.seat == seat.number,
-                false => {
-                    steering.claims.contains(&(it.identity, seat.number))
+            let holds_seat = |member: raft_core::Seat| {
+                if node == me {
+                    steering.seat == seat.number
+                } else {
+                    steering.claims.contains(&(member.identity, seat.number))
                         && raft.matched(node) >= Some(index)
                 }
             };
-            let mut voters = raft.members().filter(|it| it.standing.is_in_incoming());
+            let mut voters = raft
+                .members()
+                .filter(|member| member.standing.is_in_incoming());
             voters
-                .find(|it| it.identity.node == node)
-                .is_some_and(is_seated)
+                .find(|member| member.identity.node == node)
+                .is_some_and(holds_seat)
         };
         let hosts: Vec<NodeId> = group.staying().collect();
         let seats = |is_leaving| {
             group
                 .seats
                 .iter()
-                .filter(move |it| it.is_leaving == is_leaving)
+                .filter(move |seat| seat.is_leaving == is_leaving)
         };
-        let (absent, is_away) = (
-            || seats(false).filter(|it| !votes(it)),
-            |it: &Seat| is_down(NodeId::new(it.host)),
-        );
+        let absent = || seats(false).filter(|seat| !votes(seat));
+        let is_host_down = |seat: &Seat| is_down(NodeId::new(seat.host));
+
+        // This is enough to go on: no change is in flight, a majority of the staying seats count,
+        // and the hosts of the rest are down.
         let is_enough =
-            is_settled(raft) && 2 * absent().count() < hosts.len() && absent().all(is_away);
-        // A member is not given up for one that is down, unless it is down too and takes the room
-        // of a better one.
+            is_settled(raft) && 2 * absent().count() < hosts.len() && absent().all(is_host_down);
+        // A leaving member is not dropped in favour of a new one that is down, unless it is down
+        // too and takes the room of a better one.
         let may_narrow = is_enough
-            && (absent().all(|it| !it.is_new) || (group.is_full() && seats(true).all(is_away)));
-        let (wide, narrow) = (2 * group.epoch, 2 * group.epoch + 1);
+            && (absent().all(|seat| !seat.is_new)
+                || (group.is_full() && seats(true).all(is_host_down)));
+
+        let wide = 2 * group.epoch;
+        let narrow = wide + 1;
         let (revision, hosts) = match revision {
             _ if revision < wide && group.is_moving() => (wide, group.hosts().collect()),
+            // No member leaves, so the wide revision is not needed.
             _ if revision < wide => (narrow, hosts),
             _ if revision == wide && may_narrow && hosts.contains(&me) => (narrow, hosts),
+            // This leader is leaving. Its successor proposes the narrow revision.
             _ if revision == wide && may_narrow => {
                 self.balance(group, is_down)?;
                 return Ok(None);
             }
             _ => {
                 let is_narrow = revision == narrow
-                    && raft.members().all(|it| hosts.contains(&it.identity.node));
+                    && raft
+                        .members()
+                        .all(|member| hosts.contains(&member.identity.node));
                 return Ok((is_narrow && is_enough).then(|| Progress {
                     group: id,
                     is_settled: absent().next().is_none(),
                 }));
             }
         };
-        if steering.proposal.as_ref().is_none_or(|it| it.is_done()) {
-            let change = Change::Place(revision, hosts.iter().map(|it| it.value()).collect());
+
+        if steering
+            .proposal
+            .as_ref()
+            .is_none_or(|reply| reply.is_done())
+        {
+            let change = Change::Place(revision, hosts.iter().map(|host| host.value()).collect());
             let reply = steering.proposal.insert(Slot::<()>::new(None)).clone();
             replica.proposals.push(envelope::change(&change), reply);
         }
         Ok(None)
     }
 
-    /// Hands the leadership to the first member of the placement that is ready, and stays awake
-    /// until then.
+    /// Transfers leadership to the first member of the placement that is ready and caught up, and
+    /// keeps the group awake until then.
     fn balance(&mut self, group: &Group, is_down: &dyn Fn(NodeId) -> bool) -> Result<(), Stop> {
-        let (env, Some(raft)) = (&self.replica.env, self.replica.machine.raft_mut()) else {
+        let env = &self.replica.env;
+        let Some(raft) = self.replica.machine.raft_mut() else {
             return Ok(());
         };
+
         let me = raft.identity().node;
-        let is_able = |node: &NodeId| {
+        let can_lead = |node: &NodeId| {
             *node == me
-                || (env.summary(*node).is_some_and(|it| it.is_ready)
+                || (env.summary(*node).is_some_and(|summary| summary.is_ready)
                     && env.is_heard(raft, *node)
                     && !is_down(*node)
                     && raft.matched(*node) >= Some(raft.commit()))
         };
-        let Some(to) = group.staying().find(is_able).filter(|it| *it != me) else {
+        let Some(to) = group.staying().find(can_lead).filter(|node| *node != me) else {
             return Ok(());
         };
+
         if env.now >= self.steering.next_transfer
             && raft.is_established()
             && raft.transfer(env.now, to).is_ok()

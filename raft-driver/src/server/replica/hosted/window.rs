@@ -1,15 +1,17 @@
 //! Sizes a replica's log window within the memory budget of its host.
 //!
-//! A window begins at 8 KiB, grows on demand, and shrinks when its group is idle or memory is short.
-//! Uncommitted entries cannot leave a window, so a budget could deadlock. Two rules prevent that:
+//! A window begins at 8 KiB, grows on demand, and shrinks when its group is idle or memory is
+//! short. Uncommitted entries cannot leave a window, so a budget could deadlock. Two rules prevent
+//! that:
 //!
-//! - Only proposals wait for memory. A follower always takes what its leader has admitted, and that
-//!   counts against the proposals on its own host.
-//! - One leader at a time may exceed the budget by one command, until that is committed.
+//! - Only proposals wait for memory. A follower always accepts its leader's entries, and their
+//!   memory counts against the proposals on the follower's host.
+//! - One leader at a time may exceed the budget by one command, until that command is committed.
 //!
-//! Forwarded commands and the chunks of snapshots wait outside the windows, in an eighth of the budget
-//! on top. A queue may take as much as it leaves, so those that are stuck never take all. An empty one
-//! always takes a message, and the senders repeat what is dropped.
+//! Forwarded commands and snapshot chunks wait in queues outside the windows, which get an extra
+//! eighth of the budget. A queue may take only as much of that as it leaves free, so queues that
+//! are stuck never take all. An empty queue always accepts a message, and the senders repeat
+//! dropped ones.
 
 use std::any::Any;
 use std::mem;
@@ -23,21 +25,23 @@ use crate::server::replica::Replica;
 use crate::server::replica::env::Env;
 
 const BYTES_MIN: usize = 8 << 10;
-/// Up to this size a window also grows only to be cut less often.
+/// Up to this size, a window also grows merely to be compacted less often.
 const BUSY_BYTES_MAX: usize = 1 << 20;
-/// Covers the protocol's reserve and its two configurations.
+/// Room for the protocol's reserve and its two configurations.
 const RESERVED_BYTES: usize = 1 << 10;
+/// The queues of a host get this much even if the budget is small.
 const QUEUED_BYTES_MIN: usize = 1 << 20;
 
 /// The memory of all windows on a host, beyond the smallest size of each.
 pub(crate) struct Budget {
     pub(crate) used_bytes: usize,
-    /// What other hosts have sent, and waits for a window or for the disk.
+    /// The size of the data from other hosts that waits for room in a window or for the disk.
     pub(crate) queued_bytes: usize,
     /// The groups that make or keep a [snapshot for a member](super::exports).
     pub(super) exports: Exports,
     bytes_max: usize,
-    /// The replica that exceeds the budget, and the entry that it does so for.
+    /// The seat of the replica that may exceed the budget, and the index of the entry that it does
+    /// so for.
     borrower: Option<(u32, LogIndex)>,
 }
 
@@ -57,23 +61,28 @@ impl Budget {
     }
 }
 
+/// The size of one replica's log window, and the observations that decide it.
 pub(super) struct Window {
+    /// The number that identifies the replica on its host.
     pub(super) seat: u32,
     bytes: usize,
     bytes_max: usize,
-    /// Its part of the budget's.
+    /// This replica's share of `Budget::queued_bytes`.
     queued_bytes: usize,
-    /// The protocol knows `bytes_max`. It does not when it has just been started.
+    /// Whether the protocol has been told `bytes_max`, which the first resize does.
     is_announced: bool,
-    /// The longest input since the window was last empty, which bounds the gap in their ring.
+    /// The longest input since the window was last empty. The entries are kept in a ring buffer,
+    /// and this bounds the gap in it.
     longest: usize,
-    /// The end and the base of the log, and when each was first seen.
+    /// The last index of the log, and when it was first seen.
     last: (LogIndex, Instant),
+    /// The index before the window's first entry, and when it was first seen.
     base: (LogIndex, Instant),
 }
 
 impl Window {
-    /// A size that holds the entries of records of this length, however short each entry is.
+    /// A window size that holds the entries in records of this total length, however short each
+    /// entry is.
     pub(super) fn bytes_to_restore(records_bytes: usize) -> usize {
         (4 * records_bytes).next_power_of_two().max(BYTES_MIN)
     }
@@ -91,10 +100,12 @@ impl Window {
         }
     }
 
+    /// Charges the window to the budget.
     pub(super) const fn enter(&self, budget: &mut Budget) {
         budget.used_bytes += self.bytes - BYTES_MIN;
     }
 
+    /// Gives back all that the replica has taken from the budget.
     pub(super) fn leave(&mut self, budget: &mut Budget) {
         budget.used_bytes -= self.bytes - BYTES_MIN;
         budget.borrower.take_if(|(seat, _)| *seat == self.seat);
@@ -102,7 +113,7 @@ impl Window {
         self.bytes = BYTES_MIN;
     }
 
-    /// Follows a frame or a turn.
+    /// Updates the replica's share of the queued bytes. Call it after each frame and each turn.
     pub(super) fn count_queues(&mut self, replica: &Replica, budget: &mut Budget) {
         let bytes = replica.proposals.queued_bytes + replica.incoming.held_bytes();
         budget.queued_bytes += bytes;
@@ -118,7 +129,7 @@ impl Window {
         env.since(self.last.1) >= env.election_min
     }
 
-    /// The smallest size from `bytes` on that takes `added` bytes beside those that are `used`.
+    /// Doubles `bytes`, up to the maximum, until `added` bytes fit beside those that are `used`.
     fn size_for(&self, mut bytes: usize, used: usize, added: usize) -> usize {
         let needed = used + used.min(self.longest) + 2 * added + RESERVED_BYTES;
         // The table of offsets takes an eighth.
@@ -128,23 +139,28 @@ impl Window {
         bytes
     }
 
+    /// Moves the log into a window of this size, if it fits there.
     fn resize(&mut self, raft: &mut crate::Machine, bytes: usize, budget: &mut Budget) {
         if bytes == self.bytes && self.is_announced {
             return;
         }
         if raft.resize_window(vec![0; bytes], self.bytes_max) {
             budget.used_bytes = budget.used_bytes + bytes - self.bytes;
-            (self.bytes, self.is_announced) = (bytes, true);
+            self.bytes = bytes;
+            self.is_announced = true;
         } else {
-            // An entry is longer than was thought.
+            // The log does not fit, so `longest` was too low. Assume the worst from now on.
             self.longest = self.bytes;
         }
     }
 
-    /// Precedes a frame, which may hold entries.
+    /// Grows the window for the entries that a frame of this length may hold, regardless of the
+    /// budget. Also sets the limit of the replica's queues.
     pub(super) fn make_room(&mut self, replica: &mut Replica, len: usize, budget: &mut Budget) {
         let limit = QUEUED_BYTES_MIN.max(budget.bytes_max / 8);
+        // The limit is at least 1, so that an empty queue accepts one message.
         replica.env.queued_bytes_max = limit.saturating_sub(budget.queued_bytes).max(1);
+
         if let Some(raft) = raft_of(&mut replica.machine) {
             let added = if raft.is_leader() { 0 } else { len };
             let bytes = self.size_for(self.bytes, raft.log_bytes(), added);
@@ -153,14 +169,19 @@ impl Window {
         }
     }
 
-    /// Precedes a turn, which may propose commands.
+    /// Grows the window for the commands that wait to be proposed, or shrinks it. Call it before
+    /// each turn.
     pub(super) fn fit(&mut self, replica: &mut Replica, budget: &mut Budget) {
-        let (env, Some(raft)) = (&replica.env, raft_of(&mut replica.machine)) else {
+        let env = &replica.env;
+        let Some(raft) = raft_of(&mut replica.machine) else {
             return;
         };
-        let (used, delivered) = (raft.log_bytes(), raft.delivered());
-        let (base, last) = (raft.base().index, raft.last().index);
-        let is_cut_often = base != self.base.0 && env.since(self.base.1) < env.heartbeat;
+        let used = raft.log_bytes();
+        let delivered = raft.delivered();
+        let base = raft.base().index;
+        let last = raft.last().index;
+
+        let is_compacted_often = base != self.base.0 && env.since(self.base.1) < env.heartbeat;
         for (seen, index) in [(&mut self.base, base), (&mut self.last, last)] {
             if seen.0 != index {
                 *seen = (index, env.now);
@@ -169,35 +190,56 @@ impl Window {
         if used == 0 {
             self.longest = 0;
         }
-        let waiting = || (replica.proposals.waiting_bytes()).take_while(|_| raft.is_leader());
-        let (first, all) = (waiting().next().unwrap_or(0), waiting().sum::<usize>());
-        // The call may have ended before it was proposed, and a state that hangs delivers nothing.
-        let is_repaid = |index| raft.commit() >= index || (last < index && first == 0);
-        (budget.borrower).take_if(|(seat, index)| {
+
+        // The sizes of the waiting commands. A follower forwards them, and needs no room for them.
+        let waiting = || {
+            replica
+                .proposals
+                .waiting_bytes()
+                .take_while(|_| raft.is_leader())
+        };
+        let first_bytes = waiting().next().unwrap_or(0);
+        let all_bytes = waiting().sum::<usize>();
+
+        // The right to exceed the budget ends when the entry is committed, or when its call has
+        // ended before it was proposed. It does not wait for delivery, because a state that hangs
+        // delivers nothing.
+        let is_repaid = |index| raft.commit() >= index || (last < index && first_bytes == 0);
+        budget.borrower.take_if(|(seat, index)| {
             *seat == self.seat && (is_repaid(*index) || !raft.is_leader())
         });
-        let all = all.min(self.bytes_max / 4).max(first);
-        // Without room for one more it is cut at once, and a new member never counts as caught up.
-        let mut wanted = self.size_for(self.bytes, used, all + first);
-        if is_cut_often && self.bytes < BUSY_BYTES_MAX.min(self.bytes_max / 2) {
+
+        let all_bytes = all_bytes.min(self.bytes_max / 4).max(first_bytes);
+        // Leave room for one more command. Otherwise the window is compacted at once, and a new
+        // member never counts as caught up.
+        let mut wanted = self.size_for(self.bytes, used, all_bytes + first_bytes);
+        if is_compacted_often && self.bytes < BUSY_BYTES_MAX.min(self.bytes_max / 2) {
             wanted = wanted.max(2 * self.bytes);
         }
+
         let is_short = !budget.has_room(wanted - self.bytes);
         let mut bytes = wanted;
-        if is_short || (all == 0 && self.is_idle(env)) {
-            // What is delivered leaves the window first.
-            let needed = self.size_for(BYTES_MIN, used, first);
+        if is_short || (all_bytes == 0 && self.is_idle(env)) {
+            // Take only the room for the current entries and one command, and ask for a compaction
+            // once all entries are delivered.
+            let needed = self.size_for(BYTES_MIN, used, first_bytes);
             replica.store.is_cramped |= needed > BYTES_MIN && delivered > base && delivered == last;
             bytes = needed.min(self.bytes);
             if needed > self.bytes && budget.has_room(needed - self.bytes) {
                 bytes = needed;
-            } else if needed > self.bytes && first > 0 && base == last && budget.borrower.is_none()
+            } else if needed > self.bytes
+                && first_bytes > 0
+                && base == last
+                && budget.borrower.is_none()
             {
-                (bytes, budget.borrower) = (needed, Some((self.seat, last.next())));
+                // The window is empty, so no compaction can make room. Exceed the budget.
+                bytes = needed;
+                budget.borrower = Some((self.seat, last.next()));
             }
         }
+
         self.resize(raft, bytes, budget);
-        self.longest = self.longest.max(all);
+        self.longest = self.longest.max(all_bytes);
     }
 }
 
@@ -207,7 +249,7 @@ type Holder = crate::admission::Machine<
     { crate::member::MEMBERS_MAX },
 >;
 
-/// A host runs only Raft.
+/// Downcasts the protocol to Raft, the only one that a host runs.
 pub(super) fn raft_of(machine: &mut Holder) -> Option<&mut crate::Machine> {
     (machine.raft_mut()? as &mut dyn Any).downcast_mut()
 }

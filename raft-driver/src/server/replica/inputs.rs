@@ -1,0 +1,233 @@
+//! Passes a replica's inputs to the parts that handle them: calls from its handles, finished jobs,
+//! and frames from other nodes.
+//!
+//! Most inputs only queue work, which the next turn then does.
+
+use std::slice;
+
+use clocks::{Duration, Instant};
+use quorum::NodeId;
+use raft_core::LogIndex;
+use raft_core::error::{FrameError, HandleError};
+
+use super::closing::Closing;
+use super::soundness::Probe;
+use super::{Replica, peers};
+use crate::message::DriverMessage;
+use crate::network::Link;
+use crate::server::applier::{Item, Look, Output};
+use crate::server::call::answer;
+use crate::server::job::{Job, Work};
+use crate::server::prelude::*;
+use crate::server::shared::{Mail, Request};
+use crate::server::{Error, Machine, Stop};
+
+impl Replica {
+    /// Handles a call, a finished job or a request to shut down.
+    pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
+        self.env.now = now;
+        let real = self.env.real();
+
+        let (request, reply, timeout) = match mail {
+            Mail::Call(request, reply, timeout) => (request, reply, timeout),
+            Mail::Commands(bundle, timeout) => {
+                self.deadlines
+                    .push(real.saturating_add(timeout.into()), &bundle.calls);
+                self.proposals.push_bundle(bundle);
+                return Ok(());
+            }
+            Mail::Done(job) => return self.handle_done(job),
+            Mail::Shutdown => {
+                self.closing = Some(Closing::Draining(self.env.after_election_min()));
+                return Ok(());
+            }
+        };
+        self.deadlines
+            .push(real.saturating_add(timeout.into()), slice::from_ref(&reply));
+
+        match request {
+            Request::Command(bytes) => self.proposals.push(bytes, reply),
+            Request::AboveQuota(bytes) => self.store.quota.hold(&self.env, bytes, reply),
+            Request::Read(look) => {
+                self.env.counters.reads += 1;
+                self.pacing.is_urgent = true;
+                self.reads.push(look, reply);
+            }
+            Request::LocalRead(Look::Backup(mut backup)) => match backup.add_tail(self.raft()) {
+                Ok(()) => {
+                    let look = Look::Backup(backup);
+                    self.applying.batch.push(Item::Look(look, reply));
+                }
+                Err(why) => reply.fail(Error::Backup(format!("{:?}: {why}", backup.path))),
+            },
+            Request::LocalRead(look) => {
+                self.env.counters.reads += 1;
+                self.applying.batch.push(Item::Look(look, reply));
+            }
+            Request::Deferred(deferred) => {
+                self.env.counters.reads += 1;
+                self.applying.local.push(*deferred, reply);
+            }
+            Request::Snapshot => {
+                // Writing a large state may take longer than any timeout.
+                self.deadlines.lift(&reply);
+                let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
+                self.store.request(delivered, reply);
+            }
+            Request::Verify => {
+                self.verifier.request(reply);
+                self.report.next_review = now;
+            }
+            Request::Probe(node, small_groups) => {
+                self.probes.push(Probe::new(node, small_groups, reply));
+                self.report.next_review = now;
+            }
+            Request::Operate(operate) => {
+                self.pacing.is_urgent = true;
+                if let Some(raft) = self.machine.raft_mut() {
+                    operate(raft, now);
+                }
+                answer(&reply, ());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a finished job's worker to the part that owns it, and acts on the result.
+    fn handle_done(&mut self, job: Job) -> Result<(), Stop> {
+        if let Some(stop) = job.failure {
+            return Err(*stop);
+        }
+
+        let env = &mut self.env;
+        match (job.work, self.machine.raft_mut()) {
+            (Work::Apply(applier), raft) => {
+                self.store.quota.reported = applier.size_bytes;
+                self.store.enforce_quota(env);
+                self.deadlines.free_ended();
+                for mut output in self.applying.handle_done(applier) {
+                    match &mut output {
+                        Output::Backup(_, backup, reply) => {
+                            let current_list =
+                                || Some(self.membership.for_backup(raft.as_deref()?));
+                            backup.roster = backup.roster.take().or_else(current_list);
+                            // The state is frozen, and writing it may take longer than any timeout.
+                            self.deadlines.lift(reply);
+                        }
+                        Output::Digest(_, index) => {
+                            self.verifier.handle_frozen(*index, &mut self.deadlines);
+                        }
+                        Output::Snapshot(_) => {}
+                    }
+                    self.store.handle_frozen(output);
+                }
+            }
+            (Work::Journal(log), Some(raft)) => {
+                env.counters.journal_microseconds += Duration::from(job.took).as_micros();
+                self.store.handle_written(env, raft, log)?;
+                self.admission.note_stored();
+            }
+            (Work::Save(mut saver), _) => {
+                if let Some((index, hash)) = saver.digested.take() {
+                    self.verifier.handle_digested(env, index, hash);
+                    self.report.next_review = env.now;
+                }
+                self.store.handle_saved(env, saver);
+            }
+            (Work::Receive(receiver), Some(raft)) => {
+                self.incoming.handle_done(env, raft, receiver)?
+            }
+            (Work::Fetch(fetcher), _) => self.outgoing.handle_done(fetcher),
+            (Work::Journal(_) | Work::Receive(_), None) => {}
+        }
+        Ok(())
+    }
+
+    /// Handles a frame from another node: a protocol frame, a driver message or a summary.
+    pub(crate) fn handle_frame(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        bytes: &[u8],
+        link: &mut dyn Link,
+    ) -> Result<(), Stop> {
+        let env = &mut self.env;
+        env.now = now;
+        env.counters.received_bytes += bytes.len() as u64;
+
+        let Some(message) = DriverMessage::read(bytes) else {
+            if let Some((&peers::KIND, summary)) = bytes.split_first() {
+                self.handle_summary(from, summary);
+            }
+            return Ok(());
+        };
+
+        match (message, self.machine.raft_mut()) {
+            (message, None) if self.origin.is_listening() => {
+                self.handle_while_listening(message)?
+            }
+            (DriverMessage::Frame(frame), Some(raft)) => {
+                // If the sender lacks entries that it had acknowledged, tell it, so that it stops.
+                if let Some(acknowledged) = raft.disputed(from, frame) {
+                    env.send(link, from, acknowledged.into());
+                }
+                self.verifier.divergence.check_frame(raft, from, frame)?;
+                self.outgoing.note_frame(env, raft, from, frame);
+
+                let matched = raft.matched(from);
+                match raft.handle_frame(now, from, frame) {
+                    Ok(None) | Err(FrameError::Malformed(_)) => {}
+                    // The previous snapshot is still being restored. The leader resends the chunk.
+                    Ok(Some(piece)) if self.applying.is_restoring() => drop(piece),
+                    Ok(Some(piece)) => self.incoming.handle_piece(env, raft, piece)?,
+                    Err(FrameError::Faulted(fault)) => Err(HandleError::Faulted(fault))?,
+                }
+
+                if raft.has_amnesia() {
+                    return Err(self.verifier.divergence.explain_amnesia(raft, from));
+                }
+                if raft.leader() != Some(from) {
+                    // Only the response to an acknowledgement of entries may be delayed.
+                    self.pacing.is_urgent |= raft.matched(from) == matched;
+                } else if raft.is_voter() || !raft.is_campaign(frame) {
+                    // A pre-vote shows that its sender no longer leads, so a learner does not count
+                    // one as contact with its leader.
+                    env.leader_heard = now;
+                }
+            }
+            (DriverMessage::Acknowledged { .. }, Some(raft)) => {
+                if message.proves_loss(raft) {
+                    return Err(Stop::Amnesia);
+                }
+            }
+            (DriverMessage::Command { .. }, Some(raft)) => {
+                self.proposals
+                    .handle_command(env, raft, link, from, message);
+            }
+            (DriverMessage::Taken { number, id }, Some(raft)) => {
+                self.proposals
+                    .handle_taken(env, raft.delivered(), number, id)
+            }
+            (DriverMessage::Refused { group, reason }, Some(raft)) if group == raft.group() => {
+                self.membership.note_refusal(env, reason);
+            }
+            // All other messages belong to discovery and admission.
+            (message, _) => {
+                self.report.note_peer(now, from);
+                let origin = &self.origin;
+                let message = origin.salt(message);
+                let send = &mut |to, response: DriverMessage<'_>| {
+                    env.send(link, to, origin.salt(response))
+                };
+                let newcomer = self
+                    .admission
+                    .meet(&mut self.machine, now, from, message, send)?;
+                if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
+                    self.membership
+                        .admit(env, raft, link, newcomer, &self.admission);
+                }
+            }
+        }
+        Ok(())
+    }
+}

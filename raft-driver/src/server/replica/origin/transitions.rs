@@ -1,0 +1,143 @@
+//! Updates the origin while the replica runs: when admission has bootstrapped or joined a cluster,
+//! when a recovery completes, and when a restored node has finished listening.
+
+use std::io;
+
+use clocks::{Duration, Instant};
+use raft_core::{GroupId, LogIndex};
+
+use super::{Began, fingerprint, superseded};
+use crate::admission;
+use crate::message::DriverMessage;
+use crate::server::applier::Item;
+use crate::server::replica::Replica;
+use crate::server::{Machine, Stop};
+
+/// How long a restored node listens, in multiples of the longest election timeout. In that time the
+/// members elect a leader, which finds this node silent and invites it.
+const LISTENING_TIMEOUTS: u32 = 4;
+/// The members may have the default timeouts, even if this node has shorter ones.
+const LISTENING_TIME_MIN: Duration = Duration::from_secs(4);
+
+impl Replica {
+    /// Stores the outcome of admission, before the journal gets a record that depends on it. That
+    /// happens only twice for a directory, so the event loop may block on it.
+    pub(in crate::server::replica) fn review_origin(&mut self) -> Result<(), Stop> {
+        // Admission has either bootstrapped a cluster, which the prepared restore replaces, or
+        // joined a running one.
+        let has_begun = self.raft().is_some();
+        if let Some(restored) = self.origin.prepared.take_if(|_| has_begun) {
+            self.origin.needs_snapshot = !self.admission.is_founding();
+            if self.admission.is_founding() {
+                // Admission has just created an empty cluster, of which nothing is stored or sent.
+                self.machine = admission::Machine::Member(restored);
+            }
+        }
+
+        let has_first_entry = |raft: &Machine| raft.entry(LogIndex::new(1)).is_some();
+        if self.origin.needs_snapshot && self.raft().is_some_and(has_first_entry) {
+            let why = "the running cluster has not begun with this node's backup; to join it, start \
+                       with an empty state and without the backup";
+            return Err(Stop::State(why.into()));
+        }
+
+        let Some(raft) = self.machine.raft() else {
+            if self.env.now >= self.listening_end() {
+                return self.end_listening();
+            }
+            return Ok(());
+        };
+        let origin = &mut self.origin;
+        let began = match (origin.began(), self.admission.is_founding()) {
+            (None, true) => origin.founding(&self.admission),
+            (None, false) if !raft.is_voter() => Began::Joined,
+            (None | Some(Began::Founding(_)), false) => Began::Formed,
+            (Some(_), _) => return Ok(()),
+        };
+        // This is the node's first cluster, so the state belongs to it from now on.
+        if origin.began().is_none() {
+            self.applying.batch.push(Item::Bind(raft.group()));
+        }
+        origin.replace(raft.group(), began).map_err(Stop::storage)
+    }
+
+    /// Completes a start, once the journal names its cluster. Binding the state to that cluster
+    /// completes a recovery.
+    pub(in crate::server::replica) fn finish_origin(&mut self) -> io::Result<()> {
+        let origin = &mut self.origin;
+        let Some(raft) = self.machine.raft() else {
+            return Ok(());
+        };
+        self.applying.bind(raft.group())?;
+        if origin.is_recovering() {
+            self.verifier.divergence.forget()?;
+            origin.facts.drain(..origin.facts.len() - 1);
+            origin.store()?;
+        }
+
+        // Until a restored node has finished listening, it appears to the others to be in no
+        // cluster.
+        if let (Some(Began::Restoring(_)), Some(_)) = (origin.began(), &origin.storage) {
+            origin.held = self.machine.take();
+        }
+        Ok(())
+    }
+
+    fn listening_end(&self) -> Instant {
+        let time = self
+            .env
+            .election_max
+            .saturating_mul(LISTENING_TIMEOUTS.into());
+        Instant::ZERO.saturating_add(time.max(LISTENING_TIME_MIN))
+    }
+
+    pub(crate) const fn is_listening(&self) -> bool {
+        self.origin.is_listening()
+    }
+
+    /// The fingerprint of the backup that this node is restoring, while it is in no cluster yet.
+    pub(crate) fn restoring(&self) -> Option<u64> {
+        let backup = self.origin.backup.filter(|_| self.raft().is_none());
+        backup.map(fingerprint)
+    }
+
+    /// Handles a message that arrives while the node listens for a running cluster.
+    pub(in crate::server::replica) fn handle_while_listening(
+        &mut self,
+        message: DriverMessage<'_>,
+    ) -> Result<(), Stop> {
+        match message {
+            DriverMessage::Member { group, .. } | DriverMessage::Newcomer { group, .. } => {
+                self.note_known(group)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Notes that a member of `cluster` knows this node. If the node is listening and has restored
+    /// another cluster, it stops for good.
+    pub(crate) fn note_known(&mut self, cluster: GroupId) -> Result<(), Stop> {
+        let own = self.origin.held.as_ref().map(|raft| raft.group());
+        let Some(own) = own.filter(|own| *own != cluster) else {
+            return Ok(());
+        };
+        let stored = self.origin.replace(own, Began::Superseded(cluster.value()));
+        stored.map_err(Stop::storage)?;
+        Err(Stop::Network(superseded(cluster.value())))
+    }
+
+    /// Starts the restored cluster, because no member of a running one has been heard from. A
+    /// runtime whose transport has a handshake knows that before the replica does, and calls this
+    /// early.
+    pub(crate) fn end_listening(&mut self) -> Result<(), Stop> {
+        let origin = &mut self.origin;
+        if let Some(&Began::Restoring(backup)) = origin.began()
+            && let Some(raft) = origin.held.take()
+        {
+            let stored = origin.replace(raft.group(), Began::Restored(backup));
+            stored.map_err(Stop::storage)?;
+            self.machine = admission::Machine::Member(raft);
+        }
+        Ok(())
+    }
+}
