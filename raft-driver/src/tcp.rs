@@ -25,13 +25,13 @@ pub use options::Options;
 
 const FRAME_BYTES_MAX: usize = 1 << 16;
 
-/// Starts the initial member `id` from the directory `path`. If that is empty, the node creates the
-/// cluster together with the other initial `members`, or joins it. All of them get the same
-/// addresses, as `"host:port"`.
+/// Starts the initial member `id` from the directory `path`. If the directory is empty, the node
+/// creates the cluster together with the other initial `members`, or joins it. Give all of them the
+/// same list of addresses, each as `"host:port"`.
 ///
 /// Before the node creates a cluster, it listens for half a second (outside loopback, one second).
-/// If a running cluster knows it, its directory was wiped: it then rejoins through the other initial
-/// members, or stops with a [failure](Member::failure) if none of them has data.
+/// If a running cluster knows the node, its directory was wiped. It then rejoins through the other
+/// initial members, or stops with a [failure](Member::failure) if none of them has data.
 ///
 /// # Errors
 ///
@@ -49,7 +49,8 @@ where
     start_with(id, members, path, &Options::new().insecure())
 }
 
-/// Starts a member that joins later. It has its own `address`, and knows some `members`.
+/// Starts a node that joins an existing cluster. `address` is its own, and `members` are some of
+/// the cluster's members.
 ///
 /// # Errors
 ///
@@ -84,7 +85,9 @@ where
     S::Answer: Send + 'static,
 {
     let listed = list(members);
-    let own = listed.get(&NodeId::new(id)).and_then(|it| it.front());
+    let own = listed
+        .get(&NodeId::new(id))
+        .and_then(|addresses| addresses.front());
     let announce = own.ok_or_else(|| unlisted(id))?.clone();
     Member::start(setup(id, announce, listed, options)?, path.as_ref())
 }
@@ -106,6 +109,7 @@ where
     S::Answer: Send + 'static,
 {
     let mut listed = list(members);
+    // A node that joins must not be among its own seeds, which are the initial members.
     listed.remove(&NodeId::new(id));
     let setup = setup(id, address.to_string(), listed, options)?;
     Member::start(setup, path.as_ref())
@@ -117,6 +121,7 @@ fn list(members: &[(u64, impl ToString)]) -> Listed {
     members.iter().map(entry).collect()
 }
 
+/// The network setup of a node that its peers dial at the address `announce`.
 fn setup(id: u64, announce: String, listed: Listed, options: &Options) -> Result<Setup> {
     let id = NodeId::new(id);
     Ok(Setup {

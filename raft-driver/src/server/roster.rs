@@ -1,4 +1,5 @@
-//! The replicated list of members: who belongs to the cluster, at which address, and with a vote.
+//! The replicated list of members: which nodes belong to the cluster, at which addresses, and which
+//! of them vote.
 //!
 //! A call such as `add` is a command that changes this list, so it works at any member and survives
 //! a change of leader. The leader then brings Raft's configuration in line with the list. A node
@@ -17,37 +18,43 @@ use super::envelope::Verdict;
 use super::prelude::*;
 use crate::member::MEMBERS_MAX;
 
+/// One member's entry in the list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Listing {
     pub(super) address: String,
     pub(super) is_voter: bool,
 }
 
-/// The order of the variants is stored.
+/// A command that changes the list. Members are named by their ids. The order of the variants is
+/// part of the stored format.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Change {
     /// The first list of a cluster that was bootstrapped, restored or recovered.
     Begin(BTreeMap<u64, Listing>),
-    /// It also changes a member's address, and takes no vote away.
+    /// Adds a member. For an existing member it changes the address, and never takes the vote away.
     Add(u64, Listing),
     Promote(u64),
     Demote(u64),
     Remove(u64),
+    /// Asks for a leadership transfer, to this voter or to any other. The list stays the same.
     Transfer(Option<u64>),
-    /// On a host of many groups: these are the voters, unless a later revision has said otherwise.
+    /// On a host of many groups: a revision of the catalog, and the voters that it assigns to this
+    /// group. It has no effect unless the revision is newer than the last one applied.
     Place(u64, Vec<u64>),
 }
 
+/// The list of members. It is replicated state, so every snapshot includes it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Roster {
-    /// The cluster that it is for. A restored or recovered cluster inherits another one's list.
+    /// The cluster that the list belongs to. A restored or recovered cluster has its predecessor's
+    /// list until its own [`Change::Begin`] is applied.
     group: Option<u64>,
     members: BTreeMap<u64, Listing>,
-    /// The version of the state machine that a member needs at least. A snapshot has it after its
-    /// header, where commit 14c6d6c0 does not look.
+    /// The lowest version of the state machine that a member may run. A snapshot stores it after
+    /// the header, where commit 14c6d6c0 does not look.
     #[serde(skip)]
     pub(super) floor: u8,
-    /// That of the last [`Change::Place`], or zero. A snapshot has it after the floor.
+    /// The revision of the last [`Change::Place`], or zero. A snapshot stores it after the floor.
     #[serde(skip)]
     pub(super) revision: u64,
 }
@@ -60,8 +67,11 @@ impl Roster {
         addresses: impl Iterator<Item = (u64, &'a String)>,
     ) -> Self {
         let listing = |(id, address): (u64, &String)| {
-            let (address, is_voter) = (address.clone(), true);
-            (id, Listing { address, is_voter })
+            let listing = Listing {
+                address: address.clone(),
+                is_voter: true,
+            };
+            (id, listing)
         };
         Roster {
             group: Some(cluster.value()),
@@ -70,11 +80,16 @@ impl Roster {
         }
     }
 
-    /// The cluster of this list, for a successor whose log ends at `last`.
+    /// Describes this list's cluster as the predecessor of a new one, which takes over its log up
+    /// to `last`.
     pub(super) fn predecessor(&self, last: EntryId) -> Option<Predecessor> {
         Some(Predecessor {
             cluster: ClusterId::new(self.group?),
-            addresses: self.members.values().map(|it| it.address.clone()).collect(),
+            addresses: self
+                .members
+                .values()
+                .map(|member| member.address.clone())
+                .collect(),
             last: (last.term.value().into(), last.index.value()),
         })
     }
@@ -92,7 +107,9 @@ impl Roster {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Listing)> {
-        self.members.iter().map(|(id, it)| (NodeId::new(*id), it))
+        self.members
+            .iter()
+            .map(|(id, listing)| (NodeId::new(*id), listing))
     }
 
     /// Applies a committed change. Returns `None` if it came before the cluster's first list.
@@ -108,15 +125,24 @@ impl Roster {
         let Change::Begin(members) = change else {
             return None;
         };
-        (self.group, self.members) = (Some(group.value()), members.clone());
+        self.group = Some(group.value());
+        self.members = members.clone();
         Some(Ok(()))
     }
 
+    /// Applies a change to the cluster's own list. The result depends only on the list and on the
+    /// leader's verdict in the entry, so all members agree on it.
     fn change(&mut self, verdict: Verdict, change: &Change) -> Result<(), Refusal> {
-        let voters = self.members.values().filter(|it| it.is_voter).count();
+        let voters = self
+            .members
+            .values()
+            .filter(|member| member.is_voter)
+            .count();
         let is_full = self.members.len() >= MEMBERS_MAX;
-        let stranger = |id: &u64| Refusal::NotAMember(NodeId::new(*id));
+        let not_a_member = |id: &u64| Refusal::NotAMember(NodeId::new(*id));
+
         match change {
+            // Each new leader may propose a first list. Only the one that commits first counts.
             Change::Begin(_) => {}
             Change::Add(id, listing) => match self.members.get_mut(id) {
                 Some(known) => {
@@ -126,15 +152,18 @@ impl Roster {
                 None if is_full => return Err(Refusal::TooManyMembers),
                 None => drop(self.members.insert(*id, listing.clone())),
             },
-            Change::Promote(id) => self.members.get_mut(id).ok_or(stranger(id))?.is_voter = true,
+            Change::Promote(id) => {
+                self.members.get_mut(id).ok_or(not_a_member(id))?.is_voter = true;
+            }
             Change::Demote(id) | Change::Remove(id) => {
-                let known = self.members.get_mut(id).ok_or(stranger(id))?;
+                let known = self.members.get_mut(id).ok_or(not_a_member(id))?;
                 if known.is_voter && voters == 1 {
                     return Err(Refusal::LastVoter);
                 }
                 match verdict {
                     Verdict::Accepted => {}
                     Verdict::Refused => return Err(Refusal::NoQuorum),
+                    // Nothing changes yet. The caller's node proposes the change again later.
                     Verdict::Postponed => return Ok(()),
                 }
                 known.is_voter = false;
@@ -143,7 +172,7 @@ impl Roster {
                 }
             }
             Change::Transfer(Some(id)) => {
-                if !self.members.get(id).ok_or(stranger(id))?.is_voter {
+                if !self.members.get(id).ok_or(not_a_member(id))?.is_voter {
                     return Err(Refusal::NotAVoter(NodeId::new(*id)));
                 }
                 if verdict == Verdict::Refused {
@@ -152,10 +181,13 @@ impl Roster {
             }
             Change::Transfer(None) if voters == 1 => return Err(Refusal::LastVoter),
             Change::Transfer(None) => {}
+            // A leader with an outdated catalog must not bring a removed member back.
             Change::Place(revision, _) if *revision <= self.revision => {}
             Change::Place(revision, voters) => {
-                let (address, is_voter) = (String::new(), true);
-                let listing = Listing { address, is_voter };
+                let listing = Listing {
+                    address: String::new(),
+                    is_voter: true,
+                };
                 self.members = voters.iter().map(|id| (*id, listing.clone())).collect();
                 self.revision = *revision;
             }
@@ -170,8 +202,10 @@ mod tests {
 
     #[test]
     fn a_leader_with_an_old_catalog_brings_no_member_back() {
-        let (mut roster, group) = (Roster::default(), GroupId::new(1));
-        let (moved, old) = (Change::Place(5, vec![1, 4]), Change::Place(3, vec![1, 3]));
+        let mut roster = Roster::default();
+        let group = GroupId::new(1);
+        let moved = Change::Place(5, vec![1, 4]);
+        let old = Change::Place(3, vec![1, 3]);
         for change in [Change::Begin(BTreeMap::new()), moved, old] {
             assert_eq!(
                 roster.apply(group, Verdict::Accepted, &change),

@@ -1,7 +1,9 @@
-//! A run: consecutive entries that a [`StateMachine`] gets in one call of `apply_batch`.
+//! Applies a *run*: the consecutive entries that a [`StateMachine`] gets in one call of
+//! `apply_batch`.
 //!
-//! The clock and the idempotency keys advance with each entry as it is taken, so they do not depend
-//! on where runs end. Only the answers wait for the end, because a transaction may still fail.
+//! Members split the log into runs differently. So the cluster's clock and the idempotency keys
+//! advance with each entry as it is taken, and do not depend on where a run ends. Only the answers
+//! wait for the end of the run, because the state's transaction may still fail.
 
 use std::any::Any;
 use std::time::{Duration, Instant, SystemTime};
@@ -31,25 +33,29 @@ struct Caller<'a> {
     clocks: (u64, u64),
 }
 
+/// A decoded command that is ready to be applied.
 type Step<'a, S> = (<S as StateMachine>::Command, Context, Caller<'a>);
 
-/// What a run changes beside the state.
+/// The entries to apply, and the replicated data besides the state machine that they change.
 pub(super) struct Run<'a, 'b> {
     pub(super) entries: &'b mut Entries<'a>,
     pub(super) clock: &'b mut Clock,
     pub(super) keys: &'b mut Keys,
-    /// The state contains the commands up to here, so they are not applied again.
+    /// A state on disk already contains the commands up to this index, so they are not applied
+    /// again.
     pub(super) contained: u64,
     pub(super) cluster: Option<GroupId>,
 }
 
 impl<'a> Run<'a, '_> {
+    /// Applies one run from the front of the entries, and answers its callers.
     pub(super) fn apply<S: StateMachine>(mut self, state: &mut S) -> Result<(), Stop> {
         let Some(first) = self.step::<S>(&[])? else {
             return Ok(());
         };
-        let (index, bytes_left) = (first.1.index, self.entries.bytes_left());
-        let mut open = Open {
+        let index = first.1.index;
+        let bytes_left = self.entries.bytes_left();
+        let mut open = OpenRun {
             run: self,
             first: Some(first),
             callers: Vec::new(),
@@ -57,6 +63,9 @@ impl<'a> Run<'a, '_> {
             began: None,
             end: None,
         };
+
+        // A state without its own `apply_batch` returns no answers. Its callers have theirs
+        // already.
         let answers = Commands::pass(state, &mut open, index).map_err(Stop::State)?;
         for (caller, given) in open.callers.iter().zip(answers.into_iter().flatten()) {
             open.run.answer(caller, given);
@@ -64,8 +73,9 @@ impl<'a> Run<'a, '_> {
         open.end.unwrap_or(Ok(()))
     }
 
-    /// Goes to the next command that the state has to apply. `held` are the callers that wait for
-    /// the end of this run.
+    /// Advances to the next command that the state has to apply, and handles the entries before it.
+    /// Returns `None` if the run ends here. `held` are the callers that wait for the end of this
+    /// run.
     #[inline]
     fn step<S: StateMachine>(&mut self, held: &[Caller<'_>]) -> Result<Option<Step<'a, S>>, Stop> {
         while let Some((entry, reply, rest)) = self.entries.split_first() {
@@ -85,30 +95,38 @@ impl<'a> Run<'a, '_> {
                     S::VERSION
                 )));
             }
-            // If the run ends before this entry, the next one repeats these two without effect.
+
+            // If the run ends before this entry, the next run repeats these two calls without
+            // effect.
             self.clock.advance(entry.id, envelope.monotonic);
             self.keys.expire(self.clock.elapsed);
             let Body::Command { key, bytes } = envelope.body else {
                 *self.entries = rest;
                 continue;
             };
+
+            // A command is not applied if its key was used before, or if the table of keys is full.
             let seen = key.map_or(Seen::New, |(key, _)| self.keys.look_up(key));
             if !matches!(seen, Seen::New) {
                 if !held.is_empty() {
-                    // The first answer may be among those that are held back.
+                    // The key's first answer may be among those held back, so end the run first.
                     return Ok(None);
                 }
                 reply.inspect(|reply| repeat::<S>(&seen, reply, self.cluster, index));
                 *self.entries = rest;
                 continue;
             }
+
             *self.entries = rest;
+            // The key is recorded even if the state contains the command, so that the table of keys
+            // stays the same on all members.
             let until = |retention| self.clock.elapsed.saturating_add(retention);
             let record = key.map(|(key, retention)| self.keys.insert(key, until(retention)));
             if index <= self.contained {
                 reply.inspect(|reply| reply.fail(Error::AnswerLost));
                 continue;
             }
+
             let command = codec::decode(bytes).map_err(|error| {
                 Stop::State(format!(
                     "the command at index {index}, written by version {} of the state machine, \
@@ -136,21 +154,25 @@ impl<'a> Run<'a, '_> {
         Ok(None)
     }
 
-    /// Applies the next commands while they have no key, and the term and the clocks of the one
-    /// just applied, as those of a bundle do. A [step](Self::step) would then only change the index.
+    /// The fast path for the commands of a bundle. Applies the next commands while they have no
+    /// key, and have the same term and clocks as the one just applied. For those,
+    /// [`step`](Self::step) would change only the index.
     fn apply_alike<S: StateMachine>(
         &mut self,
         state: &mut S,
         mut context: Context,
         clocks: (u64, u64),
     ) {
-        let (mut encoded, mut replies) = (self.entries.encoded, self.entries.replies);
+        let mut encoded = self.entries.encoded;
+        let mut replies = self.entries.replies;
+        // A command that cannot be decoded is left to `step`, which reports it.
         while let Some((term, payload, rest)) = split_command(encoded)
             && u64::from(term.value()) == context.term
             && let Some(bytes) = envelope::command_at(payload, clocks)
             && let Ok(command) = codec::decode(bytes)
         {
-            (encoded, context.index) = (rest, context.index + 1);
+            encoded = rest;
+            context.index += 1;
             let given = state.apply(command, &context);
             if let [(index, reply), rest @ ..] = replies
                 && *index == context.index
@@ -159,11 +181,14 @@ impl<'a> Run<'a, '_> {
                 finish(reply, self.cluster, context.index, given);
             }
         }
-        (self.entries.encoded, self.entries.replies) = (encoded, replies);
-        (self.entries.index, self.clock.index) =
-            (LogIndex::new(context.index).next(), context.index);
+
+        self.entries.encoded = encoded;
+        self.entries.replies = replies;
+        self.entries.index = LogIndex::new(context.index).next();
+        self.clock.index = context.index;
     }
 
+    /// Stores an answer under its idempotency key, if it has one, and passes it to a local caller.
     #[inline]
     fn answer<T: serde::Serialize + Send + 'static>(&mut self, caller: &Caller<'_>, given: T) {
         if let Some(record) = caller.record {
@@ -178,9 +203,10 @@ impl<'a> Run<'a, '_> {
     }
 }
 
-/// Gives a call its answer, with the position if it has asked for one.
+/// Gives a call its answer, together with the command's position if the caller has asked for that.
 #[inline]
 fn finish<T: Send + 'static>(reply: &Reply, cluster: Option<GroupId>, index: u64, given: T) {
+    // The type of the slot shows whether the caller expects a position.
     let slot: &dyn Any = &**reply;
     match (slot.downcast_ref::<Slot<T>>(), cluster) {
         (Some(slot), _) => slot.finish(Ok(given)),
@@ -189,7 +215,8 @@ fn finish<T: Send + 'static>(reply: &Reply, cluster: Option<GroupId>, index: u64
     }
 }
 
-/// Answers a command that is not applied because of its key. The state has reached `index`.
+/// Answers a command that is not applied because of its idempotency key: with the key's first
+/// answer if that is still stored, or else with an error. The state has reached `index`.
 pub(super) fn repeat<S: StateMachine>(
     seen: &Seen<'_>,
     reply: &Reply,
@@ -205,23 +232,27 @@ pub(super) fn repeat<S: StateMachine>(
     }
 }
 
-/// A run while the state takes its commands.
-struct Open<'a, 'b, S: StateMachine> {
+/// A run in progress, from which the state machine takes its commands.
+struct OpenRun<'a, 'b, S: StateMachine> {
     run: Run<'a, 'b>,
+    /// The first command. It is decoded in advance, so that no batch is empty.
     first: Option<Step<'a, S>>,
+    /// The callers of the commands that were taken, whose answers are held back.
     callers: Vec<Caller<'a>>,
-    /// Of the entries after the first command.
+    /// The bytes of entries that were left after the first command, to measure the run's size.
     bytes_left: usize,
     began: Option<Instant>,
-    /// An entry that cannot be read stops the node after the commands before it are answered.
+    /// How the run has ended, once it has. An entry that cannot be read stops the node only after
+    /// the commands before it are answered.
     end: Option<Result<(), Stop>>,
 }
 
-impl<'a, S: StateMachine> Open<'a, '_, S> {
+impl<'a, S: StateMachine> OpenRun<'a, '_, S> {
+    /// The next command, unless the run has reached its limit of time or size.
     fn step(&mut self) -> Result<Option<Step<'a, S>>, Stop> {
         let entries = &self.run.entries;
         let mut age = || self.began.get_or_insert_with(Instant::now).elapsed();
-        let is_over = entries.time_max.is_some_and(|most| age() >= most)
+        let is_over = entries.time_max.is_some_and(|time_max| age() >= time_max)
             || self.bytes_left - entries.bytes_left() >= BYTES_MAX;
         match self.first.take() {
             Some(first) => Ok(Some(first)),
@@ -231,7 +262,7 @@ impl<'a, S: StateMachine> Open<'a, '_, S> {
     }
 }
 
-impl<S: StateMachine> Source<S> for Open<'_, '_, S> {
+impl<S: StateMachine> Source<S> for OpenRun<'_, '_, S> {
     fn next(&mut self) -> Option<(S::Command, Context)> {
         if self.end.is_none() {
             match self.step() {

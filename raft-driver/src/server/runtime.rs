@@ -1,16 +1,18 @@
 //! Runs a replica on threads, with a directory and a network.
 //!
-//! One thread runs the event loop, and also the journal writes and commands that have been quick
-//! lately, because waking another thread would take as long. Other jobs go to one thread for each
-//! kind. If a quick job turns out slow, a standby thread takes the loop over until it has ended. So
-//! neither `apply` nor the disk delays a heartbeat by more than a quarter of its interval.
+//! One thread runs the event loop. It also runs the journal and apply jobs while they are *quick*,
+//! because waking another thread would take as long as such a job. Other jobs go to one thread for
+//! each kind. If a quick job turns out to be slow, a standby thread takes the loop over until the
+//! job has ended. So neither `apply` nor the disk delays a heartbeat by more than a quarter of its
+//! interval.
+
+mod threads;
 
 use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::Sender;
 use std::thread::{self, JoinHandle};
 use std::time::{self, Duration, SystemTime};
 
@@ -22,25 +24,27 @@ use super::prelude::*;
 use super::replica::Replica;
 use super::replica::open::{Found, Parts};
 use super::shared::{Mail, Shared};
-use super::standby::SharedLoop;
 use super::storage::Storage;
 use super::watchdog::Watchdog;
 use crate::book::is_address;
 use crate::data::Data;
 use crate::network::{Inbound, Network, Protocol, Setup};
+use threads::run;
 
 /// Jobs of a kind run on the loop's thread while they take less than this on average.
 const QUICK: Duration = Duration::from_millis(2);
 /// The wall clock is read again after this long. In between it follows the monotonic clock.
 const WALL_CLOCK_INTERVAL: clocks::Duration = clocks::Duration::from_millis(1);
-/// Serde recurses, and so may a state.
+/// The stack size of a node's threads. Serde recurses, and so may a state machine.
 const STACK_BYTES: usize = 8 << 20;
 
 std::thread_local! {
-    /// A node's thread must not wait for a node to stop, since that may be its own.
+    /// Set on the threads of all nodes. Such a thread must not wait for a node to stop, because
+    /// that node may be its own.
     static IS_NODE_THREAD: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
+/// Starts a thread of a node.
 pub(super) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     // The node logs to the subscriber of the thread that has started it.
     let dispatch = tracing::dispatcher::get_default(Clone::clone);
@@ -81,7 +85,7 @@ impl Drop for Running {
         }
         let may_wait = !IS_NODE_THREAD.get() && !self.shared.is_abandoned();
         if let Some(thread) = self.thread.take().filter(|_| may_wait) {
-            // It catches the panics of the node.
+            // The thread catches the node's panics, so there is no error to pass on.
             let _ = thread.join();
         }
     }
@@ -94,24 +98,30 @@ pub(crate) fn start(
     parts: Parts,
     mut setup: Setup,
 ) -> io::Result<Running> {
+    // The standby thread notices a slow job within two ticks.
     let tick = parts.settings.heartbeat_interval / 8;
-    let (storage, seed) = (Storage::new(data.folder.clone()), node_io::random()?);
-    let mut replica = Replica::open(parts, &storage, found, seed).map_err(|it| data.within(it))?;
+    let storage = Storage::new(data.folder.clone());
+    let seed = node_io::random()?;
+    let mut replica =
+        Replica::open(parts, &storage, found, seed).map_err(|error| data.within(error))?;
     if data.identity.cluster.is_some() {
         // An earlier release may have served this cluster already.
         replica.end_listening()?;
     }
     data.note_group(replica.stored_group())?;
     replica.limit_run_time();
+
     let is_address = match setup.protocol {
         Protocol::Tcp | Protocol::Udp => is_address,
         Protocol::Custom(_) => |_: &str| true,
     };
     replica.shared().set_security(setup.security.clone());
     setup.succession.backup = replica.restoring();
-    let (network, shared) = (open_network(setup, &mut data)?, replica.shared());
+    let network = open_network(setup, &mut data)?;
+    let shared = replica.shared();
     let wake = network.waker();
     shared.set_waker(Arc::clone(&wake));
+
     let event_loop = Loop {
         shared: Arc::clone(&shared),
         replica,
@@ -137,7 +147,8 @@ pub(crate) fn start(
     })
 }
 
-/// Fails if the node's cluster was replaced, before the node can serve anything.
+/// Opens the network. If the node's cluster was replaced, this fails before the node can serve
+/// anything.
 pub(super) fn open_network(setup: Setup, data: &mut Data) -> io::Result<Network> {
     let network = Network::open(setup, data)?;
     match network.stop() {
@@ -150,27 +161,21 @@ pub(super) fn open_network(setup: Setup, data: &mut Data) -> io::Result<Network>
 #[derive(Default)]
 struct JobThread {
     thread: Option<(Sender<Job>, JoinHandle<()>)>,
-    /// A moving average of the jobs that were not known to be long.
-    usual: Duration,
+    /// The moving average of the run time of the jobs that were not known to be long.
+    average: Duration,
+    /// Whether the current job counts towards that average.
     is_measured: bool,
     /// A job of this kind has begun, here or on the loop's thread, and has not ended.
     is_running: bool,
 }
 
-/// Runs a job, and returns when it ended.
-fn timed(job: &mut Job) -> time::Instant {
-    let began = time::Instant::now();
-    job.run();
-    let ended = time::Instant::now();
-    job.took = ended.saturating_duration_since(began);
-    ended
-}
-
+/// The state of the event loop. The loop's own thread and the standby thread take turns with it.
 struct Loop {
     shared: Arc<Shared>,
     replica: Replica,
     network: Network,
     data: Data,
+    /// The zero of the replica's clock.
     began: time::Instant,
     /// The clock is read after each wait and each quick job, so no input is newer than this.
     now: Instant,
@@ -182,6 +187,7 @@ struct Loop {
     /// Jobs for the loop's own thread.
     quick: VecDeque<Job>,
     job_threads: [JobThread; Job::KINDS.len()],
+    /// Why the node has stopped, once it has.
     stop: Option<Stop>,
     /// It is dropped last, because dropping the state may hang too.
     watchdog: Option<Watchdog>,
@@ -192,6 +198,7 @@ fn network_error(error: io::Error) -> Stop {
 }
 
 impl Loop {
+    /// Converts a time to the replica's clock.
     fn instant(&self, at: time::Instant) -> Instant {
         Instant::ZERO.saturating_add(at.saturating_duration_since(self.began).into())
     }
@@ -210,7 +217,8 @@ impl Loop {
         if self.stop.is_some() {
             return;
         }
-        // After a panic the replica is only halted.
+
+        // Asserting unwind safety is fine, because after a panic the replica is only halted.
         let result = catch_unwind(AssertUnwindSafe(|| step(self)));
         let stop = match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
             Ok(()) => return,
@@ -219,14 +227,17 @@ impl Loop {
             }
             Err(stop) => stop,
         };
+
         if stop == Stop::Amnesia {
             self.data.note_amnesia();
         }
         self.replica.halt(&stop);
         self.stop = Some(stop);
+
+        // A job that hangs would keep the node from finishing. The watchdog's error then names it.
         let kinds = Job::KINDS.iter().zip(&self.job_threads);
         let running: Vec<&str> = kinds
-            .filter_map(|(name, it)| it.is_running.then_some(*name))
+            .filter_map(|(name, job_thread)| job_thread.is_running.then_some(*name))
             .collect();
         let jobs = match running[..] {
             [] => "closing the journal or dropping the state".into(),
@@ -235,18 +246,22 @@ impl Loop {
         self.watchdog = Some(Watchdog::start(Arc::clone(&self.shared), jobs));
     }
 
+    /// Fails if the network has learned from a peer that this node must stop.
     fn check_peers(&mut self) -> Result<(), Stop> {
         let stop = self.network.stop();
         stop.map_or(Ok(()), |stop| Err(network_error(self.data.note_stop(stop))))
     }
 
-    /// Before a node creates a cluster, or goes on with one that it should not have created, the
-    /// members of its real cluster get the time to dial it. Calls wait meanwhile.
+    /// Gives the members of a running cluster the time to dial this node, before it creates a
+    /// cluster or goes on with one that it should not have created. Calls wait meanwhile.
+    ///
+    /// A node that has only lost its directory must not start a second cluster beside its real one.
     fn listen_for_members(&mut self) -> Result<(), Stop> {
         const STEP: Duration = Duration::from_millis(20);
         let was_displaced = self.data.was_displaced().map_err(Stop::storage)?;
         let mut left = self.network.dial_time_max();
         let is_restoring = self.replica.restoring().is_some() && !left.is_zero();
+
         while (was_displaced || is_restoring || self.network.may_bootstrap()) && !left.is_zero() {
             if self.shared.is_closed() {
                 return Err(Stop::Shutdown);
@@ -255,6 +270,7 @@ impl Loop {
             self.network
                 .wait(STEP, &mut self.inbound)
                 .map_err(network_error)?;
+            // Frames are kept for later, but must not pile up without bound.
             if self.inbound.bytes() > 16 << 20 {
                 self.inbound.clear();
             }
@@ -262,9 +278,13 @@ impl Loop {
             left = left.saturating_sub(began.elapsed().min(STEP));
             self.check_peers()?;
         }
+
+        // A restored node must not serve if the frames or a handshake show that a running cluster
+        // knows it.
         if is_restoring && self.replica.is_listening() {
             for (from, frame) in self.inbound.iter() {
-                (self.replica).handle_frame(self.now, from, frame, &mut self.network)?;
+                self.replica
+                    .handle_frame(self.now, from, frame, &mut self.network)?;
             }
             if let Some(cluster) = self.network.witness() {
                 self.replica.note_known(cluster)?;
@@ -282,12 +302,14 @@ impl Loop {
         if !self.is_served {
             self.serve()?;
         }
-        match self.quick.is_empty() {
-            true => self.wait(),
-            false => Ok(()),
+        if self.quick.is_empty() {
+            self.wait()
+        } else {
+            Ok(())
         }
     }
 
+    /// Lets the replica do its pending work, sends its frames, and distributes its jobs.
     fn serve(&mut self) -> Result<(), Stop> {
         let now = self.now;
         self.network
@@ -298,15 +320,17 @@ impl Loop {
             self.network.set_addresses(&addresses);
         }
         if let Some(raft) = self.replica.raft() {
-            // It may have created the cluster just now.
+            // The replica may have created the cluster just now.
             self.network
                 .follow(now, Some(raft))
                 .map_err(network_error)?;
         }
+        // Send even if the replica has stopped. Its last frames may matter to the others.
         self.network.flush();
         served?;
         let noted = self.data.note_group(self.replica.stored_group());
         noted.map_err(|error| Stop::Network(error.to_string()))?;
+
         while let Some(job) = self.replica.poll_job() {
             let is_long = job.is_long();
             let Some(job_thread) = self.job_threads.get_mut(job.kind()) else {
@@ -314,29 +338,32 @@ impl Loop {
             };
             job_thread.is_measured = !is_long;
             job_thread.is_running = true;
-            match is_long || job_thread.usual >= QUICK {
-                true => self.send(job)?,
-                false => self.quick.push_back(job),
+            if is_long || job_thread.average >= QUICK {
+                self.send(job)?;
+            } else {
+                self.quick.push_back(job);
             }
         }
         self.is_served = true;
         Ok(())
     }
 
+    /// Waits for frames, mail or the replica's next timeout, and passes all input to the replica.
     fn wait(&mut self) -> Result<(), Stop> {
-        let timeout = match self.inbound.is_empty() && self.shared.fall_asleep() {
-            true => self
-                .replica
+        let timeout = if self.inbound.is_empty() && self.shared.fall_asleep() {
+            self.replica
                 .poll_timeout()
                 .saturating_since(self.instant(time::Instant::now()))
-                .into(),
-            false => Duration::ZERO,
+                .into()
+        } else {
+            Duration::ZERO
         };
         self.network
             .wait(timeout, &mut self.inbound)
             .map_err(network_error)?;
         self.check_peers()?;
         self.is_served = false;
+
         let now = self.read_clock();
         for &(peer, contact) in &self.inbound.contacts {
             self.replica.handle_contact(now, peer, contact);
@@ -349,6 +376,7 @@ impl Loop {
             self.replica.handle_peer_down(now, peer);
         }
         self.inbound.clear();
+
         let mut mail = std::mem::take(&mut self.mail);
         self.shared.collect(&mut mail);
         // A command must not get a time from before its call, since leases count from it.
@@ -364,6 +392,8 @@ impl Loop {
         result
     }
 
+    /// Passes one piece of mail to the replica. For a finished job, it also updates the average run
+    /// time.
     fn handle(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         if let Mail::Done(job) = &mail
             && let Some(job_thread) = self.job_threads.get_mut(job.kind())
@@ -371,124 +401,15 @@ impl Loop {
             job_thread.is_running = false;
             if job_thread.is_measured {
                 // One very slow job should not keep later ones away from the loop for long.
-                job_thread.usual = (job_thread.usual * 7 + job.took.min(QUICK * 16)) / 8;
+                job_thread.average = (job_thread.average * 7 + job.took.min(QUICK * 16)) / 8;
             }
         }
+
+        // A job that has only applied commands has answered its callers itself. If nothing else
+        // waits for the state, the next turn can skip `serve`.
         let has_only_applied = matches!(&mail, Mail::Done(job) if job.has_only_applied());
         let handled = catch_unwind(AssertUnwindSafe(|| self.replica.handle_mail(now, mail)));
         self.is_served &= has_only_applied && self.replica.has_applied_all();
         handled.unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
-    }
-
-    fn send(&mut self, job: Job) -> Result<(), Stop> {
-        let (Some(job_thread), Some(name)) = (
-            self.job_threads.get_mut(job.kind()),
-            Job::KINDS.get(job.kind()),
-        ) else {
-            return Ok(());
-        };
-        let (sender, _) = match &mut job_thread.thread {
-            Some(thread) => thread,
-            none => {
-                let ((sender, jobs), shared) = (channel::<Job>(), Arc::clone(&self.shared));
-                let thread = spawn(name, move || {
-                    for mut job in jobs {
-                        timed(&mut job);
-                        shared.post(Mail::Done(job));
-                    }
-                });
-                let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
-                none.insert((sender, thread.map_err(failed)?))
-            }
-        };
-        (sender.send(job)).map_err(|_| Stop::Internal(format!("the thread for `{name}` has ended")))
-    }
-
-    /// Frees the port, waits for the jobs, closes the journal, and drops the state.
-    fn finish(mut self) {
-        drop(self.network);
-        for (sender, thread) in self
-            .job_threads
-            .into_iter()
-            .filter_map(|job_thread| job_thread.thread)
-        {
-            drop(sender);
-            // Jobs catch their panics.
-            let _ = thread.join();
-        }
-        self.shared.collect(&mut self.mail);
-        let done = self.mail.into_iter().filter_map(|mail| match mail {
-            Mail::Done(job) => Some(job),
-            Mail::Call(..) | Mail::Commands(..) | Mail::Shutdown => None,
-        });
-        if matches!(self.stop, Some(Stop::Shutdown | Stop::Removed))
-            && let Err(error) = self.replica.close_journal(done.chain(self.quick))
-        {
-            tracing::warn!("the journal was not closed: {error}");
-        }
-    }
-}
-
-fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
-    let shared = Arc::clone(&event_loop.shared);
-    let pair = Arc::new((SharedLoop::new(event_loop), AtomicBool::new(false)));
-    let ((shared_loop, is_over), watched) = (&*pair, Arc::clone(&pair));
-    let standby = spawn("standby", move || stand_by(&watched.0, &watched.1, tick));
-    let mut held = shared_loop.take();
-    if let Err(error) = &standby {
-        held.attempt(|_| {
-            Err(Stop::Internal(format!(
-                "a thread cannot be started: {error}"
-            )))
-        });
-    }
-    held.attempt(Loop::listen_for_members);
-    held.read_clock();
-    while held.stop.is_none() {
-        held.attempt(Loop::turn);
-        let Some(mut job) = held.quick.pop_front() else {
-            continue;
-        };
-        if held.stop.is_none() {
-            let mut ended = held.began;
-            held = shared_loop.release_for(held, || ended = timed(&mut job), wake);
-            // The standby thread may have read the clock since.
-            held.now = held.now.max(held.instant(ended));
-        }
-        match held.stop {
-            Some(_) => held.quick.push_back(job),
-            None => held.attempt(|it| it.handle(it.now, Mail::Done(job))),
-        }
-    }
-    drop(held);
-    is_over.store(true, Ordering::SeqCst);
-    if let Ok(standby) = standby {
-        standby.thread().unpark();
-        // It catches the panics of the node.
-        let _ = standby.join();
-    }
-    if let Some((shared_loop, _)) = Arc::into_inner(pair) {
-        let event_loop = shared_loop.into_inner();
-        // A state that panics when it is dropped changes nothing any more.
-        let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
-    }
-    shared.finish();
-}
-
-/// Runs the loop while its own thread has been in one job for a whole tick.
-fn stand_by(shared_loop: &SharedLoop<Loop>, is_over: &AtomicBool, tick: Duration) {
-    let mut seen = 0;
-    while !is_over.load(Ordering::SeqCst) {
-        thread::park_timeout(tick);
-        shared_loop.stand_in(&mut seen, |held| {
-            held.attempt(|it| {
-                while let Some(job) = it.quick.pop_front() {
-                    it.send(job)?;
-                }
-                it.read_clock();
-                it.turn()
-            });
-            held.stop.is_none()
-        });
     }
 }

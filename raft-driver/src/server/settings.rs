@@ -8,8 +8,9 @@ use raft_core::{Config, ConfigBuilder};
 
 use super::prelude::*;
 
-/// What an entry and its frame take beside the encoded command.
+/// The bytes that an entry and its frame need in addition to the encoded command.
 const OVERHEAD_BYTES: usize = 1024;
+/// The highest value that `command_bytes_max` may have.
 const COMMAND_BYTES_LIMIT: usize = 32 << 20;
 /// A transport accepts frames of this length, whatever its own node's settings are.
 pub(super) const FRAME_BYTES_LIMIT: usize = COMMAND_BYTES_LIMIT + OVERHEAD_BYTES;
@@ -40,7 +41,8 @@ pub struct Settings {
     pub(crate) state_bytes_max: Option<u64>,
     pub(crate) verify_interval: Option<Duration>,
     pub(crate) version_held: u8,
-    /// All members hold as many members as this one, so a voter that is down blocks no newcomer.
+    /// Every member has the same capacity for members as this one, so a voter that is down does not
+    /// block a new node from joining.
     pub(crate) are_members_alike: bool,
 }
 
@@ -51,7 +53,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The defaults.
+    /// The default settings. Each method names its default.
     pub const fn new() -> Self {
         Settings {
             election_timeout_min: Duration::from_millis(500),
@@ -70,28 +72,31 @@ impl Settings {
         }
     }
 
-    /// How long a follower hears nothing before it campaigns, drawn from this range: 500 to 1,000 ms
-    /// by default. Choose `min` at least ten times a round trip with its disk writes.
+    /// How long a follower waits for its leader before it campaigns. The time is drawn at random
+    /// from this range, 500 to 1,000 ms by default. Choose a `min` of at least ten round trips,
+    /// including their disk writes.
     pub const fn election_timeout(mut self, min: Duration, max: Duration) -> Self {
-        (self.election_timeout_min, self.election_timeout_max) = (min, max);
+        self.election_timeout_min = min;
+        self.election_timeout_max = max;
         self
     }
 
-    /// How often an idle leader contacts the others: 100 ms by default, at least 1 ms, and at most
+    /// How often an idle leader sends heartbeats: 100 ms by default, at least 1 ms, and at most
     /// half of the shortest election timeout.
     pub const fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.heartbeat_interval = interval;
         self
     }
 
-    /// The deadline of a call, 10 s by default. See also [`with_timeout`](super::Handle::with_timeout).
+    /// The timeout of a call, 10 s by default. See also
+    /// [`with_timeout`](super::Handle::with_timeout).
     pub const fn call_timeout(mut self, timeout: Duration) -> Self {
         self.call_timeout = timeout;
         self
     }
 
-    /// For at least how long the cluster remembers the key of an
-    /// [`execute_once`](super::Handle::execute_once) at this node: 5 minutes by default.
+    /// The minimum time for which the cluster remembers the key of an
+    /// [`execute_once`](super::Handle::execute_once) call on this node: 5 minutes by default.
     pub const fn key_retention(mut self, time: Duration) -> Self {
         self.key_retention = time;
         self
@@ -104,16 +109,18 @@ impl Settings {
         self
     }
 
-    /// The memory for calls in flight at this node, 64 MiB by default. Each call counts 256 bytes
-    /// and its command. Beyond that a call ends at once in [`Error::Busy`](super::Error::Busy).
+    /// The memory for calls in flight on this node, 64 MiB by default. Each call counts as 256
+    /// bytes plus its command. Beyond the limit, a call fails at once with
+    /// [`Error::Busy`](super::Error::Busy).
     pub const fn queue_bytes_max(mut self, bytes: usize) -> Self {
         self.queue_bytes_max = bytes;
         self
     }
 
-    /// The memory for the newest part of the log; older entries are read from disk. It is at least
-    /// eight times the longest command, and at most 1 GiB. By default it is that minimum, or 32 MiB.
-    /// A frame takes at most half of it, or what a custom transport carries.
+    /// The memory for the newest part of the log; older entries are read from disk. It must be at
+    /// least eight times the longest command, and at most 1 GiB. The default is that minimum or 32
+    /// MiB, whichever is more. A frame takes at most half of it, or as much as a custom transport
+    /// carries.
     pub const fn window_bytes(mut self, bytes: usize) -> Self {
         self.window_bytes = Some(bytes);
         self
@@ -132,8 +139,9 @@ impl Settings {
     /// [free space](super::StateMachine::frees_space). There is no limit by default.
     ///
     /// The size is the state's own [`size_bytes`](super::StateMachine::size_bytes), or else that of
-    /// its snapshot with the idempotency keys. Commands in flight still take effect. Without `size_bytes` the state may also
-    /// grow by half of the limit, or by 1 MiB, until a snapshot has measured it.
+    /// its snapshot, including the idempotency keys. Commands in flight still take effect. Without
+    /// `size_bytes`, the state may also exceed the limit by half, or by 1 MiB, until a snapshot has
+    /// measured it.
     #[doc(alias("quota", "quota_backend_bytes"))]
     pub const fn state_bytes_max(mut self, bytes: u64) -> Self {
         self.state_bytes_max = Some(bytes);
@@ -148,28 +156,31 @@ impl Settings {
     }
 
     /// Keeps [`common_version`](super::Status::common_version) from rising above this version, so
-    /// that a program of that version can still apply the log. Restart without it to end the trial
-    /// of an upgrade. A snapshot that the newer program has saved still ends the way back for that
-    /// directory.
+    /// that a program of that version can still apply the log. Use it to try an upgrade, and
+    /// restart without it to make the upgrade final. Once the newer program has saved a snapshot,
+    /// that directory can no longer be rolled back, even with this setting.
     pub const fn hold_version(mut self, version: u8) -> Self {
         self.version_held = version;
         self
     }
 
+    /// The size of the log window in bytes, as set or by default.
     pub(super) fn window(&self) -> usize {
         let usual = self.command_bytes_max.saturating_mul(8).max(32 << 20);
         self.window_bytes.unwrap_or(usual)
     }
 
-    /// A frame carries any entry that the window takes, whatever `command_bytes_max` was when it
-    /// was written.
+    /// The longest frame. It carries any entry that the window takes, whatever `command_bytes_max`
+    /// was when the entry was written.
     pub(crate) fn frame_bytes(&self) -> usize {
         (self.window() / 2 + OVERHEAD_BYTES).min(FRAME_BYTES_LIMIT)
     }
 
+    /// The protocol's configuration for these settings.
     pub(super) fn raft(&self, id: NodeId) -> ConfigBuilder {
-        let (min, max) = (self.election_timeout_min, self.election_timeout_max);
-        // What is not committed cannot leave the window, and is written again when the rest does.
+        let min = self.election_timeout_min;
+        let max = self.election_timeout_max;
+        // Uncommitted entries cannot leave the window, and each compaction writes them again.
         let uncommitted = u32::try_from(self.window() / 4).unwrap_or(u32::MAX);
         Config::builder(id)
             .election_timeout(min.into(), max.into())
@@ -178,6 +189,7 @@ impl Settings {
             .lending()
     }
 
+    /// Fails with the first rule that the settings break.
     pub(crate) fn check(&self) -> io::Result<()> {
         let window_min = self.command_bytes_max.saturating_mul(8).max(16 << 10);
         let rule = if !(1..=COMMAND_BYTES_LIMIT).contains(&self.command_bytes_max) {

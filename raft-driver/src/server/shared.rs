@@ -1,4 +1,7 @@
-//! What a node shares with other threads: a mailbox for requests, and a board with its status.
+//! The state that a node shares with its handles and with other threads.
+//!
+//! Requests and finished jobs reach the event loop through a *mailbox*. In the other direction, the
+//! node publishes its status and events on a *board*, where calls can wait for a change.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -22,29 +25,35 @@ use crate::server::Machine;
 
 /// The accounted overhead of a call, in bytes.
 pub(super) const OVERHEAD_BYTES: usize = 256;
+/// How many events the board keeps. A slower reader gets `Event::Missed`.
 const EVENTS_MAX: usize = 256;
-/// What the log calls the catalog of a host of many groups.
+/// The group name under which the catalog of a host of many groups appears in log messages.
 pub(super) const CATALOG_NAME: &str = "(catalog)";
 
+/// A function that the event loop runs on the protocol.
 pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
 
 /// A caller's request.
 pub(crate) enum Request {
-    /// The payload of an entry.
+    /// A payload to propose.
     Command(Vec<u8>),
-    /// The same for a command that frees no space, while the state may be full.
+    /// The payload of a command that frees no space, while the state may be full.
     AboveQuota(Vec<u8>),
+    /// A linearizable read.
     Read(Look),
+    /// A read of this node's state, which may be stale.
     LocalRead(Look),
     Deferred(Box<Deferred>),
     Operate(Operation),
     Snapshot,
     Verify,
-    /// Whether this member may be stopped.
+    /// Asks whether this member may be stopped.
     Probe(NodeId, SmallGroups),
 }
 
+/// An input for the event loop.
 pub(crate) enum Mail {
+    /// A request, the slot for its result, and its timeout.
     Call(Request, Reply, Duration),
     /// Commands of handles with the same timeout.
     Commands(Bundle, Duration),
@@ -56,23 +65,26 @@ pub(crate) enum Mail {
 #[derive(Default)]
 struct Mailbox {
     mail: Vec<Mail>,
+    /// Empty bundles, whose buffers are reused.
     spares: Vec<Bundle>,
     /// The loop waits, and has not been woken.
     is_asleep: bool,
-    /// Why no call is taken any more.
+    /// Why the node accepts no more calls, once that is so.
     closed: Option<Stop>,
 }
 
-/// Calls that wait for one thing, each with its timeout. Those that were dropped take no memory.
+/// Calls that wait for the same change, each with its timeout. They are held weakly, so that
+/// dropped calls do not pile up.
 struct Watchers<T>(Vec<(Weak<Slot<T>>, Duration)>);
 
 impl<T: Clone> Watchers<T> {
-    /// A call that waits, unless its result is there.
+    /// Returns a call that ends with `result` at once, or waits here if there is none yet.
     fn add(&mut self, result: Option<Result<T, Error>>, timeout: Duration) -> Call<T> {
         let slot = Slot::new(None);
         match result {
             Some(result) => slot.finish(result),
             None => {
+                // Remove dropped calls only when the vector would have to grow.
                 if self.0.len() == self.0.capacity() {
                     self.0.retain(|(slot, _)| slot.strong_count() > 0);
                 }
@@ -86,12 +98,13 @@ impl<T: Clone> Watchers<T> {
         Watchers(mem::take(&mut self.0))
     }
 
+    /// Removes and returns the calls whose timeout is at most `waited`.
     fn take_due(&mut self, waited: Duration) -> Self {
         let due = self.0.extract_if(.., |(_, timeout)| *timeout <= waited);
         Watchers(due.filter(|(slot, _)| slot.strong_count() > 0).collect())
     }
 
-    /// Wakers run here, so the board must not be locked.
+    /// Ends all of the calls. Their wakers run here, so the board must not be locked.
     fn finish(self, result: &Result<T, Error>) {
         let slots = self.0.iter().filter_map(|(slot, _)| slot.upgrade());
         slots.for_each(|slot| slot.finish(result.clone()));
@@ -101,11 +114,11 @@ impl<T: Clone> Watchers<T> {
 struct Board {
     status: Status,
     events: VecDeque<Event>,
-    /// The number of the first of them.
+    /// The sequence number of the oldest event in `events`.
     first_event: u64,
     /// The port, the directory and the state are released.
     is_finished: bool,
-    /// A call has given up waiting for that.
+    /// A call has timed out while it waited for that release.
     is_abandoned: bool,
     of_status: Watchers<Status>,
     of_events: Watchers<()>,
@@ -114,14 +127,17 @@ struct Board {
 }
 
 impl Board {
+    /// The error for a call that would wait forever, if the node has stopped.
     fn stopped<T>(&self) -> Option<Result<T, Error>> {
         self.status.stop.clone().map(Error::Stopped).map(Err)
     }
 
+    /// Why the node has stopped, once it has also released its resources.
     fn finished(&self) -> Option<Stop> {
         self.status.stop.clone().filter(|_| self.is_finished)
     }
 
+    /// Adds an event, and returns the calls to finish once the board is unlocked.
     fn push(&mut self, event: Event) -> Watchers<()> {
         if self.events.len() == EVENTS_MAX {
             self.events.pop_front();
@@ -132,6 +148,7 @@ impl Board {
     }
 }
 
+/// The result of a `shutdown` call: an error unless the node has stopped cleanly.
 fn shutdown_result(stop: Stop) -> Result<(), Error> {
     match stop {
         Stop::Shutdown | Stop::Removed | Stop::Gone => Ok(()),
@@ -139,11 +156,12 @@ fn shutdown_result(stop: Stop) -> Result<(), Error> {
     }
 }
 
-/// What a replica on a host of many groups has in addition.
+/// The additional data of a replica on a host of many groups.
 pub(super) struct Hosting {
     pub(super) group: String,
-    /// The queue of the whole host, and its limit. It takes the calls for which the group's own small
-    /// one has no room, so a group that is stuck cannot keep all calls out of the others.
+    /// The used bytes and the limit of the whole host's queue. It takes the calls for which the
+    /// group's own small queue has no room, so a stuck group cannot keep all calls out of the other
+    /// groups.
     pub(super) queue: (Arc<AtomicUsize>, usize),
 }
 
@@ -151,13 +169,16 @@ pub(crate) struct Shared {
     pub(super) id: NodeId,
     mailbox: Mutex<Mailbox>,
     board: Mutex<Board>,
+    /// Interrupts the event loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
     security: OnceLock<Security>,
     queued_bytes: Arc<AtomicUsize>,
     queue_bytes_max: usize,
     pub(super) hosting: Option<Hosting>,
+    /// The number of calls that were refused because the queue or the state was full.
     pub(super) refused: AtomicU64,
-    /// Commands that free no space have to pass the quota. Nothing is ordered by it.
+    /// While set, commands that free no space must pass the quota. It orders no other memory
+    /// access.
     pub(super) may_be_full: AtomicBool,
 }
 
@@ -201,19 +222,20 @@ impl Shared {
     /// that a command of any size can be made.
     #[inline]
     pub(crate) fn charge(&self, command_bytes: usize) -> Option<Charge> {
-        let (bytes, order) = (
-            command_bytes.saturating_add(OVERHEAD_BYTES),
-            Ordering::Relaxed,
-        );
+        let bytes = command_bytes.saturating_add(OVERHEAD_BYTES);
+        let order = Ordering::Relaxed;
         let take = |queue: &Arc<AtomicUsize>, bytes_max| {
             let add = |used: usize| (used < bytes_max).then(|| used.saturating_add(bytes));
             queue.fetch_update(order, order, add).ok()?;
             let used = Arc::clone(queue);
             Some(Charge { used, bytes })
         };
+
         let charge = match &self.hosting {
             None => take(&self.queued_bytes, self.queue_bytes_max),
             Some(Hosting { queue, .. }) => {
+                // A call must fit into the group's own queue entirely. Only the host's queue may be
+                // exceeded.
                 let own = take(
                     &self.queued_bytes,
                     self.queue_bytes_max.saturating_sub(bytes),
@@ -243,7 +265,8 @@ impl Shared {
         self.push(mailbox, mail);
     }
 
-    /// The same for a command, which joins those that were posted just before it.
+    /// Like [`post`](Self::post), for a command. If possible, it joins the bundle of the commands
+    /// that were posted just before it.
     #[inline]
     pub(super) fn post_command(&self, draft: Draft, reply: Reply, timeout: Duration) {
         let mut mailbox = lock(&self.mailbox);
@@ -253,7 +276,7 @@ impl Shared {
             return reply.fail(error);
         }
         match mailbox.mail.last_mut() {
-            // The loop does not sleep while there is mail.
+            // No wake-up is needed, because the loop does not sleep while there is mail.
             Some(Mail::Commands(bundle, same)) if *same == timeout && bundle.takes(&draft) => {
                 bundle.push(draft, reply);
             }
@@ -264,10 +287,12 @@ impl Shared {
         }
     }
 
+    /// Keeps the buffers of a finished bundle for later commands.
     pub(super) fn recycle(&self, bundle: Bundle) {
         bundle.recycle(&mut lock(&self.mailbox).spares);
     }
 
+    /// Adds mail, unlocks the mailbox, and wakes the loop if it is asleep.
     fn push(&self, mut mailbox: MutexGuard<'_, Mailbox>, mail: Mail) {
         mailbox.mail.push(mail);
         let must_wake = mem::take(&mut mailbox.is_asleep);
@@ -281,14 +306,14 @@ impl Shared {
         lock(&self.mailbox).closed.is_some()
     }
 
-    /// Says whether the loop may wait. If so, the next mail wakes it.
+    /// Returns whether the loop may wait, because there is no mail. If so, the next mail wakes it.
     pub(crate) fn fall_asleep(&self) -> bool {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_asleep = mailbox.mail.is_empty();
         mailbox.is_asleep
     }
 
-    /// Swaps the mail with an empty vector.
+    /// Moves all mail to `into`, which must be empty.
     pub(crate) fn collect(&self, into: &mut Vec<Mail>) {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_asleep = false;
@@ -303,22 +328,25 @@ impl Shared {
         lock(&self.board).status.stop.clone()
     }
 
+    /// Replaces the status. Waiting calls end only if more than its numbers has changed.
     pub(super) fn publish(&self, mut status: Status) {
         status.certificate_expiry = self.security.get().and_then(Security::certificate_expiry);
         let mut board = lock(&self.board);
-        let is_news = !status.is_like(&board.status);
-        status.revision = board.status.revision + u64::from(is_news);
+        let has_changed = !status.is_like(&board.status);
+        status.revision = board.status.revision + u64::from(has_changed);
         board.status = status;
-        if is_news {
-            let (watchers, status) = (board.of_status.take(), board.status.clone());
+        if has_changed {
+            let watchers = board.of_status.take();
+            let status = board.status.clone();
             drop(board);
             watchers.finish(&Ok(status));
         }
     }
 
     fn log(&self, event: &Event) {
-        let group = self.hosting.as_ref().map(|it| it.group.as_str());
+        let group = self.hosting.as_ref().map(|hosting| hosting.group.as_str());
         let _span = group.map(|name| tracing::error_span!("group", name).entered());
+        // The routine events of many groups would flood the log.
         if group.is_some_and(|name| name != CATALOG_NAME) && event.is_routine() {
             tracing::debug!(node = self.id.value(), "{event}");
         } else {
@@ -332,7 +360,7 @@ impl Shared {
         watchers.finish(&Ok(()));
     }
 
-    /// Takes no more calls, and says why to all that wait on the board.
+    /// Stops accepting calls, and gives the reason to the calls that wait for a status or an event.
     pub(super) fn close(&self, stop: &Stop) {
         let event = Event::Stopped(stop.clone());
         self.log(&event);
@@ -341,22 +369,31 @@ impl Shared {
         board.status.waiting = None;
         board.status.health = Health::default();
         board.status.revision += 1;
-        let (of_events, of_status) = (board.push(event), board.of_status.take());
+        let of_events = board.push(event);
+        let of_status = board.of_status.take();
         let status = board.status.clone();
         drop(board);
+
         lock(&self.mailbox).closed = Some(stop.clone());
         of_events.finish(&Ok(()));
         of_status.finish(&Ok(status));
     }
 
-    /// For a replica that is not open: fails the waiting calls whose timeout is at most this.
+    /// For a replica that is not open: fails the calls in the mailbox whose timeout is at most
+    /// `timeout_max`.
     pub(super) fn fail_waiting(&self, error: &Error, timeout_max: Duration) {
-        let is_due = |mail: &mut Mail| matches!(mail, Mail::Call(.., it) | Mail::Commands(_, it) if *it <= timeout_max);
+        let is_due = |mail: &mut Mail| match mail {
+            Mail::Call(.., timeout) | Mail::Commands(_, timeout) => *timeout <= timeout_max,
+            Mail::Done(_) | Mail::Shutdown => false,
+        };
         let due: Vec<Mail> = lock(&self.mailbox).mail.extract_if(.., is_due).collect();
         for mail in due {
             match mail {
                 Mail::Call(_, reply, _) => reply.fail(error.clone()),
-                Mail::Commands(all, _) => all.calls.iter().for_each(|it| it.fail(error.clone())),
+                Mail::Commands(bundle, _) => bundle
+                    .calls
+                    .iter()
+                    .for_each(|reply| reply.fail(error.clone())),
                 Mail::Done(_) | Mail::Shutdown => {}
             }
         }
@@ -369,18 +406,20 @@ impl Shared {
         mailbox.mail.shrink_to_fit();
     }
 
-    /// The node has released all that it held.
+    /// Records that the node has released all its resources, and ends the calls that wait for that.
     pub(crate) fn finish(&self) {
         let mut board = lock(&self.board);
         board.is_finished = true;
-        let (of_finish, of_shutdown) = (board.of_finish.take(), board.of_shutdown.take());
+        let of_finish = board.of_finish.take();
+        let of_shutdown = board.of_shutdown.take();
         let stop = board.finished().unwrap_or(Stop::Shutdown);
         drop(board);
         of_finish.finish(&Ok(stop.clone()));
         of_shutdown.finish(&shutdown_result(stop));
     }
 
-    /// The node has stopped `waited` ago, and still waits for these jobs. Ends the calls that are due.
+    /// Ends the calls that wait for the node to finish and whose timeout has passed. The node
+    /// stopped `waited` ago, and still waits for these `jobs`.
     pub(super) fn give_up_finishing(&self, waited: Duration, jobs: &str) {
         let mut board = lock(&self.board);
         let of_finish = board.of_finish.take_due(waited);
@@ -388,13 +427,15 @@ impl Shared {
         board.is_abandoned |= !(of_finish.0.is_empty() && of_shutdown.0.is_empty());
         let stop = board.status.stop.clone().unwrap_or(Stop::Shutdown);
         drop(board);
+
         let why = format!(
             "{stop}, and {jobs} has not ended {} s later, so the directory is not free; end the \
              process",
             waited.as_secs()
         );
         let hung = Stop::State(why);
-        // A caller must not take this for a clean end. The reason of a failure matters more.
+        // A caller must not take this for a clean end. If the node has failed, that reason matters
+        // more than the hang.
         let is_clean = shutdown_result(stop.clone()).is_ok();
         of_finish.finish(&Ok(if is_clean { hung.clone() } else { stop }));
         of_shutdown.finish(&Err(Error::Stopped(hung)));
@@ -406,10 +447,11 @@ impl Shared {
         board.is_abandoned && !board.is_finished
     }
 
+    /// A call that ends once the status has a revision other than that of `seen`.
     pub(crate) fn changed(&self, seen: &Status) -> Call<Status> {
         let mut board = lock(&self.board);
-        let is_news = board.status.revision != seen.revision;
-        let result = is_news.then(|| Ok(board.status.clone()));
+        let has_changed = board.status.revision != seen.revision;
+        let result = has_changed.then(|| Ok(board.status.clone()));
         let result = result.or_else(|| board.stopped());
         board.of_status.add(result, Duration::MAX)
     }
@@ -427,14 +469,15 @@ impl Shared {
         board.of_shutdown.add(result, timeout)
     }
 
-    /// Ends at the next event, and fails if there will be none.
+    /// A call that ends at the next event. It fails if the node has stopped.
     pub(super) fn next_event(&self) -> Call<()> {
         let mut board = lock(&self.board);
         let result = board.stopped();
         board.of_events.add(result, Duration::MAX)
     }
 
-    /// The event with the number `next`, or the oldest one.
+    /// Returns the event with the number `next`, or the oldest one if that is `None`, and advances
+    /// `next`. If events were dropped in between, it first returns how many.
     pub(super) fn event(&self, next: &mut Option<u64>) -> Option<Event> {
         let board = lock(&self.board);
         let next = next.get_or_insert(board.first_event);

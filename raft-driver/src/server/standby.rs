@@ -9,7 +9,8 @@ use super::sync::{AtomicU64, Mutex, MutexGuard, lock};
 /// The event loop behind a lock, and a counter by which the standby thread detects a slow job.
 pub(super) struct SharedLoop<T> {
     event_loop: Mutex<T>,
-    /// Counts up when a quick job begins and when it ends, so it is odd during one.
+    /// Incremented when a job on the loop's own thread begins and when it ends, so it is odd during
+    /// such a job.
     jobs: AtomicU64,
 }
 
@@ -21,6 +22,7 @@ impl<T> SharedLoop<T> {
         }
     }
 
+    /// Locks the loop.
     pub(super) fn take(&self) -> MutexGuard<'_, T> {
         lock(&self.event_loop)
     }
@@ -37,6 +39,9 @@ impl<T> SharedLoop<T> {
         self.jobs.fetch_add(1, Ordering::SeqCst);
         job();
         self.jobs.fetch_add(1, Ordering::SeqCst);
+
+        // If the lock is taken, the standby thread has the loop. Wake it, so that it sees the new
+        // count and releases the lock.
         self.event_loop.try_lock().unwrap_or_else(|_| {
             wake();
             self.take()
@@ -50,16 +55,21 @@ impl<T> SharedLoop<T> {
         if seen.is_multiple_of(2) || *seen != before {
             return;
         }
+
         let mut held = match self.event_loop.try_lock() {
             Ok(held) => held,
             Err(TryLockError::Poisoned(held)) => held.into_inner(),
+            // The job has just ended, and the loop's thread has the lock again.
             Err(TryLockError::WouldBlock) => return,
         };
-        // The loop's thread counts up before it finds the lock taken and wakes this one.
+        // The loop's thread increments the counter before it wakes this one, so the turn that it
+        // interrupts is the last.
         while self.jobs.load(Ordering::SeqCst) == *seen && turn(&mut held) {}
     }
 
     pub(super) fn into_inner(self) -> T {
-        (self.event_loop.into_inner()).unwrap_or_else(PoisonError::into_inner)
+        self.event_loop
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -49,59 +49,60 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
 }
 
 /// A replicated state machine, in memory or on disk. It is a value, so it may hold a database
-/// handle or any other context. [`InMemory`] is the short way to write a simple one.
+/// handle or any other context. [`InMemory`] is a shorter way to implement a simple one.
 ///
 /// Every member applies the same commands in the same order, and all must reach the same state and
 /// the same answers. So `apply` reads no clock, draws no random number, and does not depend on the
 /// order of a `HashMap`. [`Context`] has a time on which all members agree.
 ///
 /// Commands, answers and serde snapshots are stored as MessagePack with field names. As in JSON,
-/// fields with `#[serde(default)]` can be added later, and `Some(None)` is read back as `None`. Mark
-/// large byte strings with `serde_bytes`.
+/// fields with `#[serde(default)]` can be added later, and `Some(None)` is read back as `None`.
+/// Mark large byte strings with `serde_bytes`.
 #[doc(alias("RaftStateMachine", "FSM", "App"))]
 pub trait StateMachine: Send + 'static {
-    /// A change of the state. Later versions of the program must still read the commands in the log.
+    /// A change of the state. Later versions of the program must still be able to read the commands
+    /// in the log.
     type Command: Serialize + DeserializeOwned;
-    /// What the caller of a command gets. An error of the application belongs in here.
+    /// The result that the caller of a command gets. Application errors belong in this type.
     type Answer: Serialize + DeserializeOwned + Send + 'static;
     /// The state at one moment: any type that serde reads and writes, or [`Streamed`].
     type Snapshot: Frozen;
-    /// The version of the commands and snapshots. A node refuses a snapshot of a later version, and
-    /// [`Status::common_version`](super::Status::common_version) says when all members read this one.
-    /// From then on a program of an earlier version stops.
+    /// The version of the commands and snapshots. A node refuses a snapshot of a later version.
+    /// [`Status::common_version`](super::Status::common_version) shows when all members support
+    /// this version. From then on, a program of an earlier version stops.
     const VERSION: u8 = 0;
     /// Writes a state for [`verify`](super::Handle::verify), so that equal states give equal bytes.
-    /// With it, a member that differs from a majority stops. Use `Some(Frozen::write)` if snapshots
-    /// are such bytes already: they hold no `HashMap`, `HashSet` or anything local to a member.
-    /// Raise `VERSION` when the bytes change.
+    /// If it is set, a member whose state differs from that of a majority stops. Use
+    /// `Some(Frozen::write)` if snapshots already have this property: they hold no `HashMap`,
+    /// `HashSet` or anything local to a member. Raise `VERSION` when the bytes change.
     ///
-    /// By default the snapshot is hashed, with serde's maps in any order. Equal `HashSet`s still
-    /// differ then, so a difference is only reported.
+    /// By default the snapshot is hashed, ignoring the order of serde's maps. Equal `HashSet`s can
+    /// still hash differently, so a difference is then only reported.
     const DIGEST: Option<Digest<Self::Snapshot>> = None;
 
     /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the
     /// node. So does [`Context::fail`], which is for a failure of the state's own storage.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
 
-    /// Applies several commands at once, so that a database needs one transaction for all of them.
-    /// If a state implements it, the node calls only this. By default it calls `apply`, and each
-    /// answer leaves at once.
+    /// Applies several commands at once, so that a database needs only one transaction for all of
+    /// them. If a state implements this method, the node calls it instead of `apply`. By default it
+    /// calls `apply` for each command, and each answer is sent at once.
     ///
-    /// Take commands from the iterator, and [`answer`](Commands::answer) each. Those that are not
-    /// taken come in the next call. The node stops if none is taken, or if the answers do not match
-    /// them in number. Answers leave only after this returns, and none does after a panic or
-    /// [`Commands::fail`].
+    /// Take commands from the iterator, and [`answer`](Commands::answer) each. Commands that are
+    /// not taken come in the next call. The node stops if none is taken, or if the number of
+    /// answers differs from the number taken. Answers are sent only after this method returns, and
+    /// none is sent after a panic or [`Commands::fail`].
     ///
-    /// A batch holds only commands that are committed already. It ends at a read, a snapshot or a
+    /// A batch holds only commands that are already committed. It ends at a read, a snapshot or a
     /// repeated idempotency key, and after about 1 MiB or 10 ms. So members split the log
     /// differently, and **the state and the answers must be those of `apply`, whatever the split**.
-    /// `testing::check_state` tries that.
+    /// `testing::check_state` tests that.
     #[doc(alias("group_commit", "transaction"))]
     fn apply_batch(&mut self, commands: &mut Commands<'_, Self>) {
         commands.apply_each(self);
     }
 
-    /// About how large a snapshot of the state would be. It is asked after each batch of commands,
+    /// The approximate size of a snapshot of the state. It is called after each batch of commands,
     /// so it must be cheap. A state on disk needs it for
     /// [`state_bytes_max`](super::Settings::state_bytes_max), and to bound the log that is kept for
     /// a slow member.
@@ -216,18 +217,21 @@ pub struct Context {
     pub term: u64,
     /// That leader's wall clock, for timestamps. It may jump in both directions.
     pub time: SystemTime,
-    /// The cluster's own clock, for leases and expiry. It adds up what the leaders' monotonic clocks
-    /// have measured between commands. So it never runs back or faster than those clocks. At a change of
-    /// leader it loses the time from the last command until the new leader's start or the last change
-    /// of its log. That is usually a message delay, but may be a whole idle period. Only commands
-    /// see it, so a state whose reads must notice expiry needs a command from time to time.
+    /// The cluster's own clock, for leases and expiry. It adds up the time that the leaders'
+    /// monotonic clocks have measured between commands, so it never runs backwards, or faster than
+    /// those clocks.
+    ///
+    /// At a change of leader, it loses the time from the last command until the new leader started
+    /// or its log last changed. That is usually one message delay, but may be a whole idle period.
+    /// Only commands see this clock, so a state whose reads must notice expiry needs a command from
+    /// time to time.
     #[doc(alias("lease", "stamp", "now"))]
     pub elapsed: Duration,
 }
 
 impl Context {
-    /// Stops the node with [`Stop::State`], because the state's own storage has failed. It unwinds like
-    /// a panic, and prints nothing. The next start applies the command again.
+    /// Stops the node with [`Stop::State`], because the state's own storage has failed. It unwinds
+    /// like a panic, but prints nothing. The next start applies the command again.
     pub fn fail(&self, error: impl fmt::Display) -> ! {
         let index = self.index;
         let why = format!("the state machine has failed at index {index}: {error}");
@@ -247,18 +251,18 @@ impl Context {
     }
 }
 
-/// A state at one moment, as it is written to a snapshot and read from one. Both happen beside
-/// `apply`, on another thread. Types that serde reads and writes have it already.
+/// A state at one moment, as it is written to a snapshot and read from one. Both happen on another
+/// thread, concurrently with `apply`. Every type that serde reads and writes implements this trait.
 pub trait Frozen: Sized + Send + 'static {
     /// Whether `write` gives one MessagePack value.
     #[doc(hidden)]
     const IS_SERDE: bool = false;
 
-    /// Writes all of it. `out` is buffered.
+    /// Writes the whole state. `out` is buffered.
     ///
     /// # Errors
     ///
-    /// The snapshot is given up and reported, and the log is kept.
+    /// After an error the node abandons this snapshot, reports the error, and keeps its log.
     fn write(self, out: &mut dyn Write) -> io::Result<()>;
 
     /// Reads what [`write`](Self::write) wrote. A node also calls it to check its own snapshots
@@ -266,7 +270,7 @@ pub trait Frozen: Sized + Send + 'static {
     ///
     /// # Errors
     ///
-    /// These bytes are something else.
+    /// The bytes are not a snapshot of this type.
     fn read(snapshot: SnapshotReader) -> io::Result<Self>;
 }
 
@@ -284,17 +288,21 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
 
 type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
-/// A snapshot that is never in memory as a whole, for a state on disk. `freeze` gives it a function
-/// that writes the bytes, and `restore` reads them. Only their checksums are verified before that.
+/// A snapshot that is never in memory as a whole, for a state on disk. `freeze` creates it from a
+/// function that writes the bytes, and `restore` reads them. Before `restore`, only their checksums
+/// are verified.
 pub struct Streamed(Stream);
 
 enum Stream {
+    /// Created by `freeze`, and not written yet.
     Export(Export),
+    /// Opened from stored bytes, for `restore`.
     Import(SnapshotReader),
 }
 
 impl Streamed {
-    /// `write` runs on another thread while commands go on, so it needs a view that does not change.
+    /// A snapshot whose bytes `write` produces. It runs on another thread while commands go on, so
+    /// it needs a view of the state that does not change.
     pub fn new(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Self {
         Streamed(Stream::Export(Box::new(write)))
     }
@@ -303,7 +311,8 @@ impl Streamed {
     ///
     /// # Errors
     ///
-    /// It comes straight from [`new`](Self::new), as in a unit test, and that function has failed.
+    /// The snapshot comes straight from [`new`](Self::new), as in a unit test, and its `write`
+    /// function has failed.
     pub fn into_reader(self) -> io::Result<SnapshotReader> {
         match self.0 {
             Stream::Import(reader) => Ok(reader),
@@ -335,7 +344,7 @@ impl fmt::Debug for Streamed {
     }
 }
 
-/// The bytes of a snapshot. It returns none whose checksum it has not verified.
+/// A reader of a snapshot's bytes. It returns only bytes whose checksum it has verified.
 pub struct SnapshotReader {
     pub(super) version: u8,
     bytes: BufReader<Box<dyn Read + Send>>,

@@ -19,20 +19,20 @@ pub struct Status {
     pub id: NodeId,
     /// The random id of its cluster, once it has created or joined one.
     pub cluster: Option<GroupId>,
-    /// Whether it follows, campaigns or leads.
+    /// Whether the node is a follower, a candidate or the leader.
     pub role: Role,
-    /// The latest term that it has seen.
+    /// The latest term that the node has seen.
     pub term: u64,
     /// The leader of that term, if it is known.
     pub leader: Option<NodeId>,
-    /// Why it cannot serve calls now. This answers "why is there no leader?".
+    /// Why the node cannot serve calls now. This answers "why is there no leader?".
     pub waiting: Option<Waiting>,
-    /// Why it has stopped, if it has.
+    /// Why the node has stopped, if it has.
     pub stop: Option<Stop>,
     /// Whether the group can commit and how many failures it can take, as far as this node knows.
     /// It may be a few seconds old, so ask [`ok_to_stop`](super::Handle::ok_to_stop) before a stop.
     pub health: Health,
-    /// The conditions that need an operator, also those in which the node is still ready.
+    /// The conditions that need an operator, including those in which the node is still ready.
     pub alarms: Vec<Alarm>,
     /// The latest comparison of states in which this node has taken part since its start.
     pub verification: Option<Verification>,
@@ -42,9 +42,9 @@ pub struct Status {
     pub last_index: u64,
     /// The term of that entry.
     pub last_term: u64,
-    /// The index up to which it knows the log to be committed.
+    /// The highest index that the node knows to be committed.
     pub commit_index: u64,
-    /// The index up to which its state contains the log.
+    /// The index of the last entry that its state machine has applied.
     pub applied_index: u64,
     /// The index of its latest snapshot, or zero.
     pub snapshot_index: u64,
@@ -55,13 +55,13 @@ pub struct Status {
     /// The state's [`size_bytes`](super::StateMachine::size_bytes), or else the size of the last
     /// snapshot that held it, or zero.
     pub state_bytes: u64,
-    /// The committed [`VERSION`](super::StateMachine::VERSION) floor. It rises when every member has
-    /// announced a higher version, and a program below it stops. Send a new kind of command only
-    /// when this has reached its version.
+    /// The committed minimum of [`VERSION`](super::StateMachine::VERSION). It rises when every
+    /// member has announced a higher version, and a program below it stops. Send a new kind of
+    /// command only once this has reached the version that introduced it.
     pub common_version: u8,
-    /// With TLS, when the first of its certificates in use expires. The authority's counts too.
+    /// With TLS: the earliest expiry of the certificates in use, including the authority's.
     pub certificate_expiry: Option<SystemTime>,
-    /// What it has done since its start.
+    /// The node's activity since its start.
     pub counters: Counters,
     /// Counts the changes that [`Handle::changed`](super::Handle::changed) waits for.
     pub(super) revision: u64,
@@ -71,7 +71,7 @@ pub struct Status {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct MemberStatus {
-    /// Its id.
+    /// The member's node id.
     pub id: NodeId,
     /// The address with which it was added.
     pub address: Option<String>,
@@ -86,7 +86,8 @@ pub struct MemberStatus {
     pub lag: Option<u64>,
     /// At the leader: the age of the last heartbeat that the member has answered.
     pub silence: Option<Duration>,
-    /// Whether it has lately said that it is ready, if it has said anything since this node's start.
+    /// Whether the member has recently reported that it is ready. `None` if it has reported nothing
+    /// since this node started.
     pub is_ready: Option<bool>,
     /// At the leader: how many bytes of a snapshot it has received, and their total.
     pub snapshot_transfer: Option<(u64, u64)>,
@@ -105,7 +106,7 @@ pub enum Waiting {
     Bootstrap,
     /// It has found the cluster, and is not a member yet.
     Admission,
-    /// It serves calls, and has not got the vote that it is to have. Do not stop another voter yet.
+    /// It serves calls, but is still to be promoted to a voter. Do not stop another voter yet.
     Promotion,
     /// The leader does not admit it, because it has not been added or was removed.
     NotAdded,
@@ -124,12 +125,12 @@ pub enum Waiting {
     },
     /// It knows no leader, and does not campaign.
     Leader,
-    /// It leads, and too few voters answer.
+    /// It is the leader, but too few voters answer.
     Quorum {
         /// The voters that do not answer.
         silent: Vec<NodeId>,
     },
-    /// A write to its journal takes long.
+    /// A write to its journal is taking too long.
     Storage,
     /// It is receiving a snapshot, or is too far behind the leader to answer a read.
     CatchingUp,
@@ -140,11 +141,13 @@ pub enum Waiting {
     Backlog,
 }
 
+/// The ids separated by commas, or "none".
 fn list(nodes: &[NodeId]) -> String {
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-    match names.is_empty() {
-        true => "none".into(),
-        false => names.join(", "),
+    if names.is_empty() {
+        "none".into()
+    } else {
+        names.join(", ")
     }
 }
 
@@ -214,6 +217,7 @@ impl fmt::Display for Waiting {
     }
 }
 
+/// Defines `Counters`. Each field's doc comment is also the help text of its metric.
 macro_rules! counters {
     ($(#[doc = $help:literal] $name:ident,)*) => {
         /// What a node has done since its start. Each number only grows.
@@ -306,14 +310,36 @@ impl Status {
         self.role == Role::Leader && self.stop.is_none()
     }
 
-    /// Whether the two agree in all that [`Handle::changed`](super::Handle::changed) waits for.
+    /// Whether two statuses agree in every field that [`Handle::changed`](super::Handle::changed)
+    /// waits for.
     pub(super) fn is_like(&self, other: &Status) -> bool {
-        let key = |it: &Status| (it.cluster, it.role, it.term, it.leader, it.common_version);
-        let seat = |it: &MemberStatus| (it.id, it.incarnation, it.is_voter, it.address.clone());
+        let key = |status: &Status| {
+            (
+                status.cluster,
+                status.role,
+                status.term,
+                status.leader,
+                status.common_version,
+            )
+        };
+        let member_key = |member: &MemberStatus| {
+            (
+                member.id,
+                member.incarnation,
+                member.is_voter,
+                member.address.clone(),
+            )
+        };
         key(self) == key(other)
-            && (&self.waiting, &self.stop) == (&other.waiting, &other.stop)
-            && (&self.alarms, &self.health) == (&other.alarms, &other.health)
-            && (self.members.iter().map(seat)).eq(other.members.iter().map(seat))
+            && self.waiting == other.waiting
+            && self.stop == other.stop
+            && self.alarms == other.alarms
+            && self.health == other.health
+            && self
+                .members
+                .iter()
+                .map(member_key)
+                .eq(other.members.iter().map(member_key))
     }
 
     /// The numbers in the text format of Prometheus, with names that begin with `raft_`.
@@ -370,7 +396,8 @@ impl Status {
         let head = |name: &str, help: &str, kind: &str| {
             format!("# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}\n")
         };
-        // Writing to a string does not fail.
+
+        // The results of `writeln!` are ignored, because writing to a string cannot fail.
         let mut text = self.health.gauges(self.id).to_string();
         for (name, help, value) in gauges {
             let _ = writeln!(text, "{}raft_{name} {value}", head(name, help, "gauge"));
@@ -385,36 +412,42 @@ impl Status {
                 since_epoch.unwrap_or_default().as_secs()
             );
         }
+
         for (name, help, value) in self.counters.iter() {
             let name = format!("{name}_total");
             let _ = writeln!(text, "{}raft_{name} {value}", head(&name, help, "counter"));
         }
+
         text += &head("alarm", "Whether a condition needs an operator.", "gauge");
         for name in Alarm::NAMES {
             let value = u8::from(self.alarms.iter().any(|alarm| alarm.name() == name));
             let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
         }
+
+        // One sample for each member for which the value is known.
         let mut by_member = |name, help, value: fn(&MemberStatus) -> Option<u64>| {
             text += &head(name, help, "gauge");
             for (id, value) in self
                 .members
                 .iter()
-                .filter_map(|it| Some((it.id, value(it)?)))
+                .filter_map(|member| Some((member.id, value(member)?)))
             {
                 let _ = writeln!(text, "raft_{name}{{member=\"{id}\"}} {value}");
             }
         };
-        by_member("member_lag", "Entries that a member lacks.", |it| it.lag);
-        by_member("member_voter", "Whether a member votes.", |it| {
-            Some(it.is_voter.into())
+        by_member("member_lag", "Entries that a member lacks.", |member| {
+            member.lag
         });
-        by_member("member_ready", "Whether a member is ready.", |it| {
-            it.is_ready.map(u64::from)
+        by_member("member_voter", "Whether a member votes.", |member| {
+            Some(member.is_voter.into())
+        });
+        by_member("member_ready", "Whether a member is ready.", |member| {
+            member.is_ready.map(u64::from)
         });
         by_member(
             "member_silence_seconds",
             "Whole seconds since a member answered the leader.",
-            |it| it.silence.map(|silence| silence.as_secs()),
+            |member| member.silence.map(|silence| silence.as_secs()),
         );
         text
     }

@@ -1,4 +1,5 @@
-//! The jobs that read and write the data directory. None of them knows the protocol.
+//! The jobs that read and write the data directory, and the [`Storage`] through which they do so.
+//! None of the jobs knows the protocol.
 
 pub(crate) mod backup;
 pub(super) mod fetcher;
@@ -18,6 +19,7 @@ use node_io::snapshot::Reader;
 use super::SnapshotReader;
 use super::prelude::*;
 
+/// A directory that can be cloned behind a pointer. `Clone` itself is not dyn compatible.
 trait Cloneable: Directory + Send {
     fn duplicate(&self) -> Box<dyn Cloneable>;
 }
@@ -28,7 +30,8 @@ impl<D: Directory + Clone + Send + 'static> Cloneable for D {
     }
 }
 
-/// A directory of any kind. Clones are the same directory.
+/// A type-erased directory whose reads and writes can be cancelled. Clones refer to the same
+/// directory, and are cancelled together.
 pub(crate) struct Storage {
     directory: Box<dyn Cloneable>,
     /// Reads and writes fail once it is set, so that a long job ends soon.
@@ -43,7 +46,7 @@ impl Storage {
         }
     }
 
-    /// The same directory, whose clones are [cancelled](Self::cancel) apart from this one's.
+    /// The same directory, but [cancelled](Self::cancel) independently of this handle.
     pub(super) fn detach(&self) -> Self {
         Storage {
             directory: self.directory.duplicate(),
@@ -63,14 +66,16 @@ impl Storage {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }
 
+    /// Fails if the storage was cancelled.
     pub(super) fn check(&self) -> io::Result<()> {
-        match self.is_cancelled.load(Ordering::Relaxed) {
-            true => Err(io::Error::other("the node is stopping")),
-            false => Ok(()),
+        if self.is_cancelled.load(Ordering::Relaxed) {
+            Err(io::Error::other("the node is stopping"))
+        } else {
+            Ok(())
         }
     }
 
-    /// Opens a snapshot file, and says its size.
+    /// Opens a snapshot file, and returns its reader and its size.
     pub(super) fn open_snapshot(&self, file: &str) -> io::Result<(SnapshotReader, u64)> {
         let mut storage = self.clone();
         let reader = Reader::open(&mut storage, file)?;
@@ -136,6 +141,7 @@ impl Directory for Storage {
     }
 }
 
+/// Implements `Read` for a snapshot file, whose reader needs the directory for each read.
 struct Stream(Reader, Storage);
 
 impl Read for Stream {

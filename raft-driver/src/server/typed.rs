@@ -1,5 +1,5 @@
-//! Holds a user's [`StateMachine`] with the cluster's clock and the idempotency keys, and gives
-//! snapshots their header.
+//! Wraps a user's [`StateMachine`] as a type-erased [`App`]. The wrapper adds the cluster's clock
+//! and the idempotency keys, and defines the format of snapshots:
 //!
 //! ```text
 //! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
@@ -25,53 +25,65 @@ use super::{Error, Frozen, SnapshotReader, StateMachine, Stop, digest};
 use crate::data::REJOIN;
 use crate::disk::low_half;
 
+/// The first byte of a snapshot.
 const FORMAT: u8 = 1;
 
-/// The last command, its leader's monotonic clock, and the cluster's, in microseconds.
+/// The cluster's clock, which adds up the time that leaders have measured between commands.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Clock {
+    /// The index of the last command.
     pub(super) index: u64,
+    /// The term of the last command.
     term: u32,
+    /// The highest stamp of that term's leader so far, in microseconds.
     monotonic: u64,
+    /// The cluster's time, in microseconds.
     pub(super) elapsed: u64,
 }
 
 impl Clock {
+    /// Advances to the entry `id`, which its leader has stamped with `monotonic`.
     #[inline]
     pub(super) fn advance(&mut self, id: EntryId, monotonic: u64) {
         if id.term.value() != self.term {
-            // A leader's clock begins at a time when the command before had been accepted.
+            // A new leader's stamps count from a time when the previous command had already been
+            // accepted, so all of its first stamp has really passed.
             self.monotonic = 0;
         }
         let passed = monotonic.saturating_sub(self.monotonic);
         self.elapsed = self.elapsed.saturating_add(passed);
         self.monotonic = self.monotonic.max(monotonic);
-        (self.index, self.term) = (id.index.value(), id.term.value());
+        self.index = id.index.value();
+        self.term = id.term.value();
     }
 }
 
 #[derive(Serialize, Deserialize)]
 struct Header {
     clock: Clock,
-    /// What a state that is stored on its own has reported.
+    /// The `applied_index` of a state that is stored on its own.
     applied: Option<u64>,
+    /// False for a checkpoint, which relies on the state's own storage.
     has_state: bool,
     roster: Roster,
 }
 
-/// What is restored.
+/// The contents of a snapshot, as `load` passes them to `restore`.
 struct Value<T> {
     clock: Clock,
     applied: Option<u64>,
     keys: Keys,
+    /// `None` if the state was not read: the file has none, or it is not needed.
     state: Option<T>,
 }
 
+/// A user's state machine, with the replicated data that the node keeps beside it.
 pub(crate) struct Typed<S> {
     state: S,
     clock: Clock,
     keys: Keys,
-    /// The state contains the commands up to here, so they are not applied again.
+    /// A state on disk already contains the commands up to this index, so they are not applied
+    /// again.
     contained: u64,
     /// The cluster that the state was bound to.
     cluster: Option<GroupId>,
@@ -116,6 +128,9 @@ impl<S: StateMachine> App for Typed<S> {
         if self.state.owner() != Some(cluster) {
             self.state.set_owner(cluster).map_err(failed)?;
         }
+
+        // If the owner is still `None`, the state has the default `set_owner`, which stores
+        // nothing.
         let is_first = self.cluster.replace(cluster).is_none();
         if is_first && self.state.applied_index().is_some() && self.state.owner().is_none() {
             tracing::warn!(
@@ -157,9 +172,15 @@ impl<S: StateMachine> App for Typed<S> {
 
     fn freeze(&mut self, content: Content) -> Result<Export, Stop> {
         let failed = |error| Stop::State(format!("the state machine's `sync` failed: {error}"));
+        // The log may be dropped after this snapshot, so a state on disk must be durable first.
         self.state.sync().map_err(failed)?;
-        let (clock, applied, keys) = (self.clock, self.state.applied_index(), self.keys.freeze());
+
+        let clock = self.clock;
+        let applied = self.state.applied_index();
+        let keys = self.keys.freeze();
         let state = (content == Content::Full).then(|| self.state.freeze());
+
+        // The closure runs later, in the save job.
         Ok(Box::new(move |_, roster, out| {
             let header = Header {
                 clock,
@@ -167,14 +188,19 @@ impl<S: StateMachine> App for Typed<S> {
                 has_state: state.is_some(),
                 roster: roster.clone(),
             };
-            let mut out = BufWriter::with_capacity(256 << 10, Summed(out, Default::default()));
+            let mut out =
+                BufWriter::with_capacity(256 << 10, ChecksumWriter(out, Default::default()));
             out.write_all(&[FORMAT, S::VERSION])?;
+
+            // The floor and the revision follow the postcard fields, where older releases ignore
+            // them.
             let mut header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
             header.extend(Some(roster.floor).filter(|floor| *floor > 0 || roster.revision > 0));
             if roster.revision > 0 {
                 header.extend(roster.revision.to_le_bytes());
             }
             write_section(&mut out, &header)?;
+
             Keys::write(&keys, &mut out)?;
             state.map_or(Ok(()), |state| state.write(&mut out))?;
             Ok(out.into_inner()?.1.finalize())
@@ -184,13 +210,17 @@ impl<S: StateMachine> App for Typed<S> {
     fn restore(&mut self, value: Box<dyn Any + Send>) -> Result<(), Stop> {
         let value = value.downcast::<Value<S::Snapshot>>();
         let value = *value.map_err(|_| Stop::Internal("a snapshot has another type".into()))?;
-        (self.clock, self.keys) = (value.clock, value.keys);
+        self.clock = value.clock;
+        self.keys = value.keys;
         let Some(state) = value.state else {
             return Ok(());
         };
+
         let failed = |error| Stop::State(format!("the state machine's `restore` failed: {error}"));
         self.state.restore(state).map_err(failed)?;
+        // `restore` may have dropped the owner.
         self.cluster.map_or(Ok(()), |cluster| self.bind(cluster))?;
+
         let found = self.state.applied_index();
         self.contained = found.unwrap_or(0);
         match found.zip(value.applied) {
@@ -203,10 +233,10 @@ impl<S: StateMachine> App for Typed<S> {
     }
 }
 
-/// Computes the CRC-32 of what is written.
-struct Summed<'a>(&'a mut dyn Write, crc32fast::Hasher);
+/// A writer that computes the CRC-32 of the bytes that pass through it.
+struct ChecksumWriter<'a>(&'a mut dyn Write, crc32fast::Hasher);
 
-impl Write for Summed<'_> {
+impl Write for ChecksumWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.1.update(bytes);
         self.0.write_all(bytes).map(|()| bytes.len())
@@ -217,13 +247,17 @@ impl Write for Summed<'_> {
     }
 }
 
+/// Continues the CRC-32 `before` over more bytes.
 fn checksum(before: Option<u64>, bytes: &[u8]) -> u64 {
     let mut hasher = crc32fast::Hasher::new_with_initial(low_half(before.unwrap_or(0)));
     hasher.update(bytes);
     hasher.finalize().into()
 }
 
-/// The blocks of the file have checksums of their own, so that of the name is not verified again.
+/// Reads a snapshot or a backup, as far as `extent` asks for.
+///
+/// The blocks of the file have checksums of their own, so the checksum in the snapshot's name is
+/// not verified again.
 fn load<S: StateMachine>(
     mut reader: SnapshotReader,
     _checksum: Option<u32>,
@@ -232,10 +266,12 @@ fn load<S: StateMachine>(
     let unsupported = |why: String| Err(io::Error::new(ErrorKind::Unsupported, why));
     let [mut format] = read_array(&mut reader)?;
     let mut tail = Vec::new();
+    // A salvaged backup has its unapplied commands in front of the snapshot.
     if format == backup::FORMAT_WITH_TAIL {
         tail = backup::read_tail(&mut reader)?;
         [format] = read_array(&mut reader)?;
     }
+
     let [version] = read_array(&mut reader)?;
     if format != FORMAT {
         return unsupported(format!(
@@ -249,18 +285,23 @@ fn load<S: StateMachine>(
              this node"
         ));
     }
+
     let section = read_section(&mut reader)?;
-    let (mut header, floor) = postcard::take_from_bytes::<Header>(&section)
+    let (mut header, trailer) = postcard::take_from_bytes::<Header>(&section)
         .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
-    header.roster.floor = floor.first().copied().unwrap_or(0);
-    let revision = floor.get(1..).and_then(|rest| rest.first_chunk());
-    header.roster.revision = revision.map_or(0, |it| u64::from_le_bytes(*it));
+    header.roster.floor = trailer.first().copied().unwrap_or(0);
+    let revision = trailer.get(1..).and_then(|rest| rest.first_chunk());
+    header.roster.revision = revision.map_or(0, |bytes| u64::from_le_bytes(*bytes));
     let keys = Keys::read(&mut reader)?;
+
     reader.version = version;
     let state = match (extent, header.applied) {
         (Extent::Header, _) => None,
+        // The state on disk is at least as new as the snapshot.
         (Extent::State { applied: Some(has) }, Some(needs)) if has >= needs => None,
+        // A checkpoint, and no two applied indexes to compare.
         (Extent::State { applied: None }, _) | (_, None) if !header.has_state => None,
+        // A checkpoint that is ahead of the state on disk. The commands between them are gone.
         (Extent::State { applied }, _) if !header.has_state => {
             return unsupported(format!(
                 "the log was dropped for a state on disk with the commands up to index {}, and the \
@@ -272,14 +313,16 @@ fn load<S: StateMachine>(
         _ if version < S::VERSION => Some(S::upgrade(reader)?),
         _ => Some(Frozen::read(reader)?),
     };
+
     let clock = header.clock;
     Ok(Loaded {
         last: EntryId::new(LogIndex::new(clock.index), Term::new(clock.term)),
         roster: header.roster,
         tail,
-        content: match header.has_state {
-            true => Content::Full,
-            false => Content::Checkpoint,
+        content: if header.has_state {
+            Content::Full
+        } else {
+            Content::Checkpoint
         },
         value: Box::new(Value::<S::Snapshot> {
             clock,

@@ -1,4 +1,4 @@
-//! Ends the calls that wait for a stopped node, if a job keeps its threads from finishing.
+//! Ends the calls that wait for a stopped node to finish, if a hung job keeps its threads running.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -9,20 +9,24 @@ use super::prelude::*;
 use super::runtime::spawn;
 use super::shared::Shared;
 
-/// A slow disk must not fail the shutdown of a handle with a short timeout.
+/// No call is given up sooner after the stop, so that a slow disk does not fail the shutdown of a
+/// handle with a short timeout.
 const GRACE_MIN: Duration = Duration::from_secs(5);
+/// How often the timeouts of the calls are checked after that.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// A thread that runs from a node's stop until this is dropped.
 pub(super) struct Watchdog(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Watchdog {
-    /// `jobs` names what may hang, for the error. If no thread can be started, calls wait for ever.
+    /// Starts the thread. `jobs` names the work that may hang, for the error message. If no thread
+    /// can be started, calls wait for as long as the job hangs.
     pub(super) fn start(shared: Arc<Shared>, jobs: String) -> Self {
         let (sender, receiver) = channel();
         let stopped_at = Instant::now();
         let thread = spawn("watchdog", move || {
             let mut pause = GRACE_MIN;
+            // Nothing is ever sent. Dropping the sender ends the loop.
             while receiver.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
                 shared.give_up_finishing(stopped_at.elapsed(), &jobs);
                 pause = INTERVAL;

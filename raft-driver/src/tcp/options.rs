@@ -25,6 +25,7 @@ pub struct Options {
     trust: Trust,
 }
 
+/// How peers are authenticated.
 #[derive(Clone, Debug, Default)]
 enum Trust {
     #[default]
@@ -39,7 +40,7 @@ enum Trust {
 }
 
 impl Options {
-    /// The defaults.
+    /// The default options: no TLS, and only a loopback address to listen at.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -63,9 +64,9 @@ impl Options {
     }
 
     /// Uses mutual TLS, with three PEM files that are read again when they change: the node's
-    /// certificate, its private key, and the certificate of the cluster's own authority. That of node
-    /// 3 has the DNS name `node-3.raft-driver`. All nodes need TLS, since there is no fallback to plain
-    /// connections. Feature `tls`.
+    /// certificate, its private key, and the certificate of the cluster's own authority. The
+    /// certificate of node 3 has the DNS name `node-3.raft-driver`. All nodes need TLS, since there
+    /// is no fallback to plain connections. Requires the feature `tls`.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(

@@ -1,4 +1,7 @@
 //! Checks a state machine for the mistakes that let members diverge.
+//!
+//! A reference instance applies the commands directly. Other instances get them by another route,
+//! such as decoded, after a restored snapshot or in batches, and must agree with the reference.
 
 mod batches;
 
@@ -11,10 +14,12 @@ use super::network::Random;
 use crate::server::prelude::*;
 use crate::server::{Context, Frozen, SnapshotReader, StateMachine, codec};
 
-/// With more commands than this, snapshots are taken at about this many points.
+/// States are compared and snapshots are taken at *points*: after each command, or at about this
+/// many points if there are more commands.
 const POINTS_MAX: usize = 64;
 
-/// What [`check_state`] has found. Its text says where, what differs, and the usual cause.
+/// A mistake that [`check_state`] has found. Its text says where it showed, what differs, and the
+/// usual cause.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Difference {
@@ -99,9 +104,10 @@ impl std::error::Error for Difference {}
 ///   written, read and restored, both into a new instance and over an older state. These go on, and
 ///   must agree with the first.
 /// - A frozen state is also written only after later commands, which must not have changed it.
-/// - A state with an [`applied_index`](StateMachine::applied_index) must report each command's index.
-/// - A state with an [`apply_batch`](StateMachine::apply_batch) gets the commands in one batch, singly
-///   and in random splits, and must agree with `apply`.
+/// - A state with an [`applied_index`](StateMachine::applied_index) must report each command's
+///   index.
+/// - A state with an [`apply_batch`](StateMachine::apply_batch) gets the commands in one batch,
+///   singly and in random splits, and must agree with `apply`.
 ///
 /// `make` returns a new, empty state at each call; one on disk needs a new file each time. States
 /// are compared with `==`, so the order of a `HashMap` in a snapshot does not matter. Indexes and
@@ -119,8 +125,8 @@ where
     Check::new(&make, compare, commands).run()
 }
 
-/// Like [`check_state`], and compares what `view` returns: all rows of a database, or a state
-/// without its caches. What the view leaves out is checked only through answers.
+/// Like [`check_state`], but compares the results of `view`, such as all rows of a database, or a
+/// state without its caches. Anything that the view leaves out is checked only through answers.
 ///
 /// # Errors
 ///
@@ -137,23 +143,32 @@ where
     Check::new(&make, compare, commands).run()
 }
 
+/// Describes the difference between two values, if there is one.
 fn differ<T: PartialEq + Debug>(left: &T, right: &T) -> Option<String> {
     (left != right).then(|| contrast(left, right))
 }
 
 /// Both values, shortened to the surroundings of the first character in which they differ.
 pub(super) fn contrast(left: &dyn Debug, right: &dyn Debug) -> String {
-    let (left, right) = (format!("{left:?}"), format!("{right:?}"));
+    let left = format!("{left:?}");
+    let right = format!("{right:?}");
     let pairs = left.chars().zip(right.chars());
-    let start = (pairs.take_while(|(left, right)| left == right).count()).saturating_sub(200);
-    let note = match left == right {
-        true => "\n  (they print alike, and `==` says that they differ, as it does for a NaN)",
-        false => "",
+    let start = pairs
+        .take_while(|(left, right)| left == right)
+        .count()
+        .saturating_sub(200);
+    let note = if left == right {
+        "\n  (they print alike, and `==` says that they differ, as it does for a NaN)"
+    } else {
+        ""
     };
-    let (left, right) = (excerpt(&left, start), excerpt(&right, start));
+
+    let left = excerpt(&left, start);
+    let right = excerpt(&right, start);
     format!("\n  expected: {left}\n     found: {right}{note}")
 }
 
+/// Up to 400 characters from `start` on, with dots where text is left out.
 fn excerpt(text: &str, start: usize) -> String {
     let mut rest = text.chars().skip(start);
     let part: String = rest.by_ref().take(400).collect();
@@ -161,10 +176,12 @@ fn excerpt(text: &str, start: usize) -> String {
     format!("{}{part}{}", dots(start > 0), dots(rest.next().is_some()))
 }
 
-/// An instance that has to agree with the first one.
+/// An instance that has to agree with the reference instance, which the code calls `first`.
 struct Follower<S> {
     state: S,
+    /// The rule that is broken if this instance differs.
     kind: DifferenceKind,
+    /// How the instance was made, for the error message.
     origin: String,
 }
 
@@ -172,6 +189,7 @@ struct Follower<S> {
 struct Held<S: StateMachine> {
     frozen: S::Snapshot,
     expected: S,
+    /// The number of commands that had been applied.
     point: usize,
 }
 
@@ -179,6 +197,7 @@ struct Check<'a, S: StateMachine> {
     make: &'a dyn Fn() -> S,
     compare: &'a dyn Fn(&S, &S) -> Option<String>,
     commands: &'a [S::Command],
+    /// The number of commands that the current pass has applied.
     applied: usize,
 }
 
@@ -207,24 +226,28 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         self.batches()
     }
 
+    /// Whether states are compared after the command that was just applied.
     fn is_point(&self) -> bool {
         let stride = self.commands.len().div_ceil(POINTS_MAX).max(1);
         self.applied.is_multiple_of(stride) || self.applied == self.commands.len()
     }
 
+    /// Applies all commands to the reference and to one follower of this kind.
     fn pass(&mut self, kind: DifferenceKind, origin: &str) -> Result<(), Difference> {
-        let (mut first, state, origin) = ((self.make)(), (self.make)(), origin.into());
+        let mut first = (self.make)();
         let mut followers = [Follower {
-            state,
+            state: (self.make)(),
             kind,
-            origin,
+            origin: origin.into(),
         }];
         self.applied = 0;
+
         if let Some(index @ 1..) = first.applied_index() {
             let what = format!("`make` must return an empty state, and this has applied {index}");
             return Err(self.found(DifferenceKind::AppliedIndex, &what));
         }
         self.agree(&first, &followers[0])?;
+
         for (command, context) in self.commands.iter().zip(contexts()) {
             self.apply(&mut first, &mut followers, command, &context)?;
             if self.is_point() {
@@ -234,9 +257,12 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         Ok(())
     }
 
+    /// Applies all commands, and tests a snapshot at each point.
     fn snapshots(&mut self) -> Result<(), Difference> {
-        let (mut first, mut followers) = ((self.make)(), Vec::new());
-        let (mut held, mut steps) = (None, self.commands.iter().zip(contexts()));
+        let mut first = (self.make)();
+        let mut followers = Vec::new();
+        let mut held = None;
+        let mut steps = self.commands.iter().zip(contexts());
         self.applied = 0;
         loop {
             if self.is_point() {
@@ -249,16 +275,22 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         }
     }
 
+    /// Takes a snapshot of `first`, and adds followers that are restored from it. Returns a frozen
+    /// state to be written at the next point, as `held` is at this one.
     fn snapshot(
         &self,
         first: &mut S,
         followers: &mut Vec<Follower<S>>,
         held: Option<Held<S>>,
     ) -> Result<Held<S>, Difference> {
-        followers.iter().try_for_each(|it| self.agree(first, it))?;
+        followers
+            .iter()
+            .try_for_each(|follower| self.agree(first, follower))?;
         let older = held.map(|held| self.check_held(held)).transpose()?;
+
         first.sync().map_err(|error| self.failed("sync", &error))?;
-        let (bytes, point) = (self.write(first.freeze())?, self.applied);
+        let bytes = self.write(first.freeze())?;
+        let point = self.applied;
         let restored = |state, onto: &str| {
             let follower = Follower {
                 state: self.restore(state, &bytes)?,
@@ -269,13 +301,16 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
             };
             self.agree(first, &follower).map(|()| follower)
         };
-        // Two stay to the end, for what a view does not show and only a much later answer does.
+
+        // Most followers are dropped at the next point. Two from the start and two from the middle
+        // stay to the end, for a loss that the view hides and only a much later answer shows.
         let middle = self.commands.len() / 2;
         followers.truncate(if point > middle { 4 } else { 2 });
         followers.push(restored((self.make)(), "a new instance")?);
         if let Some(older) = older {
             followers.push(restored(older, "an older state")?);
         }
+
         Ok(Held {
             expected: self.restore((self.make)(), &bytes)?,
             frozen: first.freeze(),
@@ -283,7 +318,8 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         })
     }
 
-    /// Returns the state as it was at the earlier point.
+    /// Checks that later commands have not changed a frozen state. Returns the state as it was when
+    /// it was frozen.
     fn check_held(&self, held: Held<S>) -> Result<S, Difference> {
         let follower = Follower {
             state: self.restore((self.make)(), &self.write(held.frozen)?)?,
@@ -311,6 +347,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         Ok(state)
     }
 
+    /// Applies one command to `first` and to all followers, and compares their answers.
     fn apply(
         &mut self,
         first: &mut S,
@@ -321,16 +358,19 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         let has_index = first.applied_index().is_some();
         let expected = first.apply(command.clone(), context);
         self.applied += 1;
-        let (index, wanted) = (first.applied_index(), has_index.then_some(context.index));
+        let index = first.applied_index();
+        let wanted = has_index.then_some(context.index);
         if index != wanted {
             let what = format!("`applied_index` is {index:?}, and must be {wanted:?}");
             return Err(self.found(DifferenceKind::AppliedIndex, &what));
         }
+
         for follower in followers {
             let is_encoded = follower.kind == DifferenceKind::Encoding;
-            let command = match is_encoded {
-                true => self.round_trip(command, "command")?,
-                false => command.clone(),
+            let command = if is_encoded {
+                self.round_trip(command, "command")?
+            } else {
+                command.clone()
             };
             if let Some(contrast) = differ(&expected, &follower.state.apply(command, context)) {
                 let what = format!("{} gives another answer: {contrast}", follower.origin);
@@ -358,10 +398,13 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         })
     }
 
+    /// Checks that a follower has the same applied index and the same state as `expected`.
     fn agree(&self, expected: &S, follower: &Follower<S>) -> Result<(), Difference> {
-        let (origin, indexes) = (&follower.origin, [expected, &follower.state]);
-        let [wanted, index] = indexes.map(S::applied_index);
+        let origin = &follower.origin;
+        let wanted = expected.applied_index();
+        let index = follower.state.applied_index();
         if index != wanted {
+            // A snapshot that omits the index gets the more specific advice.
             let kind = match follower.kind {
                 DifferenceKind::Snapshot => DifferenceKind::AppliedIndex,
                 kind => kind,
@@ -379,6 +422,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         self.found(DifferenceKind::Snapshot, &what)
     }
 
+    /// A difference that has shown after the command that was just applied.
     fn found(&self, kind: DifferenceKind, what: &str) -> Difference {
         let text = match self.applied.checked_sub(1) {
             None => format!("before the first command, {what}"),
@@ -395,10 +439,14 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
     }
 }
 
-/// Indexes have gaps, as a log has other entries too. Time stands still or takes steps of up to a
-/// minute, and the wall clock now and then runs back.
+/// The contexts for the commands, the same in every run. Indexes have gaps, as a log has other
+/// entries too. Time stands still or takes steps of up to a minute, and the wall clock sometimes
+/// runs backwards.
 fn contexts() -> impl Iterator<Item = Context> {
-    let (mut random, mut index, mut term, mut elapsed) = (Random(0), 0, 1, Duration::ZERO);
+    let mut random = Random(0);
+    let mut index = 0;
+    let mut term = 1;
+    let mut elapsed = Duration::ZERO;
     std::iter::repeat_with(move || {
         let is_new_term = random.happens(0.125);
         term += u64::from(is_new_term);

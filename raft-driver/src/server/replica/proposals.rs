@@ -1,28 +1,31 @@
-//! Commands on their way into the log: proposed here, or forwarded to the leader.
+//! Gets commands into the log: a leader proposes them, and a follower forwards them to its leader.
 //!
 //! The leader has one queue for its own and for forwarded commands, so overload hits all members
-//! alike. A command is sent again only when it is certain that its last attempt will never be
-//! applied: the leader has refused it, another entry was committed at its index, or an entry of a
-//! later term was committed and it was not before that. The last rule needs the tag by which a node
-//! knows its own entries. Bare commands have none, and end as unknown instead.
+//! alike. A command is retried only when it is certain that its last attempt will never be applied:
+//!
+//! - The leader has refused it.
+//! - Another entry was committed at its index.
+//! - An entry of a later term was committed, and the command was not among the entries before it.
+//!
+//! For the last rule, a node must recognise its own entries, which it does by the tag in their
+//! envelope. Bare commands have no envelope, and end as unknown instead.
 
 mod memory;
+mod sending;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
-use clocks::{Duration, Instant};
+use clocks::Instant;
 use quorum::NodeId;
 use raft_core::error::ProposeError;
 use raft_core::{Entry, EntryId, LogIndex, Term};
 
 use super::clock::LeaderClock;
 use super::env::Env;
-use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN, repeat_time};
+use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED};
 use super::membership;
-use super::pacing::is_congested;
 use super::runs::Bundles;
-use crate::disk::low_half;
 use crate::message::{DriverMessage, Number};
 use crate::network::Link;
 use crate::server::Error;
@@ -33,46 +36,50 @@ use crate::server::envelope::{self, Envelope};
 use crate::server::prelude::*;
 use memory::cost;
 
-/// How long a follower forwards nothing after the leader has refused a command.
-const PAUSE: Duration = Duration::from_millis(20);
-/// Forwarded commands without an answer take at most this much, and at most 32 frames.
-const SENT_BYTES_MAX: usize = 1 << 20;
-/// A longer command is not retransmitted. Its sender asks for its status instead.
-const REPEATED_BYTES_MAX: usize = 1 << 10;
-/// A leader drops forwarded commands while this much of them waits. They are sent again.
+/// A leader drops forwarded commands while this many bytes of them wait. Their senders retransmit
+/// them.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
 
+/// An encoded command, and the call on this node that waits for its answer.
 pub(super) struct Proposal {
     bytes: Vec<u8>,
     pub(super) reply: Reply,
 }
 
+/// Commands that wait to be proposed or forwarded.
 enum Queued {
     Local(Proposal),
     Bundle(Bundle),
+    /// On the leader: another member's command, with its sender and the sender's number for it.
     Forwarded(NodeId, Number, Vec<u8>),
 }
 
+/// The commands in flight on this node, from their arrival until their entries are delivered.
 #[derive(Default)]
 pub(super) struct Proposals {
     queue: VecDeque<Queued>,
-    /// Of the forwarded commands in the queue.
+    /// The accounted size of the forwarded commands in the queue.
     pub(super) queued_bytes: usize,
-    /// To be put back at the front of the queue, in this order.
+    /// Commands to put back at the front of the queue, in this order.
     retries: Vec<Proposal>,
-    /// Forwarded to the leader of a term and not answered, by their number.
+    /// Forwarded commands whose index is not known yet, by sequence number. Each has the term of
+    /// the leader that it was sent to.
     sent: BTreeMap<u64, (Term, Proposal)>,
     sent_bytes: usize,
-    /// In the log, by index.
+    /// Commands that a leader has appended to its log, sorted by index.
     proposed: VecDeque<(EntryId, Proposal)>,
     pub(super) bundles: Bundles,
-    /// Random. Its low half names this start, and a tag is this plus the command's number.
+    /// A random number whose low half identifies this start of the node. A command's tag is the
+    /// nonce plus its sequence number.
     nonce: u64,
+    /// The sequence number of the next command that this node forwards.
     next: u64,
     /// The term of the last delivered entry.
     delivered_term: Term,
+    /// The end of the pause in forwarding that follows a refusal.
     paused_until: Option<Instant>,
-    /// When the unanswered commands are sent again, and how often that has happened in a row.
+    /// When the unanswered commands are next retransmitted, and the number of retransmissions in a
+    /// row so far.
     repeat: Option<(Instant, u32)>,
     forwarded: Forwarded,
     clock: LeaderClock,
@@ -89,23 +96,27 @@ impl Proposals {
     }
 
     pub(super) fn push(&mut self, bytes: Vec<u8>, reply: Reply) {
-        (self.queue).push_back(Queued::Local(Proposal { bytes, reply }));
+        self.queue
+            .push_back(Queued::Local(Proposal { bytes, reply }));
     }
 
     pub(super) fn push_bundle(&mut self, bundle: Bundle) {
         self.queue.push_back(Queued::Bundle(bundle));
     }
 
-    /// Puts the commands of a bundle at the front of the queue, each for itself.
+    /// Puts the commands of a bundle at the front of the queue, as single proposals.
     fn split(&mut self, bundle: Bundle) {
         for (bytes, reply) in bundle.split() {
-            (self.queue).push_front(Queued::Local(Proposal { bytes, reply }));
+            // They come last to first, so pushing each to the front restores their order.
+            self.queue
+                .push_front(Queued::Local(Proposal { bytes, reply }));
         }
     }
 
-    /// Its last attempt will never be applied.
+    /// Queues a proposal again, unless its call has ended. Call it only if the last attempt can
+    /// never be applied.
     pub(super) fn retry(&mut self, proposal: Option<Proposal>) {
-        let open = proposal.filter(|it| it.reply.enter(Phase::Queued));
+        let open = proposal.filter(|proposal| proposal.reply.enter(Phase::Queued));
         self.retries.extend(open);
     }
 
@@ -113,7 +124,10 @@ impl Proposals {
         self.paused_until.or(self.repeat.map(|(at, _)| at))
     }
 
-    /// Proposes or forwards what waits. Says whether the window has no room for it.
+    /// Proposes or forwards the queued commands. Returns whether the log window is too full for the
+    /// next one.
+    ///
+    /// `is_open` is false while the cluster is bootstrapping, and commands then stay queued.
     pub(super) fn dispatch(
         &mut self,
         env: &mut Env,
@@ -132,6 +146,9 @@ impl Proposals {
         if self.queue.is_empty() {
             return false;
         }
+
+        // A forwarded command is valid for one term only. If this node cannot propose it in that
+        // term, a refusal lets its sender try the next leader.
         let may_propose = is_open && raft.is_leader() && raft.transferring_to().is_none();
         if self.queued_bytes > 0 && !(may_propose && raft.term() == self.forwarded.term) {
             for queued in mem::take(&mut self.queue) {
@@ -144,6 +161,7 @@ impl Proposals {
             }
             self.queued_bytes = 0;
         }
+
         if may_propose {
             return self.propose(env, raft, link);
         }
@@ -158,10 +176,15 @@ impl Proposals {
         false
     }
 
+    /// On the leader: appends queued commands until the queue is empty or Raft rejects one. Returns
+    /// whether the log window is full.
     fn propose(&mut self, env: &mut Env, raft: &mut Machine, link: &mut dyn Link) -> bool {
         let (wall, monotonic) = self.clock.stamps(env);
         while let Some(queued) = self.queue.pop_front() {
+            // `caller` is `Ok` with a local call, or `Err` with a forwarded command's sender and
+            // number.
             let (mut bytes, caller) = match queued {
+                // Its call has ended with an error that promises that it had no effect.
                 Queued::Local(proposal) if !proposal.reply.enter(Phase::Sent) => continue,
                 Queued::Local(Proposal { bytes, reply }) => (bytes, Ok(reply)),
                 Queued::Forwarded(from, number, bytes) => (bytes, Err((from, number))),
@@ -171,6 +194,9 @@ impl Proposals {
                     continue;
                 }
             };
+
+            // The leader's clocks and verdict go into the entry, so that all members apply it
+            // alike.
             if env.format.has_envelopes {
                 envelope::set_clocks(&mut bytes, wall, monotonic);
                 if envelope::is_change(&bytes) {
@@ -178,9 +204,11 @@ impl Proposals {
                     envelope::set_verdict(&mut bytes, raft.group(), verdict);
                 }
             }
+
             let fits = bytes.len() <= env.payload_bytes_max(raft);
             match (fits.then(|| raft.propose(&bytes)), caller) {
                 (Some(Ok(id)), Ok(reply)) => self.wait_for(id, Proposal { bytes, reply }),
+                // Nothing was appended, so the command keeps its position in the queue.
                 (Some(Err(error)), caller) => {
                     self.queue.push_front(match caller {
                         Ok(reply) => {
@@ -192,6 +220,7 @@ impl Proposals {
                     return error == ProposeError::Full;
                 }
                 (None, Ok(reply)) => reply.fail(env.too_large(raft, &bytes)),
+                // A forwarded command was appended, or is refused because it is too long.
                 (result, Err((from, number))) => {
                     let index = result.and_then(Result::ok).map_or(REFUSED, |id| id.index);
                     self.queued_bytes -= cost(&bytes);
@@ -203,105 +232,13 @@ impl Proposals {
         false
     }
 
-    fn forward(&mut self, env: &mut Env, raft: &Machine, link: &mut dyn Link, leader: NodeId) {
-        let sent_bytes_max = SENT_BYTES_MAX.min(32 * env.frame.len());
-        // The leader must still know each number that may be sent again.
-        let oldest = self.sent.keys().next().map_or(self.next, |number| *number);
-        while self.sent_bytes < sent_bytes_max
-            && self.next - oldest < u64::from(SPAN)
-            && !link.is_busy(leader)
-            && let Some(queued) = self.queue.pop_front()
-        {
-            let mut proposal = match queued {
-                Queued::Local(proposal) => proposal,
-                Queued::Bundle(bundle) => {
-                    self.split(bundle);
-                    continue;
-                }
-                // They were refused when this node stepped down.
-                Queued::Forwarded(..) => break,
-            };
-            if proposal.bytes.len() > env.payload_bytes_max(raft) {
-                proposal.reply.fail(env.too_large(raft, &proposal.bytes));
-            } else if proposal.reply.enter(Phase::Sent) {
-                if env.format.has_envelopes {
-                    envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
-                }
-                let message = self.message(env, raft, self.next, &proposal.bytes);
-                env.send(link, leader, message);
-                env.counters.commands_forwarded += 1;
-                self.sent_bytes += cost(&proposal.bytes);
-                self.sent.insert(self.next, (raft.term(), proposal));
-                self.next += 1;
-                self.repeat.get_or_insert((repeat_time(env, 0), 0));
-            }
-        }
-    }
-
-    fn message<'a>(
-        &self,
-        env: &Env,
-        raft: &Machine,
-        count: u64,
-        command: &'a [u8],
-    ) -> DriverMessage<'a> {
-        DriverMessage::Command {
-            // Commit a278bbd8 cannot read the group.
-            group: env.format.has_envelopes.then(|| raft.group()),
-            term: raft.term(),
-            number: Number {
-                start: low_half(self.nonce),
-                count: low_half(count),
-            },
-            command,
-        }
-    }
-
-    /// The leader has answered nothing for a while. A long command may still be on its way, or
-    /// wait there for room, so only its number is sent again. That is no valid envelope: a leader that
-    /// does not have the command refuses the number for good, and the command gets a new one.
-    fn send_again(&mut self, env: &mut Env, raft: &Machine, link: &mut dyn Link) {
-        let times = self.repeat.map_or(0, |(_, times)| times + 1).min(3);
-        self.repeat = (!self.sent.is_empty()).then(|| (repeat_time(env, times), times));
-        let Some(leader) = raft.leader().filter(|it| !is_congested(link, *it)) else {
-            return;
-        };
-        for (count, (term, proposal)) in &self.sent {
-            if *term == raft.term() && !link.is_busy(leader) {
-                let is_long = env.format.has_envelopes && proposal.bytes.len() > REPEATED_BYTES_MAX;
-                let command = if is_long { &[][..] } else { &proposal.bytes };
-                env.send(link, leader, self.message(env, raft, *count, command));
-            }
-        }
-    }
-
-    fn take_sent(&mut self, count: u64) -> Option<Proposal> {
-        let (_, proposal) = self.sent.remove(&count)?;
-        self.sent_bytes -= cost(&proposal.bytes);
-        if self.sent.is_empty() {
-            self.repeat = None;
-        }
-        Some(proposal)
-    }
-
-    fn take_all_sent(&mut self, is_meant: impl Fn(Term, &Proposal) -> bool) -> Vec<Proposal> {
-        let meant = self
-            .sent
-            .iter()
-            .filter(|(_, (term, it))| is_meant(*term, it));
-        let counts: Vec<u64> = meant.map(|(count, _)| *count).collect();
-        counts
-            .into_iter()
-            .filter_map(|it| self.take_sent(it))
-            .collect()
-    }
-
+    /// Records that a proposal was appended as the entry `id`, and keeps `proposed` sorted.
     fn wait_for(&mut self, id: EntryId, proposal: Proposal) {
         match self.proposed.back() {
             Some((last, _)) if last.index > id.index => {
                 let position = self
                     .proposed
-                    .partition_point(|(it, _)| it.index <= id.index);
+                    .partition_point(|(other, _)| other.index <= id.index);
                 self.proposed.insert(position, (id, proposal));
             }
             Some(_) | None => self.proposed.push_back((id, proposal)),
@@ -327,35 +264,45 @@ impl Proposals {
             return;
         };
         let is_ours = group.map_or(!env.format.has_envelopes, |group| group == raft.group());
-        if !is_ours || !raft.members().any(|seat| seat.identity.node == from) {
+        if !is_ours || !raft.members().any(|member| member.identity.node == from) {
             return;
         }
+
         if raft.is_leader() && raft.term() != self.forwarded.term {
-            // Their senders learn from the log that they were not proposed.
+            // Drop the commands that were forwarded in an earlier term. Their senders learn from
+            // the log that they were not proposed.
             self.queue
                 .retain(|queued| !matches!(queued, Queued::Forwarded(..)));
             self.queued_bytes = 0;
             self.forwarded.lead(raft.term());
         }
+        // Duplicates can be detected only for the last term that this node has led.
         if term != self.forwarded.term || term == Term::ZERO {
             return;
         }
-        let is_sound = !env.format.has_envelopes || Envelope::read(command).is_some();
+
+        let is_valid = !env.format.has_envelopes || Envelope::read(command).is_some();
         let has_room = self.queued_bytes < QUEUED_BYTES_MAX.min(env.queued_bytes_max);
         let index = match self.forwarded.fate(from, number) {
             None => FORGOTTEN,
+            // A retransmission gets the same answer, and is not proposed again.
             Some(Fate::Answered(index)) => *index,
-            Some(Fate::Absent) if !is_sound => REFUSED,
+            Some(Fate::Absent) if !is_valid => REFUSED,
             Some(fate @ Fate::Absent) if has_room => {
                 *fate = Fate::Queued;
                 self.queued_bytes += cost(command);
-                return (self.queue).push_back(Queued::Forwarded(from, number, command.to_vec()));
+                self.queue
+                    .push_back(Queued::Forwarded(from, number, command.to_vec()));
+                return;
             }
+            // The queue is full, or has the command already. There is no answer yet.
             Some(Fate::Absent | Fate::Queued) => return,
         };
         self.answer(env, link, from, number, index);
     }
 
+    /// Tells a sender at which index its command was appended, and remembers that answer for
+    /// retransmissions.
     fn answer(
         &mut self,
         env: &mut Env,
@@ -371,49 +318,21 @@ impl Proposals {
         env.send(link, to, DriverMessage::Taken { number, id });
     }
 
-    /// Handles the leader's answer with a command's log index. Entries up to `delivered` are
-    /// already delivered.
-    pub(super) fn handle_taken(
-        &mut self,
-        env: &Env,
-        delivered: LogIndex,
-        number: Number,
-        id: EntryId,
-    ) {
-        let back = low_half(self.next).wrapping_sub(number.count);
-        let count = self.next.wrapping_sub(back.into());
-        let is_open = self
-            .sent
-            .get(&count)
-            .is_some_and(|(term, _)| *term == id.term);
-        if number.start != low_half(self.nonce) || !is_open {
-            return;
-        }
-        self.repeat = Some((repeat_time(env, 0), 0));
-        if id.index == REFUSED {
-            self.paused_until = Some(env.now.saturating_add(PAUSE));
-            let proposal = self.take_sent(count);
-            self.retry(proposal);
-        } else if id.index > delivered && id.index != FORGOTTEN {
-            if let Some(proposal) = self.take_sent(count) {
-                self.wait_for(id, proposal);
-            }
-        } else if !env.format.has_envelopes
-            && let Some(proposal) = self.take_sent(count)
-        {
-            proposal.reply.fail(Error::Unknown);
-        }
-    }
-
-    /// The first index whose entry has to be [decided](Self::decide) for itself.
+    /// The first index whose entry must go through [`decide`](Self::decide), and so cannot be
+    /// delivered as part of a run.
     pub(super) fn first_awaited(&self) -> LogIndex {
-        match self.sent.is_empty() {
-            true => (self.proposed.front()).map_or(LogIndex::new(u64::MAX), |(id, _)| id.index),
-            false => LogIndex::ZERO,
+        if self.sent.is_empty() {
+            self.proposed
+                .front()
+                .map_or(LogIndex::new(u64::MAX), |(id, _)| id.index)
+        } else {
+            // An unanswered command may be at any index.
+            LogIndex::ZERO
         }
     }
 
-    /// Waits for each command of the bundles in the log singly, if the first is due at `last`.
+    /// Splits all bundles in the log into single proposals, if `last` has reached the first
+    /// bundle's index or has a later term.
     fn split_due(&mut self, last: EntryId) {
         let is_due = |id: EntryId| id.index <= last.index || id.term < last.term;
         if self.bundles.first().is_some_and(is_due) {
@@ -421,64 +340,84 @@ impl Proposals {
                 let singly = |(id, bytes, reply)| (id, Proposal { bytes, reply });
                 self.proposed.extend(commands.into_iter().map(singly));
             }
-            (self.proposed.make_contiguous()).sort_by_key(|(id, _)| id.index);
+            self.proposed
+                .make_contiguous()
+                .sort_by_key(|(id, _)| id.index);
         }
     }
 
-    /// A command is committed. Returns its proposal, if that was made here.
+    /// Handles a committed command. Returns its proposal, if its caller is on this node.
     pub(super) fn decide(&mut self, env: &Env, entry: &Entry<'_>) -> Option<Proposal> {
         self.split_due(entry.id);
+
         let mut own = None;
         let is_decided = |(id, _): &mut (EntryId, _)| id.index <= entry.id.index;
         while let Some((id, proposal)) = self.proposed.pop_front_if(is_decided) {
-            match id == entry.id {
-                true => own = Some(proposal),
-                false => self.retry(Some(proposal)),
+            if id == entry.id {
+                own = Some(proposal);
+            } else {
+                // Another entry was committed at its index.
+                self.retry(Some(proposal));
             }
         }
+
+        // The entry can arrive before the leader's answer does. Its tag then identifies it.
         if own.is_none() && env.format.has_envelopes && !self.sent.is_empty() {
-            own = self.take_sent(Envelope::read(entry.payload)?.tag.wrapping_sub(self.nonce));
+            let tag = Envelope::read(entry.payload)?.tag;
+            own = self.take_sent(tag.wrapping_sub(self.nonce));
         }
         own
     }
 
-    /// All commands that were delivered have been [decided](Self::decide).
+    /// Retries or fails the proposals that can no longer be committed. Call it once all delivered
+    /// commands have been [decided](Self::decide).
     pub(super) fn settle(&mut self, env: &Env, raft: &Machine) {
         let delivered = raft.delivered();
         self.split_due(EntryId::new(delivered, raft.term()));
-        while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= delivered) {
-            // A witness is given no commands, so its own may have passed.
-            match raft.is_witness() {
-                true => it.reply.fail(Error::Unknown),
-                false => self.retry(Some(it)),
+        while let Some((_, proposal)) = self.proposed.pop_front_if(|(id, _)| id.index <= delivered)
+        {
+            // A witness is given no commands, so its own may have been committed unnoticed.
+            if raft.is_witness() {
+                proposal.reply.fail(Error::Unknown);
+            } else {
+                self.retry(Some(proposal));
             }
         }
+
         if self.delivered_term == raft.term() {
             return;
         }
+
+        // Terms never decrease along the committed log, so an undelivered command of a term before
+        // the last delivered one can no longer be committed.
         let term = raft.last_delivered().term;
         self.delivered_term = term;
         for (id, proposal) in mem::take(&mut self.proposed) {
-            match id.term < term {
-                true => self.retry(Some(proposal)),
-                false => self.proposed.push_back((id, proposal)),
+            if id.term < term {
+                self.retry(Some(proposal));
+            } else {
+                self.proposed.push_back((id, proposal));
             }
         }
-        for proposal in self.take_all_sent(|sent, _| sent < term) {
-            match env.format.has_envelopes {
-                true => self.retry(Some(proposal)),
-                false => proposal.reply.fail(Error::Unknown),
+        for proposal in self.take_all_sent(|sent_in, _| sent_in < term) {
+            if env.format.has_envelopes {
+                self.retry(Some(proposal));
+            } else {
+                // Without a tag, it may have been delivered unnoticed.
+                proposal.reply.fail(Error::Unknown);
             }
         }
     }
 
-    /// A snapshot has replaced the log up to here, and does not say which commands it contains.
+    /// Handles a snapshot that has replaced the log up to `last`. A snapshot does not say which
+    /// commands it contains, so those that it may contain end as unknown.
     pub(super) fn skip_to(&mut self, last: EntryId) {
         self.split_due(last);
-        while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= last.index) {
-            it.reply.fail(Error::Unknown);
+        while let Some((_, proposal)) = self.proposed.pop_front_if(|(id, _)| id.index <= last.index)
+        {
+            proposal.reply.fail(Error::Unknown);
         }
-        for proposal in self.take_all_sent(|sent, _| sent <= last.term) {
+        for proposal in self.take_all_sent(|sent_in, _| sent_in <= last.term) {
             proposal.reply.fail(Error::Unknown);
         }
     }
@@ -491,7 +430,8 @@ impl Proposals {
             Queued::Forwarded(..) => true,
         });
         self.bundles.purge();
-        self.proposed.retain(|(_, it)| !it.reply.is_done());
-        self.take_all_sent(|_, it| it.reply.is_done());
+        self.proposed
+            .retain(|(_, proposal)| !proposal.reply.is_done());
+        self.take_all_sent(|_, proposal| proposal.reply.is_done());
     }
 }

@@ -1,8 +1,10 @@
-//! The size of the state, against [`state_bytes_max`](crate::server::Settings::state_bytes_max).
+//! Enforces [`state_bytes_max`](crate::server::Settings::state_bytes_max), the limit on the size of
+//! the state.
 //!
-//! A state may report its size. Otherwise the size is that of the last snapshot, and the state is
-//! taken to grow by at most what the log grows. So a snapshot is made early when the sum reaches the
-//! limit, and commands wait for that snapshot if the sum gets far beyond the limit.
+//! A state may report its own size. Otherwise its size is that of the last snapshot, and it is
+//! assumed to grow by no more than the log does. When that estimate reaches the limit, an early
+//! snapshot measures the state. If the estimate gets far beyond the limit, commands wait for that
+//! snapshot.
 
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -18,27 +20,31 @@ use crate::server::prelude::*;
 use crate::server::shared::OVERHEAD_BYTES;
 use crate::server::{Error, Settings, envelope};
 
-/// Each write takes a whole block of the journal, so a small log says little about the state.
+/// The estimate may exceed the limit by at least this much before commands wait. Each write takes a
+/// whole block of the journal, so a small log says little about the state.
 const UNMEASURED_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Quota {
     bytes_max: Option<u64>,
-    /// What the state says of its size.
+    /// The size that the state reports, if it does.
     pub(super) reported: Option<u64>,
     /// The size of the last snapshot that held the state.
     saved: u64,
-    /// Above the limit, no snapshot is made just to measure the state before this.
+    /// While the state exceeds the limit: the earliest time for another snapshot that only measures
+    /// it.
     next_measurement: Instant,
     /// When the idempotency keys in a snapshot that exceeds the limit have expired.
     keys_expiry: Option<Instant>,
-    /// Commands that free no space, until it is known whether the state is full.
+    /// Commands that free no space. They wait here until it is known whether the state is full.
     held: Vec<(Vec<u8>, Reply)>,
     held_bytes: usize,
 }
 
 impl Quota {
     pub(super) fn new(settings: &Settings, app: &dyn App) -> io::Result<Self> {
-        let (bytes_max, reported) = (settings.state_bytes_max, app.size_bytes());
+        let bytes_max = settings.state_bytes_max;
+        let reported = app.size_bytes();
+        // A state on disk is usually only checkpointed, so snapshots cannot measure it.
         if bytes_max.is_some() && reported.is_none() && app.applied_index().is_some() {
             let why = "`state_bytes_max` is set, and the size of this state on disk is unknown; \
                        implement `size_bytes`";
@@ -55,7 +61,8 @@ impl Quota {
         })
     }
 
-    /// Held commands take at most half of the queue, so that reads and deletions still get in.
+    /// Holds a command back until the size of the state is known. Held commands take at most half
+    /// of the queue, so that reads and deletions still get in.
     pub(super) fn hold(&mut self, env: &Env, payload: Vec<u8>, reply: Reply) {
         if self.held_bytes >= env.settings.queue_bytes_max.min(env.queued_bytes_max) / 2 {
             env.shared.refused.fetch_add(1, Ordering::Relaxed);
@@ -76,13 +83,14 @@ impl Quota {
         }
     }
 
-    /// Zero if it is not known.
+    /// The reported or last measured size of the state, or zero if it is not known.
     pub(super) fn state_bytes(&self) -> u64 {
         self.reported.unwrap_or(self.saved)
     }
 
     pub(super) fn note_snapshot(&mut self, bytes: u64, next_measurement: Instant) {
-        (self.saved, self.next_measurement) = (bytes, next_measurement);
+        self.saved = bytes;
+        self.next_measurement = next_measurement;
     }
 
     pub(super) fn is_exceeded(&self) -> bool {
@@ -94,22 +102,30 @@ impl Quota {
         self.bytes_max.filter(|_| self.reported.is_none())
     }
 
-    /// `log_bytes` gives the size of the log since the last snapshot.
+    /// Whether a snapshot is due in order to measure the state. `log_bytes` is the size of the log
+    /// since the last snapshot.
     pub(super) fn wants_snapshot(&self, env: &Env, log_bytes: u64) -> bool {
-        self.unmeasured_max()
-            .is_some_and(|max| match self.saved > max {
-                true => env.now >= self.next_measurement,
-                false => log_bytes > (max - self.saved).max(max / 8),
-            })
+        self.unmeasured_max().is_some_and(|max| {
+            if self.saved > max {
+                // Only another snapshot can show that the state has shrunk.
+                env.now >= self.next_measurement
+            } else {
+                // The minimum keeps a state just below its limit from being saved constantly.
+                log_bytes > (max - self.saved).max(max / 8)
+            }
+        })
     }
 
-    /// A snapshot also holds the idempotency keys, which expire only when an entry is applied. Says
-    /// whether one has to be proposed for that, since commands are refused.
+    /// Returns whether an empty entry must be proposed now to expire idempotency keys.
+    ///
+    /// The keys count towards a snapshot's size, and expire only when an entry is applied. A full
+    /// state refuses commands, so no other entry may come.
     pub(super) fn poll_expiry(&mut self, env: &Env) -> bool {
         if self.unmeasured_max().is_none_or(|max| self.saved <= max) {
             self.keys_expiry = None;
             return false;
         }
+
         let expiry = env.now.saturating_add(env.settings.key_retention.into());
         self.keys_expiry.get_or_insert(expiry);
         self.keys_expiry.take_if(|at| *at <= env.now).is_some()
@@ -129,9 +145,11 @@ impl Replica {
     /// Proposes or refuses the held commands, once the size of the state is known.
     pub(super) fn decide_held(&mut self) {
         let is_full = self.store.quota.is_exceeded();
+        // The state may be far beyond its limit, so the commands keep waiting for a snapshot.
         if !is_full && self.store.enforce_quota(&self.env) {
             return;
         }
+
         self.store.quota.held_bytes = 0;
         for (payload, reply) in mem::take(&mut self.store.quota.held) {
             if !is_full {

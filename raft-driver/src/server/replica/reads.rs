@@ -1,5 +1,8 @@
-//! Linearizable reads. All that arrive in one turn share one ticket. A follower also takes a ticket
-//! without a caller, to learn whether it is [up to date](super::health).
+//! Linearizable reads, by Raft's ReadIndex protocol.
+//!
+//! All reads that arrive in one turn of the event loop share one ticket, which the protocol
+//! confirms with a majority. A follower also *probes*: it takes a ticket without any read, to learn
+//! whether it is [up to date](super::health).
 
 use std::mem;
 
@@ -14,22 +17,25 @@ use crate::server::prelude::*;
 
 #[derive(Default)]
 pub(super) struct Reads {
-    /// Without a ticket. They are tried in every turn.
+    /// Reads without a ticket. Every turn tries to get one for them.
     waiting: Vec<(Look, Reply)>,
+    /// The tickets in flight.
     asked: Vec<Round>,
-    /// All that was committed at this time has been delivered here.
+    /// The latest time for which this node is known to have delivered all committed entries.
     confirmed: Option<Instant>,
-    /// Each read keeps a group awake, so the followers of one that may fall quiet probe less often.
+    /// Added to the interval between probes. Each read keeps a group awake, so the followers of a
+    /// group that may become quiescent probe less often.
     pub(super) probe_delay: Duration,
 }
 
+/// A ticket, and the reads that share it. A probe has none.
 struct Round {
     ticket: ReadTicket,
     began: Instant,
     reads: Vec<(Look, Reply)>,
 }
 
-/// More tickets would only wait for the same rounds.
+/// The most tickets in flight. More would only wait for the same heartbeat rounds.
 const TICKETS_MAX: usize = 16;
 
 impl Reads {
@@ -45,47 +51,52 @@ impl Reads {
         env.election_max.saturating_add(self.probe_delay)
     }
 
-    /// A follower is quiet only while it has the leader's whole log.
+    /// Keeps an earlier confirmation current while the group is quiescent. That is safe because a
+    /// follower is quiescent only while it has the leader's whole log.
     pub(super) fn note_quiet(&mut self, now: Instant) {
         self.confirmed = self.confirmed.map(|_| now);
     }
 
-    /// Whether no recent read has shown that this node has what is committed.
+    /// Whether no recent read has shown that this node has all committed entries.
     pub(super) fn is_behind(&self, env: &Env) -> bool {
-        let age_max = (self.probe_interval(env)).saturating_add(env.stall_timeout());
+        let age_max = self.probe_interval(env).saturating_add(env.stall_timeout());
         env.format.has_envelopes && self.confirmed.is_none_or(|at| env.since(at) > age_max)
     }
 
+    /// Takes a ticket for the waiting reads, or for a probe that is due.
     pub(super) fn begin(&mut self, env: &Env, raft: &mut Machine) {
+        // A leader that has committed an entry of its term needs no probe.
         if raft.is_established() {
             self.confirmed = Some(env.now);
         }
-        let (now, is_due) = (env.now, |at| env.since(at) >= self.probe_interval(env));
-        let probes = self.asked.is_empty()
+
+        let is_due = |at| env.since(at) >= self.probe_interval(env);
+        let needs_probe = self.asked.is_empty()
             && self.confirmed.is_none_or(is_due)
             && env.format.has_envelopes
             && raft.is_seated();
-        if (probes || !self.waiting.is_empty())
+        if (needs_probe || !self.waiting.is_empty())
             && self.asked.len() < TICKETS_MAX
-            && let Ok(ticket) = raft.read(now)
+            && let Ok(ticket) = raft.read(env.now)
         {
-            let (began, reads) = (now, mem::take(&mut self.waiting));
+            let reads = mem::take(&mut self.waiting);
             self.asked.push(Round {
                 ticket,
-                began,
+                began: env.now,
                 reads,
             });
         }
     }
 
-    /// Puts confirmed reads behind all delivered commands. Says whether a ticket has ended.
+    /// Queues confirmed reads in `batch`, behind all delivered commands. Other reads wait for a new
+    /// ticket. Returns whether any ticket has ended.
     pub(super) fn finish(&mut self, raft: &mut Machine, batch: &mut Batch) -> bool {
         let mut has_ended = false;
         while let Some(outcome) = raft.poll_read() {
             has_ended = true;
             let ended = self
                 .asked
-                .extract_if(.., |it| it.ticket == outcome.ticket());
+                .extract_if(.., |round| round.ticket == outcome.ticket());
             for round in ended {
                 match outcome {
                     // The node uses no leases, so no clock check is needed.
@@ -95,7 +106,8 @@ impl Reads {
                             batch.push(Item::Look(look, reply));
                         }
                     }
-                    // A log that the leader contradicts can be long enough for its read index.
+                    // `Ready` alone is not enough: a log that differs from the leader's can be long
+                    // enough to reach the read index.
                     ReadOutcome::Ready { .. } | ReadOutcome::Failed { .. } => {
                         self.waiting.extend(round.reads);
                     }
@@ -105,6 +117,7 @@ impl Reads {
         has_ended
     }
 
+    /// Frees the waiting reads whose calls have ended.
     pub(super) fn purge(&mut self) {
         self.waiting.retain(|(_, reply)| !reply.is_done());
     }

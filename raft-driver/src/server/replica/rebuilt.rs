@@ -1,4 +1,6 @@
-//! Rebuilds the state at a start: from the snapshot and the log, or from a backup.
+//! Rebuilds the state when a node starts: from its snapshot and log, or from a backup.
+//!
+//! This happens before the event loop runs, so commands are applied directly, without jobs.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -23,24 +25,27 @@ use crate::server::storage::fetcher::Fetcher;
 use crate::server::storage::index::Index;
 use crate::server::storage::saver::Saver;
 
-/// The state as it is rebuilt.
+/// The state machine and the list of members while they are being rebuilt.
 pub(super) struct Rebuilt {
     pub(super) app: Box<dyn App>,
     pub(super) format: Format,
     pub(super) storage: Storage,
     pub(super) roster: Roster,
+    /// The snapshot file that the state is based on, if there is one.
     pub(super) snapshot: Option<Kept>,
 }
 
 impl Rebuilt {
-    /// Restores the newest snapshot, and returns the index that the state then has.
+    /// Restores the newest snapshot that the journal names, and returns its last index.
     pub(super) fn load(&mut self, index: &Index) -> io::Result<LogIndex> {
         let files: Vec<_> = self
             .storage
             .names()?
             .iter()
-            .filter_map(|it| name_of(it))
+            .filter_map(|file| name_of(file))
             .collect();
+
+        // Most cuts have no snapshot file, so search from the newest cut backwards.
         for name in index.cuts().rev().map(|cut| cut.name) {
             let file = files.iter().find(|(last, _)| *last == name.last);
             match file {
@@ -51,6 +56,7 @@ impl Rebuilt {
                     let file = file_of(&Snapshot { checksum, ..name });
                     self.restore(last, checksum, self.app.applied_index())
                         .map_err(|error| {
+                            // An `Unsupported` error already says what to do.
                             let cure = match error.kind() {
                                 ErrorKind::Unsupported => String::new(),
                                 _ => format!("; if the program is the one that wrote it, {REJOIN}"),
@@ -64,19 +70,23 @@ impl Rebuilt {
                 }
             }
         }
+
         let index = index.start().index;
         Err(invalid(format!(
             "the snapshot for the log after index {index} is missing; {REJOIN}"
         )))
     }
 
-    /// Returns the commands that follow the state in a salvaged backup.
+    /// Restores a snapshot file. `applied` is the index that a state on disk already contains.
+    ///
+    /// Returns the unapplied commands of a salvaged backup. Other snapshots have none.
     fn restore(
         &mut self,
         last: EntryId,
         checksum: u32,
         applied: Option<u64>,
     ) -> io::Result<Vec<Unapplied>> {
+        // The size is not part of the file's name, and is filled in below.
         let mut name = Snapshot {
             last,
             size: CUT_SIZE,
@@ -88,19 +98,20 @@ impl Rebuilt {
             let why = "it is for a state on disk, and this state has no `applied_index`";
             return Err(invalid(why.into()));
         }
+
         self.app.restore(loaded.value)?;
         name.size = size;
         let is_sendable = loaded.content == Content::Full;
-        (self.roster, self.snapshot) = (loaded.roster, Some(Kept { name, is_sendable }));
+        self.roster = loaded.roster;
+        self.snapshot = Some(Kept { name, is_sendable });
         Ok(loaded.tail)
     }
 
-    /// Applies the entries after `applied` that are not in the window.
+    /// Reads the entries between `applied` and the start of the log window from the journal, and
+    /// applies them. The protocol delivers the later ones.
     pub(super) fn replay(&mut self, found: &Found, mut applied: LogIndex) -> io::Result<()> {
-        let (base, mut fetcher) = (
-            found.records().snapshot().last.index,
-            Fetcher::new(found.journal.clone(), found.engine),
-        );
+        let base = found.records().snapshot().last.index;
+        let mut fetcher = Fetcher::new(found.journal.clone(), found.engine);
         while applied < base {
             fetcher.read_entries(&found.index.plan(applied, base, 4 << 20))?;
             let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
@@ -109,11 +120,12 @@ impl Rebuilt {
         Ok(())
     }
 
+    /// Applies committed entries to the list of members and to the state machine.
     fn apply<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>>) -> io::Result<()> {
         let mut batch = Batch::default();
         for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
             let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
-            match envelope.map(|it| it.body) {
+            match envelope.map(|envelope| envelope.body) {
                 Some(Body::Change {
                     group,
                     verdict,
@@ -127,9 +139,11 @@ impl Rebuilt {
         Ok(batch.replay(&mut *self.app)?)
     }
 
-    /// Restarts the protocol after the commands that a state on disk contains. They are committed, though
-    /// the journal may not say so. A leader that waited for a majority to confirm them could not
-    /// freeze its state for the member that it needs for that majority.
+    /// Restarts the protocol after the last command that a state on disk contains.
+    ///
+    /// Those commands are committed, though the journal may not say so. A leader that waited for a
+    /// majority to confirm them could not freeze its state for the very member that it needs for
+    /// that majority.
     pub(super) fn resume(
         &mut self,
         config: Config,
@@ -141,37 +155,46 @@ impl Rebuilt {
         let last = recovered
             .records()
             .survivor()
-            .map_or(base, |it| it.last.index);
+            .map_or(base, |survivor| survivor.last.index);
         let contained = LogIndex::new(self.app.applied_index().unwrap_or(0));
         let applied = contained.min(last).max(base);
         let raft = recovered.restore(config, applied, seed).map_err(unusable)?;
-        let indexes = (base.value()..applied.value()).map(|it| LogIndex::new(it).next());
+
+        // The protocol will not deliver these entries, but the list of members, the clock and the
+        // idempotency keys still need them. The state itself skips them.
+        let indexes =
+            (base.value()..applied.value()).map(|previous| LogIndex::new(previous).next());
         self.apply(indexes.filter_map(|index| raft.entry(index)))?;
         Ok(raft)
     }
 
-    /// Copies a backup into the directory, and restores the state from the copy. Returns the name of
-    /// the backup, and that of the snapshot with which the log begins.
+    /// Copies a backup into the directory, and restores the state from the copy. Returns the name
+    /// of the backup, and the name of the snapshot with which the new log begins.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<(Snapshot, Snapshot)> {
         let copy = backup::copy(path, self.format, &mut self.storage)?;
         let tail = self.restore(copy.last, copy.checksum, None);
         let first = tail.and_then(|tail| self.apply_tail(copy, &tail));
+
+        // The copy is not needed if the restore has failed, or if a newer snapshot has replaced it.
         if !first.as_ref().is_ok_and(|first| *first == copy) {
-            // What is left is removed with the next snapshot.
+            // If this fails, the file is removed with the next snapshot.
             let _ = self.storage.remove(&file_of(&copy));
         }
         Ok((copy, first?))
     }
 
-    /// Returns a snapshot that contains these commands too.
+    /// Applies the unapplied commands of a salvaged backup, and saves the result as a new snapshot.
+    /// Returns its name, or `copy` if there are no such commands.
     fn apply_tail(&mut self, copy: Snapshot, tail: &[Unapplied]) -> io::Result<Snapshot> {
         let Some(last) = tail.last().map(|command| command.entry().id) else {
             return Ok(copy);
         };
-        // The changes of members among them belong to the old group.
+
+        // Membership changes in the tail belong to the old group, so they are undone.
         let roster = self.roster.clone();
         self.apply(tail.iter().map(Unapplied::entry))?;
         self.roster = roster;
+
         let export = self.app.freeze(Content::Full)?;
         let mut saver = Saver::new(self.storage.clone(), self.format);
         let name = saver.save(export, &self.roster, last)?;
@@ -180,7 +203,7 @@ impl Rebuilt {
         Ok(name)
     }
 
-    /// The list of members after the entries that a recovered node has not applied yet.
+    /// The list of members as it will be once a recovered node has applied its whole log.
     pub(super) fn final_roster(&self, raft: &Machine) -> Roster {
         let mut roster = self.roster.clone();
         let indexes = raft.delivered().value()..raft.last().index.value();

@@ -1,4 +1,6 @@
-//! Works out the node's status and why it waits, and turns changes of it into events.
+//! Computes the node's status, including why it cannot serve calls, and reports changes as events.
+//!
+//! The status is published in each *review*, the replica's periodic housekeeping.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -16,9 +18,11 @@ use crate::server::Machine;
 use crate::server::prelude::*;
 use crate::server::{Event, MemberStatus, Status, Waiting};
 
-/// Newcomers ask in the review, so it is at least this frequent.
+/// The longest time between two reviews. It is short because a new node asks to join during a
+/// review.
 pub(super) const REVIEW_INTERVAL_MAX: Duration = Duration::from_millis(100);
-/// A seed that has sent nothing for four election timeouts, and for this long, is called silent.
+/// A seed counts as silent once it has sent nothing for four election timeouts, and for at least
+/// this long.
 const SEED_SILENCE_MIN: Duration = Duration::from_secs(2);
 
 /// The index of the configuration, whether it is committed, and whether this node is established
@@ -26,16 +30,19 @@ const SEED_SILENCE_MIN: Duration = Duration::from_secs(2);
 type View = Option<(LogIndex, bool, bool)>;
 
 fn view(raft: Option<&Machine>) -> View {
-    let (raft, index) = (raft?, raft?.configuration_index());
+    let raft = raft?;
+    let index = raft.configuration_index();
     Some((index, index <= raft.commit(), raft.is_established()))
 }
 
-/// The voters' latest answers to a pre-vote, and when each last held. An attempt begins without
-/// answers, and that must not make a healthy voter look silent.
+/// Each voter's latest answer to a pre-vote, and when that answer was last seen. Every attempt
+/// begins without answers, which must not make a healthy voter look silent.
 #[derive(Default)]
 struct PreVotes(BTreeMap<NodeId, (Instant, bool)>);
 
 impl PreVotes {
+    /// Records the answers to the current attempt, and forgets those older than an election
+    /// timeout.
     fn note(&mut self, env: &Env, raft: Option<&Machine>) {
         let Some(raft) = raft.filter(|raft| raft.role() == Role::PreCandidate) else {
             return self.0.clear();
@@ -46,22 +53,24 @@ impl PreVotes {
         self.0.extend(voters(raft).filter_map(answer));
     }
 
+    /// A voter's answer to the current attempt, or else to a recent one.
     fn support(&self, raft: &Machine, voter: NodeId) -> Option<bool> {
         let earlier = self.0.get(&voter).map(|(_, answer)| *answer);
         raft.support(voter).or(earlier)
     }
 }
 
+/// The facts that were last published, against which changes are detected.
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) next_review: Instant,
-    /// On a host of many groups: the essence of the latest status.
+    /// On a host of many groups: a summary of the latest status.
     pub(super) condition: Condition,
     view: View,
     /// When each other seed was heard last.
     seeds: BTreeMap<NodeId, Option<Instant>>,
     leader: Option<(NodeId, u64)>,
-    /// The voters and the learners.
+    /// The voters and the learners, as last reported.
     members: (Vec<NodeId>, Vec<NodeId>),
     unreachable: BTreeSet<NodeId>,
     pre_votes: PreVotes,
@@ -77,39 +86,50 @@ impl Report {
         }
     }
 
+    /// Whether the protocol has changed, without an event, in a way that the status must show.
     pub(super) fn is_stale(&self, raft: Option<&Machine>) -> bool {
         view(raft) != self.view
     }
 
+    /// Records that a peer was heard, if it is a seed.
     pub(super) fn note_peer(&mut self, now: Instant, peer: NodeId) {
         self.seeds.entry(peer).and_modify(|at| *at = Some(now));
     }
 
+    /// Reports an event for each relevant difference between `status` and the previous one.
     fn note_changes(&mut self, env: &mut Env, status: &Status) {
-        let (leader, term) = (status.leader, status.term);
-        if mem::replace(&mut self.leader, leader.map(|it| (it, term))) != self.leader {
+        let leader = status.leader;
+        let term = status.term;
+        let previous = mem::replace(&mut self.leader, leader.map(|node| (node, term)));
+        if previous != self.leader {
             env.counters.leader_changes += u64::from(leader.is_some());
             env.report(Event::LeaderChanged { leader, term });
         }
+
         let joined = |is_voter| {
             let members = status
                 .members
                 .iter()
-                .filter(|it| it.has_joined && it.is_voter == is_voter);
+                .filter(|member| member.has_joined && member.is_voter == is_voter);
             members.map(|member| member.id).collect::<Vec<_>>()
         };
-        let (voters, learners) = (joined(true), joined(false));
+        let voters = joined(true);
+        let learners = joined(false);
         if (&voters, &learners) != (&self.members.0, &self.members.1) {
             self.members = (voters.clone(), learners.clone());
             env.report(Event::MembersChanged { voters, learners });
         }
-        let answers = |it: &MemberStatus| Some((it.id, it.silence? < env.election_max.into()));
-        (self.unreachable).retain(|id| {
+
+        // Only the leader knows how long a member has been silent. Where that is unknown, the
+        // member is forgotten without an event.
+        let answers =
+            |member: &MemberStatus| Some((member.id, member.silence? < env.election_max.into()));
+        self.unreachable.retain(|id| {
             status
                 .members
                 .iter()
                 .filter_map(answers)
-                .any(|it| it.0 == *id)
+                .any(|(member, _)| member == *id)
         });
         for (id, is_heard) in status.members.iter().filter_map(answers) {
             if is_heard && self.unreachable.remove(&id) {
@@ -118,22 +138,26 @@ impl Report {
                 env.report(Event::MemberUnreachable(id));
             }
         }
+
         let Some(waiting) = &status.waiting else {
             self.waiting = None;
             return;
         };
-        // A reason is reported once it has lasted, and changes of it no more often than that.
+        // Short waits are normal, so a reason is reported only after two election timeouts. Changes
+        // of the reason are reported no more often than that.
         let (since, reported) = self.waiting.get_or_insert((env.now, None));
         if env.since(*since) > env.election_max.saturating_mul(2)
             && reported.as_ref() != Some(waiting)
         {
-            (*since, *reported) = (env.now, Some(waiting.clone()));
+            *since = env.now;
+            *reported = Some(waiting.clone());
             env.report(Event::Waiting(waiting.clone()));
         }
     }
 }
 
 impl Replica {
+    /// Why the node cannot serve calls, or `None` if it is ready.
     pub(super) fn waiting(&self) -> Option<Waiting> {
         let env = &self.env;
         let Some(raft) = self.raft() else {
@@ -143,20 +167,27 @@ impl Replica {
             let silent = seeds.map(|(seed, _)| *seed).collect();
             return Some(Waiting::Discovery { silent });
         };
-        let is_seated = raft.is_seated();
+
+        let is_member = raft.is_seated();
         let has_leader = env.live_leader(raft).is_some();
-        // Shorter than the time after which such a leader steps down.
+        // Shorter than the time after which a leader without a quorum steps down, so that the
+        // status can show the cause first.
         let limit = env.election_min.saturating_div(4).saturating_mul(3);
         let silent = || {
-            let silent = Env::followers(raft).filter(|(_, it)| env.silence(it.contact) > limit);
+            let silent =
+                Env::followers(raft).filter(|(_, progress)| env.silence(progress.contact) > limit);
             let nodes = silent.map(|(node, _)| node);
             nodes.filter(|node| voters(raft).any(|voter| voter == *node))
         };
         let listing = || self.membership.list(raft)?.get(raft.identity().node);
-        let is_listed_as_voter = || listing().is_some_and(|it| it.is_voter);
-        // The old voters still decide on their own whether the cluster goes on.
-        let is_being_promoted =
-            |it: Seat| it.identity == raft.identity() && it.standing == Standing::Incoming;
+        let is_listed_as_voter = || listing().is_some_and(|listed| listed.is_voter);
+        // Until the change is complete, the old voters alone still decide whether the cluster goes
+        // on.
+        let is_being_promoted = |member: Seat| {
+            member.identity == raft.identity() && member.standing == Standing::Incoming
+        };
+
+        // Several reasons may hold at once. The first one that matches is reported.
         Some(match raft.role() {
             _ if self.membership.is_removed => Waiting::Removed,
             _ if self.store.is_stalled(env) => Waiting::Storage,
@@ -166,15 +197,15 @@ impl Replica {
             _ if self.applying.is_restoring() || (has_leader && self.incoming.is_active(raft)) => {
                 Waiting::CatchingUp
             }
-            Role::Follower if !is_seated && has_leader => Waiting::CatchingUp,
+            Role::Follower if !is_member && has_leader => Waiting::CatchingUp,
             Role::Follower if !has_leader && let Some(refusal) = self.membership.refusal(env) => {
                 refusal
             }
-            Role::Follower if !is_seated => Waiting::Admission,
+            Role::Follower if !is_member => Waiting::Admission,
             _ if self.membership.is_bootstrapping(raft, &self.admission) => Waiting::Bootstrap,
             Role::PreCandidate | Role::Candidate => {
                 let support = |voter| self.report.pre_votes.support(raft, voter);
-                let with = |answer| voters(raft).filter(move |it| support(*it) == answer);
+                let with = |answer| voters(raft).filter(move |voter| support(*voter) == answer);
                 Waiting::Election {
                     granted: with(Some(true)).collect(),
                     refused: with(Some(false)).collect(),
@@ -187,7 +218,8 @@ impl Replica {
             },
             _ if self.applying.is_full() || self.applying.is_late(env) => Waiting::Backlog,
             Role::Leader if self.vitals.is_commit_stalled(env) => Waiting::Backlog,
-            // It is in the log's configuration, but the list of members has not been delivered yet.
+            // This node is in Raft's configuration, but the entry that puts it on the list of
+            // members has not been delivered yet.
             Role::Follower
                 if !raft.is_voter() && env.format.has_envelopes && listing().is_none() =>
             {
@@ -200,6 +232,7 @@ impl Replica {
         })
     }
 
+    /// The status of each node that is in Raft's configuration or on the list of members.
     fn members(&self, raft: &Machine) -> Vec<MemberStatus> {
         let list = self.membership.list(raft);
         let listed = list
@@ -207,26 +240,33 @@ impl Replica {
             .flat_map(|list| list.iter().map(|(node, _)| node));
         let nodes: BTreeSet<_> = raft
             .members()
-            .map(|it| it.identity.node)
+            .map(|member| member.identity.node)
             .chain(listed)
             .collect();
+
         let member = |id: NodeId| {
             let progress = raft
                 .progress(id)
                 .filter(|_| raft.is_leader() && id != raft.identity().node);
-            let seat = raft.members().find(|seat| seat.identity.node == id);
+            let joined = raft.members().find(|member| member.identity.node == id);
             MemberStatus {
                 id,
-                address: list.and_then(|it| it.get(id)).map(|it| it.address.clone()),
-                incarnation: seat.map(|seat| seat.identity.incarnation),
-                has_joined: seat.is_some(),
-                is_voter: seat.is_some_and(|seat| seat.standing != Standing::Learner),
-                lag: progress.map(|it| raft.last().index.since(it.matched)),
-                silence: progress.map(|it| self.env.silence(it.contact).into()),
-                is_ready: match id == raft.identity().node {
-                    true => Some(self.waiting().is_none()),
-                    false => (self.env.peers.latest(id))
-                        .map(|_| self.env.summary(id).is_some_and(|it| it.is_ready)),
+                address: list
+                    .and_then(|list| list.get(id))
+                    .map(|listing| listing.address.clone()),
+                incarnation: joined.map(|member| member.identity.incarnation),
+                has_joined: joined.is_some(),
+                is_voter: joined.is_some_and(|member| member.standing != Standing::Learner),
+                lag: progress.map(|progress| raft.last().index.since(progress.matched)),
+                silence: progress.map(|progress| self.env.silence(progress.contact).into()),
+                is_ready: if id == raft.identity().node {
+                    Some(self.waiting().is_none())
+                } else {
+                    // Unknown without any summary, and not ready if the last one is too old.
+                    self.env
+                        .peers
+                        .latest(id)
+                        .map(|_| self.env.summary(id).is_some_and(|summary| summary.is_ready))
                 },
                 snapshot_transfer: self.outgoing.progress(id),
             }
@@ -234,8 +274,10 @@ impl Replica {
         nodes.into_iter().map(member).collect()
     }
 
+    /// Publishes the current status, reports its changes, and schedules the next review.
     pub(super) fn publish(&mut self) {
         self.report.pre_votes.note(&self.env, self.machine.raft());
+
         let mut status = Status::new(self.env.shared.id);
         status.waiting = self.waiting();
         status.applied_index = self.applying.applied.value();
@@ -243,8 +285,10 @@ impl Replica {
         status.snapshot_bytes = self.store.snapshot.map_or(0, |kept| kept.name.size);
         status.log_bytes = self.store.index.bytes_since(LogIndex::ZERO);
         if let Some(raft) = self.raft() {
-            (status.cluster, status.role) = (Some(raft.group()), raft.role());
-            (status.term, status.leader) = (raft.term().value().into(), self.env.live_leader(raft));
+            status.cluster = Some(raft.group());
+            status.role = raft.role();
+            status.term = raft.term().value().into();
+            status.leader = self.env.live_leader(raft);
             status.members = self.members(raft);
             status.health = soundness::health(&self.env, raft, status.waiting.is_none());
             status.last_index = raft.last().index.value();
@@ -255,6 +299,7 @@ impl Replica {
         status.state_bytes = self.store.quota.state_bytes();
         status.alarms.clone_from(&self.vitals.alarms);
         status.verification.clone_from(&self.verifier.latest);
+
         let env = &mut self.env;
         self.report.view = view(self.machine.raft());
         self.report.next_review = env
@@ -264,6 +309,8 @@ impl Replica {
         if env.is_hosted() {
             self.report.condition = Condition::of(&status);
         }
+
+        // The counters are copied last, because `note_changes` counts leader changes.
         env.counters.calls_refused = env.shared.refused.load(Ordering::Relaxed);
         status.counters = env.counters;
         let waiting = status.waiting.clone();

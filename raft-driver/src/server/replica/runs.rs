@@ -1,8 +1,9 @@
-//! The fast path of commands: a leader proposes a [`Bundle`] at once, and every member passes a run
-//! of committed commands to its state with one copy.
+//! The fast path of commands: a leader proposes a whole [`Bundle`] at once, and every member passes
+//! a run of consecutive committed commands to its state machine with one copy.
 //!
-//! It knows only the case in which a bundle is committed as it was proposed. In any other, such as a
-//! full window or a new term, the bundle is split, and [`Proposals`] has its rules for each command.
+//! The fast path handles only a bundle that is committed exactly as it was proposed. In any other
+//! case, such as a full log window or a new term, the bundle is split, and [`Proposals`] tracks
+//! each command separately.
 
 use std::collections::VecDeque;
 
@@ -24,11 +25,12 @@ use crate::server::prelude::*;
 pub(super) struct Bundles(VecDeque<(EntryId, Bundle)>);
 
 impl Bundles {
+    /// The id of the first undecided command.
     pub(super) fn first(&self) -> Option<EntryId> {
         self.0.front().map(|(id, _)| *id)
     }
 
-    /// Proposes all of a bundle with these clocks, or gives it back.
+    /// Stamps a bundle with the leader's clocks and proposes all of it, or returns it unproposed.
     pub(super) fn propose(
         &mut self,
         env: &Env,
@@ -42,33 +44,46 @@ impl Bundles {
         {
             return Err(bundle);
         }
-        bundle.stamp(term, |it| envelope::set_clocks(it, wall, monotonic));
+
+        bundle.stamp(term, |payload| {
+            envelope::set_clocks(payload, wall, monotonic)
+        });
+        // If a call has ended, its command must not be proposed, so the bundle has to be split.
         if bundle.calls.iter().all(|reply| reply.enter(Phase::Sent))
             && let Some(id) = raft.propose_run(&bundle.bytes)
         {
             self.0.push_back((id, bundle));
             return Ok(());
         }
+
+        // Nothing was appended, so a call that times out now has had no effect.
         for reply in &bundle.calls {
             reply.enter(Phase::Queued);
         }
         Err(bundle)
     }
 
-    /// Whether commands of one term from `first` on can only be committed as they were proposed.
+    /// Whether a committed run of one term that begins at `first` matches the bundles: they have
+    /// its term, and none begins before it.
     fn agrees_with(&self, first: EntryId) -> bool {
-        (self.first()).is_none_or(|id| id.term == first.term && id.index >= first.index)
+        self.first()
+            .is_none_or(|id| id.term == first.term && id.index >= first.index)
     }
 
-    /// Moves the calls up to `last` to `replies`.
+    /// Moves the calls of the commands up to `last` into `replies`, each with its log index.
     fn decide(&mut self, env: &Env, last: LogIndex, replies: &mut Vec<(u64, Reply)>) {
         while let Some((id, bundle)) = self.0.front_mut().filter(|(id, _)| id.index <= last) {
             let count = usize::try_from(last.next().since(id.index)).unwrap_or(usize::MAX);
             let calls = bundle.calls.drain(..count.min(bundle.calls.len()));
             let first = id.index.value();
-            replies.extend((calls.enumerate()).map(|(at, reply)| (first + at as u64, reply)));
+            replies.extend(
+                calls
+                    .enumerate()
+                    .map(|(offset, reply)| (first + offset as u64, reply)),
+            );
             id.index = last.next();
-            if let Some((_, bundle)) = self.0.pop_front_if(|(_, it)| it.calls.is_empty()) {
+
+            if let Some((_, bundle)) = self.0.pop_front_if(|(_, front)| front.calls.is_empty()) {
                 env.shared.recycle(bundle);
             }
         }
@@ -77,21 +92,25 @@ impl Bundles {
     /// Removes the first bundle, and returns its commands in the order of the log.
     pub(super) fn split_first(&mut self) -> Option<Vec<(EntryId, Vec<u8>, Reply)>> {
         let (first, bundle) = self.0.pop_front()?;
-        let ids = (0..bundle.calls.len()).map(|at| first.index.plus(at as u64));
-        let commands = ids.rev().zip(bundle.split());
-        let commands = commands.map(|(at, it)| (EntryId::new(at, first.term), it.0, it.1));
-        let mut commands: Vec<_> = commands.collect();
+        let indexes = (0..bundle.calls.len()).map(|offset| first.index.plus(offset as u64));
+        // A bundle yields its commands from the last to the first.
+        let mut commands: Vec<_> = indexes
+            .rev()
+            .zip(bundle.split())
+            .map(|(index, (bytes, reply))| (EntryId::new(index, first.term), bytes, reply))
+            .collect();
         commands.reverse();
         Some(commands)
     }
 
+    /// Frees the bundles whose calls have all ended.
     pub(super) fn purge(&mut self) {
         self.0.retain(|(_, bundle)| !bundle.is_over());
     }
 }
 
-/// Delivers the next committed entries, as far as they are commands of the user, of one term, and
-/// not awaited singly. Says whether there were any.
+/// Delivers the next committed entries as one run, as far as they are user commands of one term
+/// that no single proposal waits for. Returns whether there were any.
 pub(super) fn deliver(
     env: &mut Env,
     raft: &mut Machine,
@@ -107,24 +126,28 @@ pub(super) fn deliver(
     if !proposals.bundles.agrees_with(first) {
         return false;
     }
+
     let count_max = proposals.first_awaited().since(first.index);
-    let (left_min, has_envelopes) = (
-        run.len().saturating_sub(applying.room_bytes()),
-        env.format.has_envelopes,
-    );
-    let (mut count, mut rest) = (0, run);
+    // The batch is full once only this many bytes of the run are left.
+    let left_min = run.len().saturating_sub(applying.room_bytes());
+    let has_envelopes = env.format.has_envelopes;
+    let mut count = 0;
+    let mut rest = run;
     while let Some((own_term, payload, after)) = split_command(rest)
         && own_term == term
         && !(has_envelopes && envelope::is_internal(payload))
         && count < count_max
         && rest.len() > left_min
     {
-        (count, rest) = (count + 1, after);
+        count += 1;
+        rest = after;
     }
     if count == 0 {
         return false;
     }
-    let (batch, last) = (&mut applying.batch, first.index.plus(count - 1));
+
+    let batch = &mut applying.batch;
+    let last = first.index.plus(count - 1);
     let entries = run.get(..run.len() - rest.len()).unwrap_or_default();
     batch.push_entries(first.index, last, [entries, &[]]);
     proposals.bundles.decide(env, last, &mut batch.replies);

@@ -1,11 +1,12 @@
-//! Judges which voters are sound, for the status, for the guards and for `ok_to_stop`.
+//! Decides which voters are *sound*: healthy enough to count towards a majority. The status, the
+//! guards on membership changes and `ok_to_stop` depend on that.
 //!
-//! A member is sound if its latest [summary](super::peers) is recent and says that it is ready. The
-//! leader also needs to hear it. A member that sends no summaries counts by its replication
-//! progress, which only the leader knows.
+//! A member is sound if its latest [summary](super::peers) is recent and says that it is ready. On
+//! the leader, the member must also have answered lately. A member that sends no summaries is
+//! judged by its replication progress, which only the leader knows.
 //!
-//! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`Probe`] commits an
-//! empty entry, and counts only the voters that have stored and applied it.
+//! That judgement can be seconds old, and an idle disk may hang unnoticed. So a [`Probe`] commits
+//! an empty entry, and counts only the voters that have stored and applied it.
 
 use std::collections::BTreeSet;
 use std::{mem, slice};
@@ -29,14 +30,16 @@ pub(super) struct Probe {
     small_groups: SmallGroups,
     reply: Reply,
     stage: Stage,
-    /// On a host of many groups, the host sets it before the probe is judged.
+    /// The group's planned members. On a host of many groups, the host sets this before the probe
+    /// is judged. Otherwise it comes from the list of members.
     pub(super) placement: Option<Placement>,
 }
 
+/// The progress of a probe's empty entry.
 enum Stage {
     Unsent,
     Proposed(Call<()>),
-    /// An index at or after its entry, and when this node had delivered that entry.
+    /// The entry was delivered here: an index at or after it, and the time when that was seen.
     Delivered(LogIndex, Instant),
 }
 
@@ -69,6 +72,7 @@ fn has_reached(env: &Env, raft: &Machine, node: NodeId, index: LogIndex) -> bool
         Some(summary) => summary.is_ready && summary.applied >= index.value(),
         // Every release with hosts sends summaries.
         None if env.is_hosted() => false,
+        // The member may run a release without summaries, so go by its match index.
         None => {
             let required = index.max(env.caught_up()).max(LogIndex::new(1));
             raft.is_leader() && raft.matched(node) >= Some(required)
@@ -81,12 +85,14 @@ pub(super) fn is_sound(env: &Env, raft: &Machine, node: NodeId) -> bool {
     has_reached(env, raft, node, LogIndex::ZERO)
 }
 
-/// During a change of the voters, only such a member counts in both majorities.
+/// Whether a member is a voter that is neither incoming nor outgoing. During a change of the
+/// voters, only such a member counts in both majorities.
 fn is_full_voter(raft: &Machine, node: NodeId) -> bool {
     let mut members = raft.members();
     members.any(|member| member.identity.node == node && member.standing == Standing::Voter)
 }
 
+/// All voters, including the incoming and outgoing ones.
 fn all_voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
     let voters = raft
         .members()
@@ -94,18 +100,21 @@ fn all_voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
     voters.map(|member| member.identity.node)
 }
 
-/// The health of the group as this node sees it.
+/// The health of the group as this node sees it. `is_ready` says whether this node itself is ready.
 pub(super) fn health(env: &Env, raft: &Machine, is_ready: bool) -> Health {
-    let counts = |node| match node == raft.identity().node {
-        true => is_ready,
-        false => is_sound(env, raft, node),
+    let counts = |node| {
+        if node == raft.identity().node {
+            is_ready
+        } else {
+            is_sound(env, raft, node)
+        }
     };
+
+    // Nothing commits without a sound leader, so no voter counts then.
     let has_leader = env.live_leader(raft).is_some_and(counts);
     let judge = |node| {
-        (
-            node,
-            has_leader && is_full_voter(raft, node) && counts(node),
-        )
+        let is_counted = has_leader && is_full_voter(raft, node) && counts(node);
+        (node, is_counted)
     };
     Health::new(all_voters(raft).map(judge))
 }
@@ -129,18 +138,22 @@ impl Replica {
         let Some(list) = self.membership.list(raft) else {
             return;
         };
+
         probe.stage = match mem::replace(&mut probe.stage, Stage::Unsent) {
             Stage::Unsent => {
                 let slot = Slot::<()>::new(None);
-                let (call, reply): (Call<()>, Reply) = (slot.call(), slot);
+                let call = slot.call();
+                let reply: Reply = slot;
                 let deadline = self.env.real().saturating_add(self.env.stall_timeout());
                 self.deadlines.push(deadline, slice::from_ref(&reply));
+                // A version floor of zero changes nothing, so it serves as the empty entry.
                 self.proposals
                     .push(envelope::note(Note::Floor(0), Readers::All), reply);
                 Stage::Proposed(call)
             }
             Stage::Proposed(call) if call.is_finished() => match call.wait() {
                 Ok(()) => Stage::Delivered(raft.delivered(), self.env.now),
+                // The entry has no effect, so it is safe to propose another.
                 Err(_) => Stage::Unsent,
             },
             stage => stage,
@@ -148,6 +161,7 @@ impl Replica {
         let Stage::Delivered(index, since) = probe.stage else {
             return;
         };
+
         if !self.env.is_hosted() {
             let mut members = raft.members().map(|member| member.identity.node);
             if list.get(probe.node).is_none() && !members.any(|node| node == probe.node) {
@@ -161,6 +175,9 @@ impl Replica {
                 doubtful: Vec::new(),
             });
         }
+
+        // The summaries that confirm the entry take time to arrive, so an objection is final only
+        // after that time. Waiting does not help a group that is too small.
         let is_overdue = self.env.since(since) > self.env.summary_age_max();
         match self.judge_probe(raft, probe, index) {
             Ok(()) => answer(&probe.reply, ()),
@@ -171,21 +188,24 @@ impl Replica {
         }
     }
 
-    /// The group must keep a majority of today's voters, and of those that it is about to have.
+    /// Succeeds if the group keeps a majority without the probe's node, both of its current voters
+    /// and of its planned ones. Only voters that have reached `index` count.
     fn judge_probe(&self, raft: &Machine, probe: &Probe, index: LogIndex) -> Result<(), Objection> {
-        let (env, own) = (&self.env, raft.identity().node);
+        let env = &self.env;
+        let own = raft.identity().node;
         let placement = probe.placement.as_ref().ok_or(Objection::Unknown)?;
         let has_confirmed = |node: &NodeId| {
-            let has_entry = match *node == own {
-                true => self.waiting().is_none() && env.peers.stored >= index,
-                false => has_reached(env, raft, *node, index),
+            let has_entry = if *node == own {
+                self.waiting().is_none() && env.peers.stored >= index
+            } else {
+                has_reached(env, raft, *node, index)
             };
             has_entry && is_full_voter(raft, *node) && !placement.doubtful.contains(node)
         };
         let mut sound: Vec<NodeId> = all_voters(raft).filter(has_confirmed).collect();
 
-        // The others must also reach each other, which a stale address can prevent. Only the
-        // members that send summaries at all can be missed.
+        // The remaining voters must also reach each other, which a stale address can prevent. So a
+        // voter does not count if it lacks the summaries of another one that is known to send them.
         let remaining = sound.iter().filter(|node| **node != probe.node);
         let senders = remaining.filter(|node| **node == own || env.summary(**node).is_some());
         let expected = senders.fold(0, |bits, node| bits | bit_of(raft, *node));
@@ -199,7 +219,7 @@ impl Replica {
         };
         let planned: BTreeSet<NodeId> = placement.voters.iter().copied().collect();
         health(&planned).ok_to_stop(probe.node, probe.small_groups)?;
-        // A learner that runs can get its vote at any moment.
+        // A planned voter that is still a learner can get its vote at any moment, if it is running.
         let runs = |node: &NodeId| *node == own || env.summary(*node).is_some();
         let current = all_voters(raft).chain(planned.into_iter().filter(runs));
         health(&current.collect()).ok_to_stop(probe.node, probe.small_groups)

@@ -1,7 +1,14 @@
-//! The log on disk and the snapshots: when to cut the window, to save the state, and to drop the log.
+//! Manages the log on disk and the snapshots: when to cut the log window, when to save the state,
+//! and when to drop old log.
 //!
-//! The log before a snapshot is dropped only when the snapshot's file is checked and durable, and the
-//! record of its [cut](crate::server::storage::index) is durable too.
+//! A [cut](crate::server::storage::index) frees the window in memory, and leaves its entries in the
+//! journal. The log before a snapshot is dropped only when the snapshot's file is checked and
+//! durable, and the record of its cut is durable too.
+//!
+//! A state on disk usually gets a *checkpoint*, a snapshot without the state. It is *exported* into
+//! a full snapshot only for a member that needs one.
+
+mod compaction;
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -9,14 +16,12 @@ use std::mem;
 use std::sync::atomic::Ordering;
 
 use clocks::Instant;
-use raft_core::error::{CompactError, HandleError};
 use raft_core::{EntryId, LogIndex, Snapshot};
 
 use super::env::{Backoff, Env};
 use super::quota::Quota;
-use crate::protocol::CUT_SIZE;
 use crate::server::Machine;
-use crate::server::applier::{Batch, Content, Item, Output};
+use crate::server::applier::{Content, Output};
 use crate::server::call::{Reply, answer};
 use crate::server::job::Work;
 use crate::server::prelude::*;
@@ -27,9 +32,10 @@ use crate::server::storage::log::{Chores, Log};
 use crate::server::storage::saver::{Saver, Task};
 use crate::server::{Error, Event, Stop};
 
-/// The log before a snapshot is kept for members that lag, up to four times the state or this much.
+/// The log before a snapshot is kept for members that lag, up to four times the size of the state
+/// or this many bytes, whichever is more.
 const RETAINED_BYTES_MIN: u64 = 32 << 20;
-/// The same while the size of a state on disk is unknown.
+/// The limit on that log while the size of a state on disk is unknown.
 const RETAINED_BYTES_UNSIZED: u64 = 1 << 30;
 
 /// A snapshot whose file exists.
@@ -40,40 +46,50 @@ pub(super) struct Kept {
     pub(super) is_sendable: bool,
 }
 
+/// The progress of the snapshot that this node is making.
 enum Saving {
     Idle,
+    /// The apply job is to freeze the state at this entry, which has this list of members.
     Freezing(EntryId, Content, Roster),
+    /// The save job is to write the frozen state.
     Writing(Content),
-    /// It waits for the record of its cut.
+    /// The file is durable, and waits for the record of its cut.
     Saved(Kept),
 }
 
 pub(super) struct Store {
+    /// `None` while the journal job runs.
     pub(super) log: Option<Box<Log>>,
     /// When the running journal job was started.
-    log_left: Instant,
+    write_started: Instant,
+    /// Maintenance for the next journal job.
     chores: Chores,
     pub(super) index: Index,
     /// The clone through which all jobs but the journal's are cancelled.
     storage: Storage,
+    /// `None` while the save job runs.
     saver: Option<Box<Saver>>,
     tasks: VecDeque<Task>,
     pub(super) snapshot: Option<Kept>,
     saving: Saving,
+    /// Delays the next snapshot after a failure, or after an export.
     backoff: Backoff,
-    /// The next cut, and when it stops waiting for followers.
+    /// The index of the next cut, and when that cut stops waiting for followers.
     planned: Option<(LogIndex, Instant)>,
-    /// The files that the last pruning has left.
+    /// The snapshots that the last pruning has kept.
     pruned: Vec<Snapshot>,
     pub(super) quota: Quota,
+    /// The setting `snapshot_log_bytes_min`.
     log_bytes_min: u64,
-    /// For a state on disk: what it contained at the start. No earlier entry describes it.
+    /// For a state on disk: its applied index when the node started. It cannot be frozen at an
+    /// earlier entry. `None` for a state in memory.
     contained: Option<LogIndex>,
     /// A member needs a snapshot, and none that exists will do.
     pub(super) is_wanted: bool,
-    /// A host of many groups lets only a few of them make such a snapshot at a time.
+    /// Whether this group may make such a snapshot now. A host of many groups lets only a few of
+    /// them do so at a time.
     pub(super) may_export: bool,
-    /// The snapshot was being sent at the last review.
+    /// A snapshot was being sent at the last review.
     is_sending: bool,
     /// On a host of many groups: a checkpoint replaces the snapshot of a state on disk at once.
     pub(super) replaces_copies: bool,
@@ -81,6 +97,7 @@ pub(super) struct Store {
     requests: Vec<(LogIndex, Reply)>,
     /// An entry has found no room in the window.
     pub(super) is_cramped: bool,
+    /// A write has found the disk full, and no snapshot has made room since.
     is_disk_full: bool,
     /// The host's journal is too long, so the log is to be dropped even if a member needs it.
     pub(super) is_shedding: bool,
@@ -100,7 +117,7 @@ impl Store {
         }
         Store {
             log: Some(Box::new(log)),
-            log_left: Instant::ZERO,
+            write_started: Instant::ZERO,
             chores: Chores::default(),
             index,
             storage,
@@ -125,15 +142,17 @@ impl Store {
         }
     }
 
+    /// Makes the reads and writes of snapshot jobs fail, so that those jobs end soon.
     pub(super) fn cancel(&self) {
         self.storage.cancel();
     }
 
-    /// Frees the buffers if no job runs or waits, and says whether that is so.
+    /// Frees the buffers if no job runs or waits. Returns whether it did.
     pub(super) fn trim(&mut self) -> bool {
         let is_idle = matches!(self.saving, Saving::Idle)
             && self.saver.is_some()
-            && (self.planned, self.chores) == Default::default()
+            && self.planned.is_none()
+            && self.chores == Chores::default()
             && !(self.is_exporting() || self.is_shedding);
         let idle = self.log.as_mut().filter(|_| is_idle);
         idle.map(|log| log.batch = Default::default()).is_some()
@@ -165,15 +184,17 @@ impl Store {
             && raft.last().index <= self.snapshot_index()
     }
 
+    /// Whether the running journal job has taken longer than an election timeout.
     pub(super) fn is_stalled(&self, env: &Env) -> bool {
-        self.log.is_none() && env.since(self.log_left) > env.election_min
+        self.log.is_none() && env.since(self.write_started) > env.election_min
     }
 
     pub(super) fn snapshot_index(&self) -> LogIndex {
-        (self.snapshot).map_or(LogIndex::ZERO, |kept| kept.name.last.index)
+        self.snapshot
+            .map_or(LogIndex::ZERO, |kept| kept.name.last.index)
     }
 
-    /// The snapshot, if it can be sent and reaches at least this far.
+    /// The current snapshot, if it can be sent and reaches at least `index`.
     pub(super) fn sendable(&self, index: LogIndex) -> Option<Snapshot> {
         let kept = self.snapshot.filter(|kept| kept.is_sendable)?;
         Some(kept.name).filter(|name| name.last.index >= index)
@@ -187,24 +208,28 @@ impl Store {
         may_be_full
     }
 
-    /// Gives out the jobs that have work.
+    /// Starts the journal job and the save job, if they are idle and have work.
     pub(super) fn start(&mut self, env: &mut Env, raft: &mut Machine) {
         self.enforce_quota(env);
+
         if let Some(log) = &mut self.log {
             log.take(raft);
             log.chores = mem::take(&mut self.chores);
         }
         let has_work = |log: &mut Box<Log>| log.append.is_some() || log.chores != Chores::default();
         if let Some(log) = self.log.take_if(has_work) {
-            self.log_left = env.now;
+            self.write_started = env.now;
             env.start(Work::Journal(log));
         }
+
         if let Some(mut saver) = self.saver.take_if(|_| !self.tasks.is_empty()) {
             saver.task = self.tasks.pop_front();
             env.start(Work::Save(saver));
         }
     }
 
+    /// Handles a finished journal job: indexes its record, and tells the protocol that the record
+    /// is durable.
     pub(super) fn handle_written(
         &mut self,
         env: &mut Env,
@@ -216,110 +241,48 @@ impl Store {
             env.report(Event::StorageFull);
         }
         self.log = Some(log);
-        let Some((Some(position), append)) = append.map(|it| (it.position, it)) else {
+
+        // The job may have done only maintenance.
+        let Some((Some(position), append)) = append.map(|append| (append.position, append)) else {
             return Ok(());
         };
         env.counters.journal_writes += 1;
         env.counters.journal_bytes += append.bytes;
-        let is_full = append.summary.full.is_some();
+
+        let is_full_record = append.summary.full.is_some();
         if let Some(name) = append.summary.replaces() {
-            (self.chores.drop_before, self.is_shedding) = (None, false);
+            // The record has replaced all earlier ones, so there is nothing left to drop.
+            self.chores.drop_before = None;
+            self.is_shedding = false;
             if self.snapshot.is_none_or(|kept| kept.name.last != name.last) {
-                // A snapshot without bytes is the initial state, and need not have a file.
                 let is_sendable = true;
                 self.quota.note_snapshot(name.size, env.now);
+                // A snapshot without bytes is the initial state, and need not have a file.
                 self.snapshot = (name.size > 0).then_some(Kept { name, is_sendable });
             }
         }
         self.index.push(position, 0, append.bytes, append.summary);
-        if is_full {
+        if is_full_record {
+            // This may be the cut that a saved snapshot waits for.
             self.adopt(env);
         }
         Ok(raft.handle_persisted(env.now, append.ticket)?)
     }
 
+    /// Queues a call that waits for a snapshot at or after `delivered`.
     pub(super) fn request(&mut self, delivered: LogIndex, reply: Reply) {
         self.requests.push((delivered, reply));
     }
 
-    /// Call it after the status was published, so that callers see their snapshot there.
+    /// Answers the calls whose snapshot exists. Call it after the status was published, so that
+    /// callers see their snapshot there.
     pub(super) fn answer_requests(&mut self) {
         let last = self.snapshot_index();
         let done = self.requests.extract_if(.., |(index, _)| *index <= last);
         done.for_each(|(_, reply)| answer(&reply, ()));
     }
 
-    fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
-        let (last, size) = (self.snapshot).map_or((LogIndex::ZERO, 0), |kept| {
-            let counts = self.contained.is_none() || !kept.is_sendable;
-            (
-                kept.name.last.index,
-                if counts { kept.name.size } else { 0 },
-            )
-        });
-        let is_requested = !self.requests.is_empty();
-        let log_bytes = self.index.bytes_since(last);
-        let is_long =
-            log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
-        let is_long = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
-        let content = match self.contained {
-            _ if self.is_wanted && self.may_export => Content::Full,
-            _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
-                return None;
-            }
-            Some(_) => Content::Checkpoint,
-            None => Content::Full,
-        };
-        let is_described = self.contained.unwrap_or_default() <= delivered;
-        let is_paused = !self.backoff.is_over(env) && (self.is_wanted || !is_requested);
-        let is_idle = matches!(self.saving, Saving::Idle) && !is_paused;
-        (is_idle && is_described && delivered > LogIndex::ZERO).then_some(content)
-    }
-
-    /// Makes room in the window, and freezes the state if a snapshot is due.
-    pub(super) fn compact(
-        &mut self,
-        env: &mut Env,
-        raft: &mut Machine,
-        roster: &Roster,
-        batch: &mut Batch,
-    ) -> Result<(), Stop> {
-        let (base, delivered) = (raft.base(), raft.delivered());
-        if self.planned.is_none() && delivered >= base.index {
-            let due = self.due(env, delivered);
-            if let Some(content) = due.filter(|_| !raft.is_witness()) {
-                let last = raft.last_delivered();
-                self.saving = Saving::Freezing(last, content, roster.clone());
-                batch.push(Item::Freeze(content));
-            }
-            // A cut writes the entries after it again, so it waits while most of them could follow.
-            let is_worthwhile = || {
-                let left = raft.deliverable().since(delivered);
-                left <= delivered.since(base.index)
-            };
-            let is_filled = || self.is_cramped || raft.is_log_filled(50);
-            if delivered > base.index && (due.is_some() || (is_filled() && is_worthwhile())) {
-                self.planned = Some((delivered, env.now.saturating_add(env.heartbeat)));
-            }
-        }
-        let Some((index, until)) = self.planned else {
-            return Ok(());
-        };
-        // A follower that is just behind would have to be served from the disk.
-        let is_behind = |matched| (base.index..index).contains(&matched);
-        let waits =
-            Env::followers(raft).any(|(it, at)| is_behind(at.matched) && env.is_heard(raft, it));
-        if waits && env.now < until && !self.is_cramped && !raft.is_log_filled(75) {
-            return Ok(());
-        }
-        (self.planned, self.is_cramped) = (None, false);
-        match raft.compact(index, CUT_SIZE, 0) {
-            Err(CompactError::Faulted(fault)) => Err(HandleError::Faulted(fault).into()),
-            // A leader's snapshot has replaced the log meanwhile.
-            Ok(()) | Err(_) => Ok(()),
-        }
-    }
-
+    /// Queues a frozen state for the save job, as a snapshot, a backup or a digest.
     pub(super) fn handle_frozen(&mut self, output: Output) {
         match (output, mem::replace(&mut self.saving, Saving::Idle)) {
             (Output::Snapshot(export), Saving::Freezing(last, content, roster)) => {
@@ -331,6 +294,7 @@ impl Store {
                 self.saving = saving;
             }
             (Output::Digest(hash, index), saving) => {
+                // A later digest supersedes one that has not begun.
                 self.tasks.retain(|task| !matches!(task, Task::Digest(..)));
                 self.tasks.push_back(Task::Digest(hash, index));
                 self.saving = saving;
@@ -339,6 +303,7 @@ impl Store {
         }
     }
 
+    /// Handles a finished save job. Of its tasks, only a snapshot has a result here.
     pub(super) fn handle_saved(&mut self, env: &mut Env, mut saver: Box<Saver>) {
         let saved = saver.saved.take();
         self.saver = Some(saver);
@@ -362,24 +327,28 @@ impl Store {
         }
     }
 
-    /// Makes a saved snapshot the node's own, once its cut is durable.
+    /// Makes a saved snapshot the current one, once the record of its cut is durable.
     fn adopt(&mut self, env: &mut Env) {
         let Saving::Saved(kept) = self.saving else {
             return;
         };
         let index = kept.name.last.index;
         if self.index.cut(index).is_none() {
-            // If a later cut is there, this one was never written.
+            // If a later cut is durable, this one was never written. Give the snapshot up, and make
+            // the next review prune files again.
             if self.index.cuts().any(|cut| cut.name.last.index > index) {
                 self.saving = Saving::Idle;
                 self.pruned.clear();
             }
             return;
         }
-        (self.snapshot, self.saving) = (Some(kept), Saving::Idle);
+
+        self.snapshot = Some(kept);
+        self.saving = Saving::Idle;
         self.backoff = Backoff::default();
         if self.contained.is_some() && kept.is_sendable {
-            // The member asks again with the next heartbeat. No checkpoint may come before that.
+            // The member that needs this export asks for it again with the next heartbeat. No
+            // checkpoint may replace it before that.
             self.backoff.fail(env);
         }
         if kept.is_sendable {
@@ -387,9 +356,12 @@ impl Store {
             let next = env.now.saturating_add(env.election_max);
             self.quota.note_snapshot(kept.name.size, next);
         }
+
+        // When space is short, drop the log even if a member needs it. The `|` clears both flags.
         if mem::take(&mut self.is_disk_full) | mem::take(&mut self.is_shedding) {
             self.drop_until(index);
         }
+
         env.counters.snapshots_saved += 1;
         env.report(Event::SnapshotSaved {
             index: index.value(),
@@ -403,11 +375,14 @@ impl Store {
         self.is_shedding = delivered > self.snapshot_index();
     }
 
-    /// A host's journal may still have records that were dropped before the start.
+    /// Drops the records before the first cut. A host's journal may still have records that were
+    /// dropped before the start.
     pub(super) fn drop_unindexed(&mut self) {
         self.chores.drop_before = self.index.cuts().next().map(|cut| cut.position);
     }
 
+    /// Drops the log before the last cut at or before `index`. The next journal job frees its
+    /// space.
     fn drop_until(&mut self, index: LogIndex) {
         if let Some(position) = self.index.drop_until(index) {
             self.chores.drop_before = Some(position);
@@ -417,13 +392,16 @@ impl Store {
         }
     }
 
-    /// Drops what neither this node nor a member needs: the log up to `needed`, and all snapshots
-    /// but those that are being `sent`.
+    /// Drops the log and the snapshots that neither this node nor a member needs. Members need the
+    /// log after `needed`, and the snapshots that are being `sent`.
     pub(super) fn review(&mut self, needed: LogIndex, sent: impl Iterator<Item = Snapshot>) {
         let Some(Kept { name, .. }) = self.snapshot else {
             return;
         };
-        let (index, last) = (&self.index, name.last.index);
+
+        let index = &self.index;
+        let last = name.last.index;
+        // The size of the log between `first` and the current snapshot.
         let retained = |first| {
             index
                 .bytes_since(first)
@@ -435,15 +413,20 @@ impl Store {
             // The pause after `adopt` has served its purpose.
             self.backoff = Backoff::default();
         }
+
         let sizes = kept.iter().map(|name| name.size);
         let retained_max = match self.quota.state_bytes() {
             0 if self.contained.is_some() => RETAINED_BYTES_UNSIZED,
             // Beyond this a snapshot is much cheaper to send, and the log would only fill the disk.
-            bytes => (sizes.fold(bytes, u64::max).saturating_mul(4)).max(RETAINED_BYTES_MIN),
+            bytes => sizes
+                .fold(bytes, u64::max)
+                .saturating_mul(4)
+                .max(RETAINED_BYTES_MIN),
         };
-        let needed = Some(needed.min(last)).filter(|it| retained(*it) <= retained_max);
+        let needed = Some(needed.min(last)).filter(|first| retained(*first) <= retained_max);
         self.drop_until(needed.unwrap_or(last));
-        // A file that is being saved may have the index of the current one.
+
+        // Do not prune during a save, because the new file may have the index of the current one.
         if kept != self.pruned && matches!(self.saving, Saving::Idle) {
             self.tasks.push_back(Task::Prune(last, kept.clone()));
             self.pruned = kept;

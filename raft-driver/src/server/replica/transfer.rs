@@ -1,7 +1,8 @@
-//! The flow control of one snapshot transfer: go-back-N, with a window that adapts.
+//! The flow control of one snapshot transfer: go-back-N, with an adaptive window.
 //!
-//! The window doubles in each round trip up to a limit. A timeout halves the limit, which then grows
-//! slowly. So a receiver that takes one chunk at a time, as commit a278bbd8 does, is still served well.
+//! The window doubles in each round trip, up to a limit. A timeout sets the limit to half of the
+//! window, and the limit then grows slowly. So a receiver that takes only one chunk at a time, as
+//! commit a278bbd8 does, is still served well.
 
 use clocks::{Duration, Instant};
 use raft_core::Snapshot;
@@ -13,21 +14,28 @@ const WINDOW_MAX: u64 = 64;
 /// The limit grows by one chunk after this many acknowledgements.
 const ACKS_PER_STEP: u64 = 32;
 
+/// The leader's state of sending one snapshot to one member.
 pub(super) struct Transfer {
     pub(super) name: Snapshot,
+    /// The encoded configuration at the snapshot's last entry.
     pub(super) configuration: Vec<u8>,
     pub(super) chunk_bytes: usize,
+    /// The number of bytes that the member is taken to have. A timeout resumes from here.
     pub(super) acknowledged: u64,
-    /// The offset that the member acknowledged last. It can fall after a late message or a restart.
+    /// The offset in the member's latest acknowledgement. It can fall after a late message or a
+    /// restart.
     reported: u64,
-    /// The offset of the next chunk. `None` once the last one has left.
+    /// The offset of the next chunk, or `None` once the last one has been sent.
     pub(super) next: Option<u64>,
-    /// In chunks.
+    /// How many chunks may be in flight.
     window: u64,
+    /// The size up to which the window grows.
     limit: u64,
+    /// The chunks that were acknowledged since the limit last grew.
     acks: u64,
-    /// Since when an acknowledgement has been awaited, and how many timeouts there were in a row.
+    /// Since when an acknowledgement has been awaited.
     waits_since: Option<Instant>,
+    /// The number of timeouts in a row.
     timeouts: u32,
 }
 
@@ -48,25 +56,29 @@ impl Transfer {
         }
     }
 
+    /// The number of chunks that are sent and not acknowledged.
     fn in_flight(&self) -> u64 {
         let sent = self.next.unwrap_or(self.name.size);
         sent.saturating_sub(self.acknowledged)
             .div_ceil(self.chunk_bytes as u64)
     }
 
-    /// The offset and the length of what may be sent now, at most `chunks_max` chunks.
+    /// The offset and length of the bytes that may be sent now, at most `chunks_max` chunks.
     pub(super) fn poll_range(&self, chunks_max: u64) -> Option<(u64, usize)> {
-        let (offset, chunks) = (self.next?, self.window.saturating_sub(self.in_flight()));
+        let offset = self.next?;
+        let chunks = self.window.saturating_sub(self.in_flight());
         let len = (chunks.min(chunks_max) * self.chunk_bytes as u64).min(self.name.size - offset);
         Some((offset, usize::try_from(len).ok().filter(|_| chunks > 0)?))
     }
 
+    /// Records that the bytes before the offset `end` have been sent.
     pub(super) fn handle_sent(&mut self, now: Instant, end: u64) {
         self.next = Some(end).filter(|end| *end < self.name.size);
         self.waits_since.get_or_insert(now);
     }
 
-    /// The timeout begins only when the link has delivered the chunks.
+    /// Records that the link still had a backlog at this time. The timeout begins only when the
+    /// link has delivered the chunks.
     pub(super) fn handle_backlog(&mut self, at: Instant) {
         self.waits_since = self.waits_since.map(|since| since.max(at));
     }
@@ -80,31 +92,46 @@ impl Transfer {
             self.limit = (self.limit + self.acks / ACKS_PER_STEP).min(WINDOW_MAX);
             self.acks %= ACKS_PER_STEP;
             self.window = (self.window + chunks).min(self.limit);
+
+            // After a timeout, the member may have more than was sent again.
             let next = self.next.map(|next| next.max(stored));
             self.next = next.filter(|next| *next < self.name.size);
-            (self.acknowledged, self.timeouts) = (stored, 0);
+            self.acknowledged = stored;
+            self.timeouts = 0;
             self.waits_since = (self.next != Some(stored)).then_some(now);
         } else if stored == 0 && self.acknowledged > 0 {
-            // It has restarted, or refuses what it has received.
-            (self.acknowledged, self.next) = (0, Some(0));
-            (self.window, self.waits_since) = (1, None);
+            // The member has restarted, or has rejected the chunks so far. Start over.
+            self.acknowledged = 0;
+            self.next = Some(0);
+            self.window = 1;
+            self.waits_since = None;
         }
     }
 
-    /// Goes back to the first byte without an acknowledgement if none has come for too long.
+    /// Goes back to the first unacknowledged byte if no acknowledgement has come for too long. The
+    /// timeout doubles each time, at most three times.
     pub(super) fn handle_timeout(&mut self, now: Instant, timeout: Duration) {
         let timeout = timeout.saturating_mul(1 << self.timeouts.min(3));
-        if (self.waits_since).is_some_and(|since| now.saturating_since(since) >= timeout) {
+        if self
+            .waits_since
+            .is_some_and(|since| now.saturating_since(since) >= timeout)
+        {
             if self.in_flight() > 1 {
                 self.limit = self.window.div_ceil(2);
             }
+
+            // A late acknowledgement may have claimed more than the member has now.
             self.acknowledged = self.acknowledged.min(self.reported);
-            // The member may be slow to install the snapshot. If it has restarted, it answers zero.
+            // The member may only be slow to install the snapshot, so send just the last byte
+            // again. If the member has restarted, it answers zero.
             if self.acknowledged == self.name.size {
                 self.acknowledged = self.name.size.saturating_sub(1);
             }
-            (self.next, self.window) = (Some(self.acknowledged), 1);
-            (self.waits_since, self.timeouts) = (None, self.timeouts.saturating_add(1));
+
+            self.next = Some(self.acknowledged);
+            self.window = 1;
+            self.waits_since = None;
+            self.timeouts = self.timeouts.saturating_add(1);
         }
     }
 }

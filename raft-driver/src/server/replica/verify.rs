@@ -1,11 +1,12 @@
-//! Compares the members' states at one index of the log.
+//! Compares the members' states at one index of the log, to detect divergence.
 //!
-//! An entry asks for it. Each member freezes its state there, hashes it on the thread for
-//! snapshots, and puts the digest into its [summaries](super::peers). So each member compares for
-//! itself, and digests take no room in the log. A later entry supersedes an unfinished earlier one.
+//! A `Note::Verify` entry starts a comparison. Each member freezes its state at that entry, hashes
+//! it on the snapshot thread, and puts the digest into its [summaries](super::peers). So each
+//! member compares for itself, and digests take no room in the log. A later entry supersedes an
+//! earlier one whose digest is unfinished.
 //!
-//! A member stops only if the state defines the digest, and a majority of all voters has another
-//! one for the same index and version.
+//! A member stops only if the state machine defines its own digest, and a majority of all voters
+//! has a different one for the same index and version.
 
 use std::{io, mem};
 
@@ -32,23 +33,26 @@ pub(super) struct Digested {
     index: u64,
     /// `None` if the state could not be written.
     hash: Option<u64>,
-    /// Whether the state defines it. Only digests of one kind are compared.
+    /// Whether the state machine defines the digest, so that a difference proves a divergence. Only
+    /// digests of the same kind are compared.
     is_exact: bool,
 }
 
 pub(super) struct Verifier {
     pub(super) divergence: Divergence,
-    /// Entries up to here were in the log at the start. They are not acted on again.
+    /// The end of the log when the node started. Entries up to here start no digest again.
     pub(super) replayed: LogIndex,
     /// The entry whose digest was begun last, and when.
     pub(super) begun: (LogIndex, Instant),
+    /// This node's latest finished digest.
     pub(super) digested: Digested,
     /// Calls whose entry is not proposed yet.
     unsent: Vec<Reply>,
-    /// Calls whose entry is committed, with its index and when that was.
+    /// Calls whose entry is committed, each with the entry's index and the time of its delivery.
     callers: Vec<(LogIndex, Instant, Reply)>,
-    /// The last call that `verify_interval` has made.
+    /// The call in flight that `verify_interval` has caused.
     periodic: Option<Reply>,
+    /// The result of the latest comparison.
     pub(super) latest: Option<Verification>,
 }
 
@@ -71,11 +75,11 @@ impl Verifier {
     }
 
     pub(super) fn request(&mut self, reply: Reply) {
-        self.unsent.retain(|it| !it.is_done());
+        self.unsent.retain(|call| !call.is_done());
         self.unsent.push(reply);
     }
 
-    /// An entry that asks for digests has been put into the batch.
+    /// Queues a digest at the delivered entry `index`, in place of any that is still queued.
     pub(super) fn begin(
         &mut self,
         env: &Env,
@@ -92,12 +96,14 @@ impl Verifier {
         }
     }
 
-    /// The state is frozen. Hashing it may take longer than any deadline.
+    /// Lifts the deadlines of the calls up to `index` once the state is frozen, because hashing it
+    /// may take longer than any deadline.
     pub(super) fn handle_frozen(&self, index: LogIndex, deadlines: &mut Deadlines) {
         let served = self.callers.iter().filter(|(at, ..)| *at <= index);
         served.for_each(|(.., reply)| deadlines.lift(reply));
     }
 
+    /// Records this node's digest. If it could not be computed, the calls that wait for it fail.
     pub(super) fn handle_digested(&mut self, env: &Env, index: LogIndex, hash: io::Result<u64>) {
         if let Err(error) = &hash {
             tracing::warn!("the state at index {index} has no digest: {error}");
@@ -111,17 +117,19 @@ impl Verifier {
         };
     }
 
-    /// Proposes the entries that are asked for or due.
+    /// Proposes an entry for each new call, and on the leader one when `verify_interval` has
+    /// passed.
     pub(super) fn propose(&mut self, env: &Env, raft: &Machine, proposals: &mut Proposals) {
         let interval = env.settings.verify_interval;
-        self.periodic.take_if(|it| it.is_done());
-        if interval.is_some_and(|it| env.since(self.begun.1) >= it.into())
+        self.periodic.take_if(|call| call.is_done());
+        if interval.is_some_and(|interval| env.since(self.begun.1) >= interval.into())
             && raft.is_leader()
             && self.periodic.is_none()
         {
             let reply = self.periodic.insert(Slot::<Verification>::new(None));
             self.unsent.push(reply.clone());
         }
+
         for reply in mem::take(&mut self.unsent) {
             proposals.push(envelope::note(Note::Verify, Readers::All), reply);
         }
@@ -135,24 +143,35 @@ impl Verifier {
         }
         let summary = env.peers.latest(node)?;
         let theirs = summary.digested;
-        let is_alike = (theirs.index, theirs.is_exact) == (own.index, own.is_exact);
-        (theirs.hash).filter(|_| is_alike && summary.version == env.format.version)
+        let is_comparable = (theirs.index, theirs.is_exact) == (own.index, own.is_exact);
+        theirs
+            .hash
+            .filter(|_| is_comparable && summary.version == env.format.version)
     }
 
     /// Compares the digests that have arrived. Fails if this node has to stop.
     pub(super) fn compare(&mut self, env: &Env, raft: &Machine) -> Result<(), Stop> {
-        let (index, Some(own)) = (self.digested.index, self.digested.hash) else {
+        let index = self.digested.index;
+        let Some(own) = self.digested.hash else {
             return Ok(());
         };
-        let nodes = || raft.members().map(|seat| seat.identity.node);
+
+        // The reference is the hash with the most voters. Ties go to the most members, and then to
+        // the highest hash, so that all members choose alike.
+        let nodes = || raft.members().map(|member| member.identity.node);
         let hash_of = |node| self.hash_of(env, node);
-        let votes = |hash| voters(raft).filter(|it| hash_of(*it) == Some(hash)).count();
-        let size = |hash| nodes().filter(|it| hash_of(*it) == Some(hash)).count();
+        let votes = |hash| {
+            voters(raft)
+                .filter(|voter| hash_of(*voter) == Some(hash))
+                .count()
+        };
+        let holders = |hash| nodes().filter(|node| hash_of(*node) == Some(hash)).count();
         let hashes = nodes().filter_map(hash_of);
-        let commonest = hashes.max_by_key(|it| (votes(*it), size(*it), *it));
+        let commonest = hashes.max_by_key(|hash| (votes(*hash), holders(*hash), *hash));
         let commonest = commonest.unwrap_or(own);
         let is_outvoted = commonest != own && 2 * votes(commonest) > voters(raft).count();
-        let (checked, unchecked) = nodes().partition::<Vec<_>, _>(|it| hash_of(*it).is_some());
+
+        let (checked, unchecked) = nodes().partition::<Vec<_>, _>(|node| hash_of(*node).is_some());
         let is_common = |node: &NodeId| hash_of(*node) == Some(commonest);
         let (agreeing, differing) = checked.into_iter().partition(is_common);
         self.latest = Some(Verification {
@@ -161,6 +180,8 @@ impl Verifier {
             differing,
             unchecked,
         });
+
+        // Default digests can differ for equal states, so only an exact one stops the node.
         if !(is_outvoted && self.digested.is_exact) {
             return Ok(());
         }
@@ -172,17 +193,23 @@ impl Verifier {
         let (Some(latest), Some(&(_, oldest, _))) = (&self.latest, self.callers.first()) else {
             return;
         };
+
         let is_expected = |node| match env.summary(node) {
-            Some(it) if it.digested.index > latest.index => {
-                self.is_digesting() || raft.delivered().value() < it.digested.index
+            // The member has a later digest. Wait if this node is still to compute one too.
+            Some(summary) if summary.digested.index > latest.index => {
+                self.is_digesting() || raft.delivered().value() < summary.digested.index
             }
-            Some(it) if it.digested.index == latest.index => false,
-            Some(it) if it.is_ready => it.is_digesting || it.applied < latest.index,
-            // It may have started just now.
+            Some(summary) if summary.digested.index == latest.index => false,
+            Some(summary) if summary.is_ready => {
+                summary.is_digesting || summary.applied < latest.index
+            }
+            // The member may have only just started, so give it the time for one summary.
             Some(_) | None => env.since(oldest) < env.summary_age_max(),
         };
         if !others(raft).any(is_expected) {
-            let served = (self.callers).extract_if(.., |(at, ..)| at.value() <= latest.index);
+            let served = self
+                .callers
+                .extract_if(.., |(at, ..)| at.value() <= latest.index);
             served.for_each(|(.., reply)| answer(&reply, latest.clone()));
         }
     }

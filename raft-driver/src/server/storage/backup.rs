@@ -1,10 +1,11 @@
-//! What a backup has besides the state: the members of its cluster, and perhaps the end of a log.
+//! The parts of a backup besides the state: the members of its cluster, and perhaps a log's tail.
 //!
 //! A backup is a [snapshot](crate::server::typed). Its list of members names the cluster that a
 //! restore replaces; commit 639d299d wrote an empty list.
 //!
 //! A member without a majority cannot learn whether the end of its log is committed, so it must not
-//! apply it. Its salvage puts those commands before the snapshot, and the restore applies them:
+//! apply it. A backup that is *salvaged* from such a member has those commands, its *tail*, in
+//! front of the snapshot, and the restore applies them:
 //!
 //! ```text
 //! format 2 | length 4 | the index, term and payload of each command, by postcard | snapshot
@@ -21,6 +22,7 @@ use crate::server::keys::{read_section, write_section};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 
+/// The first byte of a backup that has a tail.
 pub(crate) const FORMAT_WITH_TAIL: u8 = 2;
 
 /// A command that the state of a backup does not contain.
@@ -55,10 +57,12 @@ impl Backup {
         Box::new(Backup { path, roster, tail })
     }
 
-    /// Adds the commands that are not delivered yet. The state has to be frozen before they are.
+    /// Adds the commands that are not delivered yet. The state must be frozen before any of them is
+    /// applied.
     pub(crate) fn add_tail(&mut self, raft: Option<&Machine>) -> Result<(), &'static str> {
         let raft = raft.filter(|raft| raft.last().index > LogIndex::ZERO);
         let raft = raft.ok_or("this member has no data")?;
+
         for previous in raft.delivered().value()..raft.last().index.value() {
             let entry = raft.entry(LogIndex::new(previous).next());
             let entry = entry.ok_or("this member is loading a snapshot; try again")?;
@@ -84,7 +88,7 @@ impl Backup {
     }
 }
 
-/// Reads what follows the byte [`FORMAT_WITH_TAIL`].
+/// Reads the tail, which follows the byte [`FORMAT_WITH_TAIL`].
 pub(crate) fn read_tail(from: &mut dyn Read) -> io::Result<Vec<Unapplied>> {
     let section = read_section(from)?;
     postcard::from_bytes(&section).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))

@@ -1,4 +1,5 @@
-//! The job that reads old entries and snapshots for members that lag.
+//! The job that reads old entries and snapshot chunks from disk, for members that lag behind the
+//! leader's log window.
 
 use std::io::{self, ErrorKind};
 
@@ -14,7 +15,9 @@ use crate::protocol::Engine;
 use crate::server::prelude::*;
 
 pub(crate) enum Task {
+    /// Reads the entries that a fetch asks for from the journal.
     Loan(Fetch, Plan),
+    /// Reads `len` bytes of a snapshot file.
     Chunks {
         to: NodeId,
         name: Snapshot,
@@ -24,6 +27,7 @@ pub(crate) enum Task {
 }
 
 impl Task {
+    /// The member that the bytes are for.
     pub(crate) const fn to(&self) -> NodeId {
         match self {
             Task::Loan(fetch, _) => fetch.to(),
@@ -37,9 +41,11 @@ pub(crate) struct Fetcher {
     engine: Engine,
     /// The batch that was read last, since one may serve many fetches.
     batch: Option<(Place, Batch)>,
+    /// The snapshot file that was read last, kept open for the next chunks.
     snapshot: Option<(Snapshot, Reader)>,
+    /// The task to run. It stays here afterwards, until its result is sent.
     pub(crate) task: Option<Task>,
-    /// What was read.
+    /// The encoded entries or snapshot bytes that were read.
     pub(crate) bytes: Vec<u8>,
     /// For a fetch of entries, the entry that they follow.
     pub(crate) result: io::Result<EntryId>,
@@ -80,36 +86,44 @@ impl Fetcher {
     /// Frees the buffers, unless they hold a result.
     pub(crate) fn shrink(&mut self) {
         if self.task.is_none() {
-            (self.batch, self.snapshot, self.bytes) = (None, None, Vec::new());
+            self.batch = None;
+            self.snapshot = None;
+            self.bytes = Vec::new();
         }
     }
 
-    /// Reads at least one entry, and says which one they follow.
+    /// Reads at least one of the planned entries into `bytes`, and returns the id of the entry
+    /// before the first.
     pub(crate) fn read_entries(&mut self, plan: &Plan) -> io::Result<EntryId> {
-        let (mut prev, mut next) = (plan.prev, plan.after.next());
+        let mut prev = plan.prev;
+        let mut next = plan.after.next();
         self.bytes.clear();
+
         'spans: for span in &plan.spans {
             let batch = match &mut self.batch {
                 Some((position, batch)) if *position == span.position => batch,
-                other => {
-                    &other
-                        .insert((span.position, self.journal.read(span.position)?))
-                        .1
+                cache => {
+                    let batch = self.journal.read(span.position)?;
+                    &cache.insert((span.position, batch)).1
                 }
             };
             let record = batch.records().nth(span.record);
             let record = record
-                .and_then(|it| (self.engine.decode)(it.bytes))
+                .and_then(|stored| (self.engine.decode)(stored.bytes))
                 .ok_or_else(missing)?;
+
+            // A decoded record has all of its entries in the first slice.
             let [mut encoded, _] = record.entries;
             for entry in Entries::from_bytes(encoded).iter(record.after.next()) {
                 let len = ENTRY_HEADER_BYTES + entry.payload.len();
                 let bytes = encoded.split_off(..len).ok_or_else(missing)?;
+                // Entries beyond the span's end were replaced by a later record.
                 if entry.id.index > span.last.min(plan.last) {
                     break;
                 } else if entry.id.index == plan.after {
                     prev = Some(entry.id);
                 } else if entry.id.index == next {
+                    // The first entry is taken even if it exceeds the limit.
                     if !self.bytes.is_empty() && self.bytes.len() + len > plan.bytes_max {
                         break 'spans;
                     }

@@ -1,9 +1,9 @@
-//! Maps log indexes to positions in the journal.
+//! Maps log indexes to positions in the journal, so that old entries can be read back from disk.
 //!
-//! The window in memory is emptied by a *cut*: Raft compacts it without a snapshot, and writes a full
-//! record whose snapshot has the size [`CUT_SIZE`]. The records before a cut stay. A snapshot is
-//! always that of a cut, and counts once its file exists. The journal begins with a cut, or with a
-//! full record that names a real snapshot.
+//! The log window in memory is emptied by a *cut*: Raft compacts the window without a snapshot, and
+//! writes a full record whose snapshot has the size [`CUT_SIZE`]. The records before a cut stay in
+//! the journal. A snapshot is always made at a cut, and counts once its file exists. The journal
+//! begins with a cut, or with a full record that names a real snapshot.
 
 use std::collections::VecDeque;
 
@@ -13,15 +13,16 @@ use super::stream::Place;
 use crate::protocol::{CUT_SIZE, Record};
 use crate::server::prelude::*;
 
-/// Bounds the reads for one fetch where each entry has a batch of its own.
+/// The most spans in a plan. It bounds the reads for one fetch when each entry has a batch of its
+/// own.
 const SPANS_MAX: usize = 2048;
 
-/// What the index needs to know of a record.
+/// The facts about a record that the index needs. Its entries follow `after`, and end at `last`.
 pub(crate) struct Summary {
     pub(crate) after: LogIndex,
     pub(crate) last: LogIndex,
     pub(crate) entries_bytes: usize,
-    /// Of a full record: its snapshot and its configuration.
+    /// For a full record: its snapshot and its configuration.
     pub(crate) full: Option<(Snapshot, Vec<u8>)>,
 }
 
@@ -30,12 +31,15 @@ impl Summary {
         Summary {
             after: record.after,
             last: record.last,
-            entries_bytes: record.entries.iter().map(|it| it.len()).sum(),
-            full: (record.snapshot).map(|name| (name, record.configuration.to_vec())),
+            entries_bytes: record.entries.iter().map(|part| part.len()).sum(),
+            full: record
+                .snapshot
+                .map(|name| (name, record.configuration.to_vec())),
         }
     }
 
-    /// The real snapshot that it names, which makes all records before it obsolete.
+    /// The real snapshot that the record names, if any. Such a record makes all earlier ones
+    /// obsolete.
     pub(crate) fn replaces(&self) -> Option<Snapshot> {
         let name = self.full.as_ref().map(|(name, _)| *name);
         name.filter(|name| name.size != CUT_SIZE)
@@ -46,22 +50,24 @@ impl Summary {
 #[derive(Clone, Copy)]
 pub(crate) struct Span {
     pub(crate) position: Place,
-    /// Which record of that batch it is.
+    /// The record's number within the batch at `position`.
     pub(crate) record: usize,
     pub(crate) last: LogIndex,
     after: LogIndex,
     bytes: usize,
 }
 
+/// A full record. The journal can begin at any of these.
 pub(crate) struct Cut {
     pub(crate) name: Snapshot,
     pub(crate) configuration: Vec<u8>,
     pub(crate) position: Place,
-    /// [`Index::end`] after its record, whose entries were mostly written before.
+    /// [`Index::end`] after the cut's record. The record itself does not count as new log, because
+    /// most of its entries were written before.
     offset: u64,
 }
 
-/// Where to read the entries after one.
+/// Where in the journal to read the entries that follow `after`, up to `last`.
 pub(crate) struct Plan {
     pub(crate) after: LogIndex,
     pub(crate) last: LogIndex,
@@ -78,6 +84,7 @@ impl Plan {
     }
 }
 
+/// The spans and cuts of the journal, both in log order.
 #[derive(Default)]
 pub(crate) struct Index {
     spans: VecDeque<Span>,
@@ -87,13 +94,17 @@ pub(crate) struct Index {
 }
 
 impl Index {
+    /// Adds a record that was written at `position`, and takes `bytes` on disk.
     pub(crate) fn push(&mut self, position: Place, record: usize, bytes: u64, summary: Summary) {
         if summary.replaces().is_some() {
             self.spans.clear();
             self.cuts.clear();
         }
-        let (after, last) = (summary.after, summary.last);
+        let after = summary.after;
+        let last = summary.last;
         self.end += bytes;
+
+        // A record replaces all stored entries after its `after`.
         while self.spans.pop_back_if(|span| span.after >= after).is_some() {}
         if let Some(span) = self.spans.back_mut() {
             span.last = span.last.min(after);
@@ -107,6 +118,8 @@ impl Index {
                 bytes: summary.entries_bytes,
             });
         }
+
+        // A full record can be written again at the same index. The first one remains the cut.
         if let Some((name, configuration)) = summary.full
             && self.cut(after).is_none()
         {
@@ -123,14 +136,18 @@ impl Index {
         self.cuts.iter()
     }
 
+    /// The cut at exactly `index`.
     pub(crate) fn cut(&self, index: LogIndex) -> Option<&Cut> {
         let cut = self.cut_until(index);
         cut.filter(|cut| cut.name.last.index == index)
     }
 
-    /// The last cut at or before `index`. A small window is cut thousands of times per snapshot.
+    /// The last cut at or before `index`. The search is binary, because a small window is cut
+    /// thousands of times per snapshot.
     fn cut_until(&self, index: LogIndex) -> Option<&Cut> {
-        let count = (self.cuts).partition_point(|cut| cut.name.last.index <= index);
+        let count = self
+            .cuts
+            .partition_point(|cut| cut.name.last.index <= index);
         self.cuts.get(count.checked_sub(1)?)
     }
 
@@ -145,10 +162,12 @@ impl Index {
         cut.map_or(0, |cut| self.end - cut.offset)
     }
 
-    /// Forgets all before the last cut at or before `index`, and says where the journal then begins.
+    /// Forgets everything before the last cut at or before `index`. Returns the position at which
+    /// the journal then begins, or `None` if nothing was dropped.
     pub(crate) fn drop_until(&mut self, index: LogIndex) -> Option<Place> {
         let kept = self.cut_until(index)?;
-        let (start, position) = (kept.name.last.index, kept.position);
+        let start = kept.name.last.index;
+        let position = kept.position;
         if start == self.start().index {
             return None;
         }
@@ -157,14 +176,18 @@ impl Index {
         Some(position)
     }
 
+    /// Plans a read of about `bytes_max` of the entries that follow `after`, up to `last`.
     pub(crate) fn plan(&self, after: LogIndex, last: LogIndex, bytes_max: usize) -> Plan {
+        // Begin with the span that holds `after` itself, because the reader needs that entry's
+        // term.
         let first = self.spans.partition_point(|span| span.last < after);
-        let (mut spans, mut bytes) = (Vec::new(), 0);
+        let mut spans = Vec::new();
+        let mut bytes = 0;
         for span in self.spans.range(first..).take(SPANS_MAX) {
             if span.after >= last || bytes >= bytes_max {
                 break;
             }
-            // Of the first one, little may be needed.
+            // The first span does not count, because little of it may be needed.
             bytes += if spans.is_empty() { 0 } else { span.bytes };
             spans.push(*span);
         }

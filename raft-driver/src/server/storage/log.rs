@@ -1,4 +1,5 @@
-//! The job that writes the journal.
+//! The job that writes the journal, the node's write-ahead log. Each run stores at most one record
+//! of the protocol, and does the maintenance that is due.
 
 use std::mem;
 
@@ -14,25 +15,29 @@ use crate::server::Machine;
 /// The journal's stream for all records, as in [`Files`](crate::Files).
 const STREAM: u32 = 0;
 
-/// About what a record of this length takes on disk.
+/// The approximate size on disk of a record of this length.
 pub(crate) const fn stored_bytes(len: usize) -> u64 {
     (len as u64 + 64).next_multiple_of(BLOCK_BYTES)
 }
 
+/// A record to write. Its bytes are in the job's batch.
 pub(crate) struct Append {
+    /// Returned to the protocol once the record is durable.
     pub(crate) ticket: Ticket,
     pub(crate) summary: Summary,
     pub(crate) bytes: u64,
-    /// Where it was written.
+    /// Where the record was written, once it has been.
     pub(crate) position: Option<Place>,
 }
 
-/// Work that no entry waits for.
+/// Maintenance of the journal, which no entry waits for.
 #[derive(Clone, Copy, PartialEq, Default)]
 pub(crate) struct Chores {
+    /// Drop the records before this position.
     pub(crate) drop_before: Option<Place>,
-    /// With `drop_before`: the log that is expected until the next snapshot.
+    /// With `drop_before`: how many bytes of log are expected until the next snapshot.
     pub(crate) cycle_bytes: u64,
+    /// Give up the journal's reserve and spare segments, because the disk is full.
     pub(crate) release_space: bool,
 }
 
@@ -42,7 +47,7 @@ pub(crate) struct Log {
     pub(crate) batch: Batch,
     pub(crate) append: Option<Append>,
     pub(crate) chores: Chores,
-    /// The last write has needed the reserve.
+    /// The last write found the disk full, and needed the journal's reserve.
     pub(crate) was_full: bool,
 }
 
@@ -57,7 +62,7 @@ impl Log {
         }
     }
 
-    /// Copies the next record, if there is one.
+    /// Copies the protocol's next record into the batch, if there is one.
     pub(crate) fn take(&mut self, raft: &mut Machine) {
         let mut summary = None;
         let ticket = raft.poll_record(&mut |parts, record| {
@@ -74,6 +79,7 @@ impl Log {
         }
     }
 
+    /// Whether the next run is expected to take too long for the event loop's thread.
     pub(crate) fn is_long(&self) -> bool {
         self.chores != Chores::default() || self.batch.len() > 256 << 10
     }
@@ -81,9 +87,11 @@ impl Log {
     pub(crate) fn run(&mut self) -> Result<(), Error> {
         let shared = Error::Misuse("only the host writes a shared journal");
         let journal = self.journal.as_mut().ok_or(shared)?;
+
         let chores = mem::take(&mut self.chores);
         if let Some(Place::Batch(position)) = chores.drop_before {
-            // The log grows back to this length in any case, and new segments are written twice.
+            // Keep dropped segments for reuse. The log grows back to this length in any case, and
+            // new segments are written twice.
             let spare_bytes = chores
                 .cycle_bytes
                 .saturating_add(Options::new().spare_bytes);
@@ -93,6 +101,7 @@ impl Log {
         if chores.release_space {
             journal.release_space();
         }
+
         self.was_full = false;
         let Some(append) = &mut self.append else {
             return Ok(());
@@ -102,6 +111,7 @@ impl Log {
             None => Journal::append,
         };
         let mut written = write(journal, &mut self.batch);
+        // On a full disk, give up the reserve and try once more.
         if written.as_ref().is_err_and(Error::is_full) {
             self.was_full = true;
             journal.release_space();

@@ -12,6 +12,7 @@ use crate::files::snapshots::{RECEIVED, file_of};
 use crate::server::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
 
+/// The bytes at `offset` of the snapshot `of`.
 pub(crate) struct Chunk {
     pub(crate) of: Snapshot,
     pub(crate) offset: u64,
@@ -21,12 +22,13 @@ pub(crate) struct Chunk {
 pub(crate) struct Receiver {
     storage: Storage,
     format: Format,
-    /// With the checksum so far.
+    /// The file that is being received, and the checksum of its bytes so far.
     writer: Option<(Writer, u64)>,
-    /// In order. One at offset zero begins a snapshot.
+    /// The chunks to store, in order. A chunk at offset zero begins a new snapshot.
     pub(crate) chunks: Vec<Chunk>,
-    /// A whole snapshot, or why the chunks are of no use. One that is left here is dropped by the
-    /// next run, because that takes time in proportion to the state.
+    /// The loaded snapshot once it is complete, or why its chunks were rejected. A snapshot that is
+    /// left here is dropped by the next run, because dropping takes time in proportion to the
+    /// state.
     pub(crate) result: Option<io::Result<Loaded>>,
 }
 
@@ -50,34 +52,40 @@ impl Receiver {
         for chunk in std::mem::take(&mut self.chunks) {
             self.result = self.store(&chunk).transpose();
             if let Some(Err(_)) = self.result {
-                // It would only take space.
+                // The partial file would only take space.
                 let _ = self.storage.remove(RECEIVED);
                 return;
             }
         }
     }
 
+    /// Appends a chunk to the file. After the last chunk, it checks and loads the snapshot.
     pub(crate) fn store(&mut self, chunk: &Chunk) -> io::Result<Option<Loaded>> {
-        let (name, sum) = (chunk.of, self.format.checksum);
+        let name = chunk.of;
+        let sum = self.format.checksum;
         let begun = self.writer.take();
         let begun = match chunk.offset {
             0 => Some((Writer::new(RECEIVED), sum(None, &[]))),
             offset => begun.filter(|(writer, _)| writer.size() == offset),
         };
         let (mut writer, checksum) = begun.ok_or_else(|| invalid("a chunk came out of order"))?;
+
         writer.write(&mut self.storage, &chunk.bytes)?;
         let checksum = sum(Some(checksum), &chunk.bytes);
         if writer.size() < name.size {
             self.writer = Some((writer, checksum));
             return Ok(None);
         }
+
         if low_half(checksum) != name.checksum {
             return Err(invalid("its checksum is wrong"));
         }
-        // No record names the file yet, so a start ignores it.
+        // The file can get its final name now: no record names it yet, so a restart ignores it.
         let file = file_of(&name);
         writer.finish(&mut self.storage, &file)?;
-        let loaded = (self.storage.open_snapshot(&file))
+        let loaded = self
+            .storage
+            .open_snapshot(&file)
             .and_then(|(reader, _)| {
                 (self.format.load)(reader, None, Extent::State { applied: None })
             })

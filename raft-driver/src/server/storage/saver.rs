@@ -1,4 +1,7 @@
-//! The job that writes snapshots and backups, reads them back, and removes old snapshots.
+//! The job that writes snapshots and backups, computes digests, and removes old snapshots.
+//!
+//! A new file is read back before it gets its final name, so that a state that cannot read its own
+//! snapshots is noticed while the log still exists.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -17,7 +20,8 @@ use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 
-/// Every snapshot of up to this size is read back, and of larger ones the first of each start.
+/// Every snapshot of up to this size is read back. Of the larger ones, only the first after each
+/// start of the node is.
 const CHECKED_BYTES_MAX: u64 = 64 << 20;
 
 pub(crate) enum Task {
@@ -31,6 +35,7 @@ pub(crate) enum Task {
 pub(crate) struct Saver {
     storage: Storage,
     format: Format,
+    /// Whether a snapshot larger than [`CHECKED_BYTES_MAX`] has been read back.
     has_checked: bool,
     pub(crate) task: Option<Task>,
     /// The result of [`Task::Snapshot`].
@@ -55,8 +60,9 @@ impl Saver {
         match self.task.take() {
             Some(Task::Snapshot(export, roster, last)) => {
                 self.saved = Some(self.save(export, &roster, last));
-                // What cannot be removed now is overwritten next time.
-                let _ = (self.storage.remove(SAVED), self.storage.remove(CHECKED));
+                // A temporary file that cannot be removed now is overwritten next time.
+                let _ = self.storage.remove(SAVED);
+                let _ = self.storage.remove(CHECKED);
             }
             Some(Task::Backup(export, backup, reply)) => match self.back_up(export, &backup) {
                 Ok(()) => answer(&reply, ()),
@@ -69,7 +75,7 @@ impl Saver {
                     if name_of(&file).is_some_and(|(id, _)| id.index <= last)
                         && !kept.contains(&file)
                     {
-                        // What cannot be removed now is removed next time.
+                        // A file that cannot be removed now is removed next time.
                         let _ = self.storage.remove_gradually(&file);
                     }
                 }
@@ -78,7 +84,8 @@ impl Saver {
         }
     }
 
-    /// A start uses the newest file with a snapshot's name, so it gets that name only when it is checked.
+    /// Writes the snapshot at `last`, and returns its name. A restart uses the newest file that has
+    /// a snapshot's name, so the file gets that name only after it is checked.
     pub(crate) fn save(
         &mut self,
         export: Export,
@@ -89,10 +96,12 @@ impl Saver {
         let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
         let size = writer.size();
         writer.finish(&mut self.storage, CHECKED)?;
+
         if !self.has_checked || size <= CHECKED_BYTES_MAX {
             self.read_back(&self.storage, CHECKED, checksum)?;
             self.has_checked |= size > CHECKED_BYTES_MAX;
         }
+
         let name = Snapshot {
             last,
             size,
@@ -102,9 +111,10 @@ impl Saver {
         Ok(name)
     }
 
+    /// Checks that a file is intact, and that the state machine can load it.
     fn read_back(&self, storage: &Storage, file: &str, checksum: u32) -> io::Result<()> {
         let check = || {
-            // A state that is streamed reads nothing before it is restored.
+            // Read every byte first, because loading a streamed state reads nothing.
             io::copy(&mut storage.open_snapshot(file)?.0, &mut io::sink())?;
             let extent = Extent::State { applied: None };
             (self.format.load)(storage.open_snapshot(file)?.0, Some(checksum), extent).map(drop)
@@ -116,12 +126,14 @@ impl Saver {
         })
     }
 
+    /// Writes a backup under temporary names, checks it, and only then renames it to its path.
     fn back_up(&self, export: Export, backup: &Backup) -> io::Result<()> {
         let (mut folder, file) = split(&backup.path)?;
         if folder.len(JOURNAL)?.is_some() && Identity::load(&mut folder)?.is_some() {
             let why = "it is in the directory of a node; give a path outside of it";
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
         }
+
         let mut storage = self.storage.beside(folder);
         let temporary = format!("{file}.{:016x}.new", node_io::random()?);
         let unchecked = format!("{temporary}.check");
@@ -135,12 +147,13 @@ impl Saver {
             Ok(file::publish(&mut storage, &unchecked, file)?)
         };
         let written = write();
-        let _ = (storage.remove(&temporary), storage.remove(&unchecked));
+        let _ = storage.remove(&temporary);
+        let _ = storage.remove(&unchecked);
         written
     }
 }
 
-/// The directory and the name of a backup.
+/// Splits the path of a backup into its directory and its file name.
 pub(crate) fn split(path: &Path) -> io::Result<(Folder, &str)> {
     let file = path.file_name().and_then(|file| file.to_str());
     let Some(file) = file.filter(|_| !path.is_dir()) else {
@@ -149,6 +162,8 @@ pub(crate) fn split(path: &Path) -> io::Result<(Folder, &str)> {
             "give the path of a file, in UTF-8",
         ));
     };
-    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    let parent = path
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty());
     Ok((Folder::unlocked(parent.unwrap_or(Path::new("."))), file))
 }

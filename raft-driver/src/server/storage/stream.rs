@@ -1,7 +1,8 @@
-//! Where a replica's records are: in a journal of its own, or in a *stream* of its host's journal.
+//! Reads a replica's records back. They are in a journal of its own or, on a host of many groups,
+//! in a *stream*: the replica's share of the host's journal.
 //!
 //! The host moves old records to the end of its journal. So a replica knows a record of a stream
-//! only by its number, and the stream's table says where that is now.
+//! only by its number, and the stream's table says where that record is now.
 //!
 //! ```text
 //! record of a stream: its number 8 | the number of the stream's oldest record 8 | contents
@@ -17,13 +18,15 @@ use super::Storage;
 use crate::network::lock;
 use crate::server::prelude::*;
 
-/// What a record takes in a batch beside its contents.
+/// The bytes that a record takes in a batch in addition to its contents.
 pub(crate) const OVERHEAD_BYTES: u64 = 24;
 
 /// The address of a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
+    /// In a replica's own journal: the position of the record's batch.
     Batch(Position),
+    /// In a stream: the record's number.
     Number(u64),
 }
 
@@ -31,12 +34,12 @@ pub(crate) enum Place {
 #[derive(Clone)]
 pub(crate) enum Records {
     Own(Box<Journal<Storage>>),
-    /// With the replica's other files.
+    /// A stream, and the directory with the replica's other files.
     Stream(Stream, Storage),
 }
 
 impl Records {
-    /// The batch at a position, or one with only the record of a number.
+    /// Reads the batch at a position. For a stream, it returns a batch of only the numbered record.
     pub(crate) fn read(&mut self, place: Place) -> Result<Batch, Error> {
         match (self, place) {
             (Records::Own(journal), Place::Batch(position)) => journal.read(position),
@@ -66,7 +69,8 @@ impl Records {
     }
 }
 
-/// The number of a stored record, that of its stream's oldest one at the time, and its contents.
+/// Splits a stored record into its number, the number of its stream's oldest record when it was
+/// written, and its contents.
 pub(crate) fn split(record: &[u8]) -> Option<(u64, u64, &[u8])> {
     let (number, rest) = record.split_first_chunk()?;
     let (first, contents) = rest.split_first_chunk()?;
@@ -74,10 +78,11 @@ pub(crate) fn split(record: &[u8]) -> Option<(u64, u64, &[u8])> {
     Some((number, first, contents))
 }
 
+/// The batch that currently holds a record of a stream.
 #[derive(Clone, Copy)]
 pub(crate) struct Location {
     pub(crate) position: Position,
-    /// With [`OVERHEAD_BYTES`].
+    /// The record's size, including [`OVERHEAD_BYTES`].
     pub(crate) bytes: u64,
 }
 
@@ -87,8 +92,9 @@ pub(crate) struct Table {
     /// The number of the first location.
     pub(crate) first: u64,
     pub(crate) locations: VecDeque<Location>,
-    /// Contents by their number, since reading a record reads its whole batch: those that the host's
-    /// start has found until the replica is open, and then the rest of the batch that was read last.
+    /// The contents of some records, by number, because reading one record reads its whole batch.
+    /// Until the replica is open, these are the records that the host found at its start. Later
+    /// they are the rest of the batch that was read last.
     pub(crate) cached: BTreeMap<u64, Box<[u8]>>,
 }
 
@@ -109,7 +115,7 @@ impl Table {
 pub(crate) struct Stream {
     id: u32,
     table: Arc<Mutex<Table>>,
-    /// It is only cloned, so that no read holds the lock.
+    /// It is locked only to be cloned, so that no read holds the lock.
     journal: Arc<Mutex<Journal<Storage>>>,
 }
 
@@ -126,6 +132,7 @@ impl Stream {
         lock(&self.table)
     }
 
+    /// The numbers of the records that the stream has.
     pub(crate) fn numbers(&self) -> std::ops::Range<u64> {
         let table = self.table();
         table.first..table.end()
@@ -136,19 +143,30 @@ impl Stream {
         if let Some(contents) = self.table().cached.get(&number) {
             return Ok(contents.to_vec());
         }
-        let locate = || self.table().location(number).map(|it| it.position);
+
+        let locate = || {
+            self.table()
+                .location(number)
+                .map(|location| location.position)
+        };
         let dropped = || Error::Misuse("the record was dropped");
         let mut journal = lock(&self.journal).clone();
         loop {
             let position = locate().ok_or_else(dropped)?;
             let batch = match journal.read(position) {
-                // The host has moved it meanwhile, and has reused its segment.
+                // The host has moved the record meanwhile, and has reused its old segment.
                 Err(_) if locate() != Some(position) => continue,
                 read => read?,
             };
-            let own = batch.records().filter(|it| it.stream == self.id);
-            let rest = (own.filter_map(|it| split(it.bytes))).filter(|it| it.0 >= number);
-            let mut rest: BTreeMap<u64, Box<[u8]>> = rest.map(|it| (it.0, it.2.into())).collect();
+
+            // Records are read in order, so cache this stream's later records of the batch.
+            let mut rest: BTreeMap<u64, Box<[u8]>> = batch
+                .records()
+                .filter(|record| record.stream == self.id)
+                .filter_map(|record| split(record.bytes))
+                .filter(|(other, ..)| *other >= number)
+                .map(|(other, _, contents)| (other, contents.into()))
+                .collect();
             let found = rest.remove(&number).ok_or_else(dropped)?;
             self.table().cached = rest;
             return Ok(found.into());

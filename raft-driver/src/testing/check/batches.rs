@@ -9,6 +9,7 @@ use crate::server::prelude::*;
 use crate::server::{Commands, Context, StateMachine};
 use crate::testing::network::Random;
 
+/// How many random splits are tried. Each allows batches twice as long as the one before.
 const RANDOM_SPLITS: u64 = 6;
 
 impl<S: StateMachine<Command: Clone>> Source<S> for slice::Iter<'_, (S::Command, Context)> {
@@ -21,40 +22,49 @@ impl<S: StateMachine<Command: Clone>> Source<S> for slice::Iter<'_, (S::Command,
 }
 
 impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'_, S> {
+    /// Offers the commands as one batch, singly, and in random splits.
     pub(super) fn batches(&mut self) -> Result<(), Difference> {
         let steps: Vec<_> = self.commands.iter().cloned().zip(contexts()).collect();
         if !self.split(&steps, || usize::MAX)? {
+            // The state has no `apply_batch` of its own.
             return Ok(());
         }
         self.split(&steps, || 1)?;
         for seed in 0..RANDOM_SPLITS {
-            let (mut random, most) = (Random(seed), 2 << seed);
-            let len = || usize::try_from(1 + random.next() % most).unwrap_or(1);
+            let mut random = Random(seed);
+            let len_max = 2 << seed;
+            let len = || usize::try_from(1 + random.next() % len_max).unwrap_or(1);
             self.split(&steps, len)?;
         }
         Ok(())
     }
 
-    /// Offers batches of these lengths. Says whether the state has an `apply_batch` of its own.
+    /// Offers batches of the lengths that `len` returns, and compares the results with those of
+    /// `apply`. Returns whether the state has an `apply_batch` of its own.
     fn split(
         &mut self,
         steps: &[(S::Command, Context)],
         mut len: impl FnMut() -> usize,
     ) -> Result<bool, Difference> {
-        let (mut first, kind) = ((self.make)(), DifferenceKind::Batch);
+        let mut first = (self.make)();
+        let kind = DifferenceKind::Batch;
         let mut batched = Follower {
             state: (self.make)(),
             kind,
             origin: String::new(),
         };
         self.applied = 0;
+
         while let rest @ [(_, Context { index, .. }), ..] = &steps[self.applied..] {
             let mut offered = rest[..len().min(rest.len())].iter();
             let passed = Commands::pass(&mut batched.state, &mut offered, *index);
             let Some(answers) = passed.map_err(|what| self.found(kind, &what))? else {
                 return Ok(false);
             };
-            let (batch, mut has_point) = (self.applied..self.applied + answers.len(), false);
+
+            // The state may have taken fewer commands than it was offered.
+            let batch = self.applied..self.applied + answers.len();
+            let mut has_point = false;
             batched.origin = format!("an instance that got commands[{batch:?}] as one batch");
             for ((command, context), given) in rest.iter().zip(answers) {
                 let expected = first.apply(command.clone(), context);
@@ -65,6 +75,8 @@ impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'
                     return Err(self.found(kind, &what));
                 }
             }
+
+            // The states can be compared only between batches.
             if has_point {
                 self.agree(&first, &batched)?;
             }

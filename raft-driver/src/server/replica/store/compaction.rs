@@ -1,0 +1,99 @@
+//! Decides when to begin a snapshot, and when to cut the log window.
+
+use raft_core::LogIndex;
+use raft_core::error::{CompactError, HandleError};
+
+use super::{Saving, Store};
+use crate::protocol::CUT_SIZE;
+use crate::server::applier::{Batch, Content, Item};
+use crate::server::replica::env::Env;
+use crate::server::roster::Roster;
+use crate::server::{Machine, Stop};
+
+impl Store {
+    /// The kind of snapshot to begin at `delivered`, if one is due and can be made now.
+    fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
+        let (last, size) = self.snapshot.map_or((LogIndex::ZERO, 0), |kept| {
+            // The size of an export says nothing about the cost of the next checkpoint.
+            let counts = self.contained.is_none() || !kept.is_sendable;
+            let size = if counts { kept.name.size } else { 0 };
+            (kept.name.last.index, size)
+        });
+
+        // Waiting until the log is as large as the last snapshot keeps the cost per command
+        // independent of the size of the state.
+        let is_requested = !self.requests.is_empty();
+        let log_bytes = self.index.bytes_since(last);
+        let is_long =
+            log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
+        let is_long = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
+
+        let content = match self.contained {
+            _ if self.is_wanted && self.may_export => Content::Full,
+            _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
+                return None;
+            }
+            Some(_) => Content::Checkpoint,
+            None => Content::Full,
+        };
+
+        // After a restart, a state on disk can be ahead of the delivered entries.
+        let has_reached_state = self.contained.unwrap_or_default() <= delivered;
+        // A caller's request skips the backoff, unless a member is waiting for a snapshot too.
+        let is_paused = !self.backoff.is_over(env) && (self.is_wanted || !is_requested);
+        let is_idle = matches!(self.saving, Saving::Idle) && !is_paused;
+        (is_idle && has_reached_state && delivered > LogIndex::ZERO).then_some(content)
+    }
+
+    /// Makes room in the window, and freezes the state if a snapshot is due.
+    pub(in crate::server::replica) fn compact(
+        &mut self,
+        env: &mut Env,
+        raft: &mut Machine,
+        roster: &Roster,
+        batch: &mut Batch,
+    ) -> Result<(), Stop> {
+        let base = raft.base();
+        let delivered = raft.delivered();
+        if self.planned.is_none() && delivered >= base.index {
+            let due = self.due(env, delivered);
+            if let Some(content) = due.filter(|_| !raft.is_witness()) {
+                let last = raft.last_delivered();
+                self.saving = Saving::Freezing(last, content, roster.clone());
+                batch.push(Item::Freeze(content));
+            }
+
+            // A cut writes the entries after it again. So it waits while more entries are ready for
+            // delivery than it would free.
+            let is_worthwhile = || {
+                let left = raft.deliverable().since(delivered);
+                left <= delivered.since(base.index)
+            };
+            let is_filled = || self.is_cramped || raft.is_log_filled(50);
+            // A snapshot always needs a cut at its index.
+            if delivered > base.index && (due.is_some() || (is_filled() && is_worthwhile())) {
+                self.planned = Some((delivered, env.now.saturating_add(env.heartbeat)));
+            }
+        }
+
+        let Some((index, until)) = self.planned else {
+            return Ok(());
+        };
+        // After the cut, a follower that is slightly behind would have to be served from the disk.
+        // So wait up to one heartbeat interval for it, unless the window is running out of room.
+        let is_behind = |matched| (base.index..index).contains(&matched);
+        let waits = Env::followers(raft)
+            .any(|(node, progress)| is_behind(progress.matched) && env.is_heard(raft, node));
+        if waits && env.now < until && !self.is_cramped && !raft.is_log_filled(75) {
+            return Ok(());
+        }
+
+        self.planned = None;
+        self.is_cramped = false;
+        match raft.compact(index, CUT_SIZE, 0) {
+            Err(CompactError::Faulted(fault)) => Err(HandleError::Faulted(fault).into()),
+            // The cut can fail because a leader's snapshot has replaced the log meanwhile.
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The threads of a node: the loop's own thread, the standby thread, and one for each kind of job.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::{self, Duration};
+
+use super::{Loop, spawn};
+use crate::server::Stop;
+use crate::server::job::Job;
+use crate::server::prelude::*;
+use crate::server::shared::Mail;
+use crate::server::standby::SharedLoop;
+
+/// The body of the loop's own thread. It returns once the node has stopped and released everything.
+pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
+    let shared = Arc::clone(&event_loop.shared);
+    let pair = Arc::new((SharedLoop::new(event_loop), AtomicBool::new(false)));
+    let (shared_loop, is_over) = &*pair;
+    let watched = Arc::clone(&pair);
+    let standby = spawn("standby", move || stand_by(&watched.0, &watched.1, tick));
+
+    let mut held = shared_loop.take();
+    if let Err(error) = &standby {
+        held.attempt(|_| {
+            Err(Stop::Internal(format!(
+                "a thread cannot be started: {error}"
+            )))
+        });
+    }
+    held.attempt(Loop::listen_for_members);
+    held.read_clock();
+
+    while held.stop.is_none() {
+        held.attempt(Loop::turn);
+        let Some(mut job) = held.quick.pop_front() else {
+            continue;
+        };
+        if held.stop.is_none() {
+            // The loop is unlocked during the job, so that the standby thread can take it over.
+            let mut ended = held.began;
+            held = shared_loop.release_for(held, || ended = timed(&mut job), wake);
+            // The standby thread may have read the clock since.
+            held.now = held.now.max(held.instant(ended));
+        }
+        match held.stop {
+            // The job may own the journal, which `finish` has to close.
+            Some(_) => held.quick.push_back(job),
+            None => held.attempt(|event_loop| event_loop.handle(event_loop.now, Mail::Done(job))),
+        }
+    }
+    drop(held);
+
+    is_over.store(true, Ordering::SeqCst);
+    if let Ok(standby) = standby {
+        standby.thread().unpark();
+        // The standby thread catches the node's panics, so there is no error to pass on.
+        let _ = standby.join();
+    }
+    if let Some((shared_loop, _)) = Arc::into_inner(pair) {
+        let event_loop = shared_loop.into_inner();
+        // A state that panics when it is dropped changes nothing any more.
+        let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
+    }
+    shared.finish();
+}
+
+/// The body of the standby thread. It runs the loop whenever the loop's own thread has been in one
+/// job for a whole tick.
+fn stand_by(shared_loop: &SharedLoop<Loop>, is_over: &AtomicBool, tick: Duration) {
+    let mut seen = 0;
+    while !is_over.load(Ordering::SeqCst) {
+        thread::park_timeout(tick);
+        shared_loop.stand_in(&mut seen, |held| {
+            held.attempt(|event_loop| {
+                // This thread must not get stuck too, so it runs no job itself.
+                while let Some(job) = event_loop.quick.pop_front() {
+                    event_loop.send(job)?;
+                }
+                event_loop.read_clock();
+                event_loop.turn()
+            });
+            held.stop.is_none()
+        });
+    }
+}
+
+/// Runs a job and records its duration. Returns the time at which it ended.
+fn timed(job: &mut Job) -> time::Instant {
+    let began = time::Instant::now();
+    job.run();
+    let ended = time::Instant::now();
+    job.took = ended.saturating_duration_since(began);
+    ended
+}
+
+impl Loop {
+    /// Sends a job to the thread for its kind, and starts that thread on first use.
+    pub(super) fn send(&mut self, job: Job) -> Result<(), Stop> {
+        let (Some(job_thread), Some(name)) = (
+            self.job_threads.get_mut(job.kind()),
+            Job::KINDS.get(job.kind()),
+        ) else {
+            return Ok(());
+        };
+        let (sender, _) = match &mut job_thread.thread {
+            Some(thread) => thread,
+            none => {
+                let (sender, jobs) = channel::<Job>();
+                let shared = Arc::clone(&self.shared);
+                let thread = spawn(name, move || {
+                    for mut job in jobs {
+                        timed(&mut job);
+                        shared.post(Mail::Done(job));
+                    }
+                });
+                let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
+                none.insert((sender, thread.map_err(failed)?))
+            }
+        };
+        sender
+            .send(job)
+            .map_err(|_| Stop::Internal(format!("the thread for `{name}` has ended")))
+    }
+
+    /// Frees the port, waits for the jobs, closes the journal, and drops the state.
+    fn finish(mut self) {
+        drop(self.network);
+        for (sender, thread) in self
+            .job_threads
+            .into_iter()
+            .filter_map(|job_thread| job_thread.thread)
+        {
+            drop(sender);
+            // Jobs catch their panics.
+            let _ = thread.join();
+        }
+
+        // A finished or unstarted job may still own the journal. It is marked as cleanly closed
+        // only after a clean stop.
+        self.shared.collect(&mut self.mail);
+        let done = self.mail.into_iter().filter_map(|mail| match mail {
+            Mail::Done(job) => Some(job),
+            Mail::Call(..) | Mail::Commands(..) | Mail::Shutdown => None,
+        });
+        if matches!(self.stop, Some(Stop::Shutdown | Stop::Removed))
+            && let Err(error) = self.replica.close_journal(done.chain(self.quick))
+        {
+            tracing::warn!("the journal was not closed: {error}");
+        }
+    }
+}
