@@ -1,7 +1,7 @@
-//! The encoding of users' values: MessagePack with field names.
+//! Encodes the application's commands, answers and snapshots as MessagePack with field names.
 //!
-//! It describes itself, so `serde_json::Value`, untagged enums and fields with a default work, and a
-//! changed type gives an error instead of other values.
+//! The format is self-describing. So `serde_json::Value`, untagged enums and fields with a default
+//! work, and data of a type that has since changed gives an error instead of wrong values.
 
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 
@@ -10,10 +10,11 @@ use serde::de::DeserializeOwned;
 
 use super::prelude::*;
 
-/// Decoding recurses, and a command is also decoded on its caller's stack.
+/// The deepest nesting that `decode` accepts. Decoding is recursive, and a command is also decoded
+/// on the stack of the thread that submits it.
 const DEPTH_MAX: usize = 256;
 
-/// The text may quote a user's data, so it is escaped and cut.
+/// An `InvalidData` error. The message may quote a user's data, so it is escaped and truncated.
 #[cold]
 fn invalid(error: impl ToString) -> io::Error {
     let text = error.to_string();
@@ -33,13 +34,16 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     T::deserialize(&mut decoder).map_err(invalid)
 }
 
+/// Encodes a value into a stream, such as a snapshot file.
 pub(super) fn write(value: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
-    // The encoder makes a call for each number, which this keeps from being a dynamic one.
+    // The encoder writes each number separately. The buffer saves a dynamic call for each of them.
     let mut out = BufWriter::new(out);
     rmp_serde::encode::write_named(&mut out, value).map_err(invalid)?;
     out.flush()
 }
 
+/// Decodes a value from a stream. An I/O error is passed on as it is. Data that does not fit the
+/// type is `Unsupported`.
 pub(super) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
     use rmp_serde::decode::Error;
     rmp_serde::from_read(from).map_err(|error| match error {

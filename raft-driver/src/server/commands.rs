@@ -1,4 +1,4 @@
-//! The commands that a state applies together, as the state sees them.
+//! The batch of commands that `StateMachine::apply_batch` iterates over and answers.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,12 +6,13 @@ use std::time::Duration;
 use super::prelude::*;
 use super::{Context, StateMachine};
 
-/// Where a batch comes from: the log, or `check_state`.
+/// Supplies the commands of a batch, from the log or from `check_state`.
 pub(crate) trait Source<S: StateMachine + ?Sized> {
-    /// After `None` it returns nothing else.
+    /// The next command. Once this has returned `None`, it always does.
     fn next(&mut self) -> Option<(S::Command, Context)>;
 
-    /// For a state without batches: calls `apply`, and holds no answer back.
+    /// For a state that does not implement batches: calls `apply` for each command, and passes on
+    /// each answer at once.
     fn apply_each(&mut self, state: &mut S);
 }
 
@@ -21,8 +22,10 @@ pub struct Commands<'a, S: StateMachine + ?Sized> {
     source: &'a mut dyn Source<S>,
     /// The index of the first command.
     index: u64,
+    /// How many commands the state has taken from the iterator.
     taken: usize,
     answers: Vec<S::Answer>,
+    /// Cleared by `apply_each`, whose answers do not go through `answers`.
     is_batch: bool,
 }
 
@@ -38,13 +41,14 @@ impl<'a, S: StateMachine + ?Sized> Commands<'a, S> {
         Context::new(self.index, Duration::ZERO).fail(error)
     }
 
+    /// Applies the commands one at a time, for a state that does not implement batches.
     pub(super) fn apply_each(&mut self, state: &mut S) {
         self.is_batch = false;
         self.source.apply_each(state);
     }
 
     /// Calls `apply_batch`. Returns an answer for each command that it took, or `None` if the state
-    /// has no batches. An error says which rule it has broken.
+    /// does not implement batches. An error says which rule the state has broken.
     pub(crate) fn pass(
         state: &mut S,
         source: &'a mut dyn Source<S>,
@@ -58,6 +62,7 @@ impl<'a, S: StateMachine + ?Sized> Commands<'a, S> {
             is_batch: true,
         };
         state.apply_batch(&mut commands);
+
         match (commands.taken, commands.answers.len()) {
             _ if !commands.is_batch => Ok(None),
             (taken @ 1.., answered) if taken == answered => Ok(Some(commands.answers)),

@@ -18,7 +18,8 @@ use crate::state::fnv1a;
 /// [`StateMachine::DIGEST`](super::StateMachine::DIGEST).
 pub type Digest<T> = fn(T, &mut dyn Write) -> io::Result<()>;
 
-/// How the members' states compared at one index. Each member is in one of the lists.
+/// The result of comparing the members' states at one log index. Each member is in one of the
+/// lists.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Verification {
@@ -41,43 +42,54 @@ impl Verification {
     }
 }
 
-/// Hashes a state by its own `digest`, or else by its snapshot.
+/// Hashes a state with the application's `digest` function, or else hashes its snapshot.
 pub(super) fn of<T: Frozen>(
     state: T,
     digest: Option<Digest<T>>,
     storage: &Storage,
 ) -> io::Result<u64> {
+    // Equal hash maps may be serialized in different orders. So a serde snapshot is hashed by its
+    // structure, not by its bytes.
     if digest.is_none() && T::IS_SERDE {
         let mut bytes = Vec::new();
         state.write(&mut bytes)?;
         return codec::decode(&bytes).map(|Value(hash)| hash);
     }
-    let mut out = BufWriter::new(Hashing(fnv1a(None, &[]), storage));
+
+    let mut out = BufWriter::new(HashWriter {
+        hash: fnv1a(None, &[]),
+        storage,
+    });
     digest.unwrap_or(T::write)(state, &mut out)?;
-    Ok(out.into_inner()?.0)
+    Ok(out.into_inner()?.hash)
 }
 
 /// The hash of a serde value. The order of a map's entries does not change it.
 struct Value(u64);
 
 impl Value {
+    /// `kind` tells apart values of different types that have the same bytes.
     fn of(kind: u8, bytes: &[u8]) -> Self {
         Value(fnv1a(Some(fnv1a(None, &[kind])), bytes))
     }
 
+    /// The hash of this value followed by `next`. The order matters.
     fn then(self, next: &Value) -> Self {
         // The rotation brings the well-mixed high bits down, so that sums of these do not cancel.
         Value(fnv1a(Some(self.0.rotate_left(32)), &next.0.to_le_bytes()))
     }
 }
 
-/// Hashes what is written, until the node stops.
-struct Hashing<'a>(u64, &'a Storage);
+/// Hashes the bytes that are written to it. Writes fail once the node stops.
+struct HashWriter<'a> {
+    hash: u64,
+    storage: &'a Storage,
+}
 
-impl Write for Hashing<'_> {
+impl Write for HashWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.1.check()?;
-        self.0 = fnv1a(Some(self.0), bytes);
+        self.storage.check()?;
+        self.hash = fnv1a(Some(self.hash), bytes);
         Ok(bytes.len())
     }
 
@@ -92,6 +104,7 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
+/// A visitor that hashes any MessagePack value.
 struct AnyValue;
 
 impl<'de> Visitor<'de> for AnyValue {
@@ -138,6 +151,7 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        // Addition is commutative, so the order of the entries does not matter.
         let mut sum = 0_u64;
         while let Some((key, value)) = entries.next_entry::<Value, Value>()? {
             sum = sum.wrapping_add(key.then(&value).0);

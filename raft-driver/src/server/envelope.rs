@@ -1,4 +1,7 @@
-//! The payload of an entry in a cluster of the [`Builder`](super::Builder). Numbers are little endian.
+//! The format of an entry's payload, in a cluster started by [`Builder`](super::Builder).
+//!
+//! An entry is a *command* of the application, a *change* of the members or the leader, or a *note*
+//! to the nodes themselves. Sizes are in bytes, and numbers are little endian.
 //!
 //! ```text
 //! kind 1 | version 1 | tag 8 | wall clock 8 | monotonic clock 8 | body
@@ -8,11 +11,12 @@
 //! kind 3 or 4, a note:   the same with an empty `Change::Begin` | postcard
 //! ```
 //!
-//! The node that forwards a command writes the tag, and knows its entry by it. The leader writes the
-//! clocks, in microseconds, and for a change the cluster id and its [`Verdict`].
+//! The node that forwards a command writes the tag, by which it later recognizes the entry. The
+//! leader writes the clocks, in microseconds, and for a change the cluster id and its [`Verdict`].
 //!
-//! Commit 14c6d6c0 stops at kind 4. It takes a note of kind 3 for a repeated first list of members,
-//! and ignores it. So notes are proposed only after the cluster's first list is committed.
+//! A node built from commit 14c6d6c0 stops at an entry of kind 4. It takes a note of kind 3 for a
+//! repetition of the first list of members, and ignores it. So notes are proposed only after the
+//! cluster's first list is committed.
 
 use std::time::Duration;
 
@@ -22,14 +26,18 @@ use serde::{Deserialize, Serialize};
 use super::prelude::*;
 use super::roster::Change;
 
+// The kinds of entries.
 const COMMAND: u8 = 1;
 const KEYED: u8 = 2;
 const CHANGE: u8 = 3;
 const NOTE: u8 = 4;
+
+// Offsets in the header, and its length.
 const TAG: usize = 2;
 const CLOCKS: usize = 10;
 const HEADER_BYTES: usize = 26;
 
+/// A decoded payload.
 pub(super) struct Envelope<'a> {
     /// The proposer's [`VERSION`](super::StateMachine::VERSION).
     pub(super) version: u8,
@@ -40,6 +48,7 @@ pub(super) struct Envelope<'a> {
 }
 
 pub(super) enum Body<'a> {
+    /// A command of the application, still encoded.
     Command {
         /// An idempotency key, and for how many microseconds it is kept.
         key: Option<(&'a [u8], u64)>,
@@ -53,19 +62,21 @@ pub(super) enum Body<'a> {
     Note(Note),
 }
 
-/// An entry for the nodes themselves. The order of the variants is stored.
+/// An entry for the nodes themselves. The order of the variants is part of the stored format.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Note {
-    /// A program below this version of the state machine must stop here.
+    /// A node whose state machine has a lower version must stop at this entry.
     Floor(u8),
-    /// Each member computes a digest of its state here.
+    /// Each member computes a digest of its state at this entry.
     Verify,
 }
 
-/// The releases that can go on after a note.
+/// Which releases can continue past a note.
 #[derive(Clone, Copy)]
 pub(super) enum Readers {
+    /// The note is written as kind 3, which commit 14c6d6c0 ignores.
     All,
+    /// The note is written as kind 4, at which commit 14c6d6c0 stops.
     Current,
 }
 
@@ -73,13 +84,15 @@ pub(super) enum Readers {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Accepted = 0,
-    /// It needs a voter that does not answer.
+    /// The change needs a voter that does not answer.
     Refused = 1,
-    /// It needs a voter that answers but is not sound, so the caller's node proposes it again later.
-    /// Releases up to commit 639d299d take this for a refusal, and ignore any verdict on a transfer.
+    /// The change needs a voter that answers but is not sound (healthy enough to be relied on), so
+    /// the caller's node proposes it again later. Releases up to commit 639d299d take this for a
+    /// refusal, and ignore any verdict on a transfer.
     Postponed = 2,
 }
 
+/// Takes a `u64` from the front of `rest`.
 #[inline]
 fn number(rest: &mut &[u8]) -> Option<u64> {
     let (bytes, after) = rest.split_first_chunk()?;
@@ -88,12 +101,16 @@ fn number(rest: &mut &[u8]) -> Option<u64> {
 }
 
 impl<'a> Envelope<'a> {
+    /// Returns `None` if the payload is malformed or of an unknown kind.
     #[inline]
     pub(super) fn read(payload: &'a [u8]) -> Option<Self> {
         let (header, mut rest) = payload.split_first_chunk::<HEADER_BYTES>()?;
         let (&[kind, version], mut fields) = header.split_first_chunk()?;
         let mut field = || number(&mut fields);
-        let (tag, wall, monotonic) = (field()?, field()?, field()?);
+        let tag = field()?;
+        let wall = field()?;
+        let monotonic = field()?;
+
         let body = match kind {
             COMMAND => Body::Command {
                 key: None,
@@ -106,7 +123,7 @@ impl<'a> Envelope<'a> {
                 let key = Some((key, retention));
                 Body::Command { key, bytes }
             }
-            CHANGE | NOTE => internal(rest)?,
+            CHANGE | NOTE => read_internal(rest)?,
             _ => return None,
         };
         Some(Envelope {
@@ -119,7 +136,8 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// The encoded command, if this is one without a key that has these wall and monotonic clocks.
+/// The encoded command, if the payload is a command without a key whose wall and monotonic clocks
+/// equal `clocks`.
 #[inline]
 pub(super) fn command_at(payload: &[u8], clocks: (u64, u64)) -> Option<&[u8]> {
     let (header, bytes) = payload.split_first_chunk::<HEADER_BYTES>()?;
@@ -128,10 +146,12 @@ pub(super) fn command_at(payload: &[u8], clocks: (u64, u64)) -> Option<&[u8]> {
     (header.first() == Some(&COMMAND) && own == clocks).then_some(bytes)
 }
 
-/// The body of a change or a note.
-fn internal(mut rest: &[u8]) -> Option<Body<'static>> {
+/// Decodes the body of a change or a note.
+fn read_internal(mut rest: &[u8]) -> Option<Body<'static>> {
     let group = GroupId::new(number(&mut rest)?);
     let (verdict, rest) = rest.split_first()?;
+
+    // Both begin with a change. Only a note has more bytes after it.
     Some(match postcard::take_from_bytes(rest).ok()? {
         (change, []) => Body::Change {
             group,
@@ -153,20 +173,22 @@ fn header(kind: u8, version: u8) -> [u8; HEADER_BYTES] {
     header
 }
 
+/// Overwrites the bytes at `offset`. Does nothing if the payload is too short.
 #[inline]
 fn put(payload: &mut [u8], offset: usize, bytes: &[u8]) {
-    if let Some(place) = payload.get_mut(offset..offset + bytes.len()) {
-        place.copy_from_slice(bytes);
+    if let Some(field) = payload.get_mut(offset..offset + bytes.len()) {
+        field.copy_from_slice(bytes);
     }
 }
 
-/// Appends what precedes an encoded command.
+/// Appends the header of a command without a key. The caller appends the encoded command.
 #[inline]
 pub(super) fn command(version: u8, out: &mut Vec<u8>) {
     out.extend_from_slice(&header(COMMAND, version));
 }
 
-/// The same with a key, if that has 1 to 255 bytes.
+/// Appends the header of a command with an idempotency key. Returns `None` unless the key has 1 to
+/// 255 bytes.
 pub(super) fn keyed(version: u8, key: &[u8], retention: Duration, out: &mut Vec<u8>) -> Option<()> {
     out.extend_from_slice(&header(KEYED, version));
     out.extend(clocks::Duration::from(retention).as_micros().to_le_bytes());
@@ -177,6 +199,7 @@ pub(super) fn keyed(version: u8, key: &[u8], retention: Duration, out: &mut Vec<
 
 pub(super) fn change(change: &Change) -> Vec<u8> {
     let mut payload = header(CHANGE, 0).to_vec();
+    // Room for the cluster id and the verdict, which the leader fills in.
     payload.extend([0; 9]);
     // A change has no part that postcard cannot write.
     postcard::to_extend(change, payload).unwrap_or_default()
@@ -191,7 +214,7 @@ pub(super) fn note(note: Note, readers: Readers) -> Vec<u8> {
     postcard::to_extend(&note, payload).unwrap_or_default()
 }
 
-/// A membership change, with its cluster and the leader's verdict.
+/// The membership change in a payload, with its cluster id and the leader's verdict.
 pub(super) fn change_in(payload: &[u8]) -> Option<(Change, GroupId, Verdict)> {
     match Envelope::read(payload)?.body {
         Body::Change {
@@ -218,12 +241,13 @@ pub(super) fn note_in(payload: &[u8]) -> Option<Note> {
     }
 }
 
-/// Whether it is a change or a note, and no command of the user.
+/// Whether the payload is a change or a note, and not a command of the application.
 #[inline]
 pub(super) fn is_internal(payload: &[u8]) -> bool {
     matches!(payload.first(), Some(&(CHANGE | NOTE)))
 }
 
+/// Whether the payload is of kind 3, which includes the notes for `Readers::All`.
 pub(super) fn is_change(payload: &[u8]) -> bool {
     payload.first() == Some(&CHANGE)
 }
@@ -245,7 +269,8 @@ pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, verdict: Verdict) 
 
 #[test]
 fn a_postponed_change_keeps_its_bytes() {
-    let (mut payload, group) = (change(&Change::Remove(5)), GroupId::new(7));
+    let mut payload = change(&Change::Remove(5));
+    let group = GroupId::new(7);
     set_verdict(&mut payload, group, Verdict::Postponed);
     assert_eq!(payload[HEADER_BYTES..], [7, 0, 0, 0, 0, 0, 0, 0, 2, 4, 5]);
     assert!(change_in(&payload) == Some((Change::Remove(5), group, Verdict::Postponed)));

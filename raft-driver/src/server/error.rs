@@ -14,12 +14,13 @@ use super::{Position, Waiting};
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Error {
-    /// The node's queue or the cluster's table of idempotency keys is full. Slow down, and try again.
-    /// Without detailed errors it also stands for [`StateFull`](Self::StateFull).
+    /// The node's queue or the cluster's table of idempotency keys is full. Slow down, and try
+    /// again. Without detailed errors it also stands for [`StateFull`](Self::StateFull).
     #[doc(alias = "backpressure")]
     Busy,
-    /// The deadline passed while the node waited for this. Try again, here or at another member.
-    /// A [`watch`](super::Handle::watch) ends in it as soon as the node is no longer ready.
+    /// The deadline passed while the node was waiting, for the given reason. Try again, here or at
+    /// another member. A [`watch`](super::Handle::watch) fails with it as soon as the node is no
+    /// longer ready.
     #[doc(alias("NoLeader", "timeout"))]
     Unavailable(Waiting),
     /// The encoded command is too long. Split it, or raise the limit on all members.
@@ -38,7 +39,8 @@ pub enum Error {
     /// The node has stopped.
     Stopped(Stop),
     /// The command may have been applied, or may still be: the deadline passed or the node stopped
-    /// after the command had left. [`execute_once`](super::Handle::execute_once) makes a retry safe.
+    /// after the command was sent. [`execute_once`](super::Handle::execute_once) makes a retry
+    /// safe.
     #[doc(alias = "indeterminate")]
     Unknown,
     /// The command with this idempotency key was applied, and this node no longer has its answer.
@@ -57,7 +59,8 @@ pub enum Error {
         /// The index up to which the node had applied the log.
         applied_index: u64,
     },
-    /// The answer of [`ok_to_stop`](super::Handle::ok_to_stop) is no, for this reason.
+    /// [`ok_to_stop`](super::Handle::ok_to_stop) has found that the member must keep running, for
+    /// this reason.
     NotOkToStop(String),
 }
 
@@ -137,9 +140,9 @@ impl std::error::Error for Error {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// This node is not a member.
+    /// The given node is not a member.
     NotAMember(NodeId),
-    /// This node has no vote, so it cannot lead.
+    /// The given node has no vote, so it cannot lead.
     NotAVoter(NodeId),
     /// The cluster has as many members as it can hold, learners included.
     TooManyMembers,
@@ -171,9 +174,9 @@ impl fmt::Display for Refusal {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Stop {
-    /// It was shut down, or its last handle was dropped.
+    /// The node was shut down, or its last handle was dropped.
     Shutdown,
-    /// It was removed from the cluster.
+    /// The node was removed from the cluster.
     Removed,
     /// The state machine or a closure has panicked with this message.
     Panicked(String),
@@ -182,22 +185,26 @@ pub enum Stop {
     State(String),
     /// The data directory has failed or is full.
     Storage(io::ErrorKind, String),
-    /// It has lost entries that it had acknowledged, so it must not vote again.
+    /// The node has lost entries that it had acknowledged, so it must not vote again.
     Amnesia,
-    /// Its peers have shown that it must not go on: it runs twice, from an older copy of its
-    /// directory, or in a cluster that is wrong or was replaced. Or its transport has failed.
+    /// The node's peers have shown that it must not continue: it runs twice, from an older copy of
+    /// its directory, or in a cluster that is wrong or was replaced. Or its transport has failed.
     Network(String),
     /// The Raft state machine has found one of its invariants broken.
     Internal(String),
-    /// On a [host](super::host::Host): its group was destroyed, or has moved to other hosts.
+    /// On a [host](super::host::Host): the replica's group was destroyed, or has moved to other
+    /// hosts.
     Gone,
 }
 
 impl Stop {
+    /// The reason to stop after a caught panic. A `Stop` that is the panic's payload is passed on.
     pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
         if let Some(stop) = panic.downcast_ref::<Stop>() {
             return stop.clone();
         }
+
+        // The payload of `panic!` is a `String` or a `&str`.
         let owned = panic.downcast_ref::<String>().map(String::as_str);
         let text = owned.or(panic.downcast_ref().copied()).unwrap_or_default();
         Stop::Panicked(text.to_owned())

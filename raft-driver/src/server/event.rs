@@ -14,11 +14,11 @@ use super::{Stop, Waiting};
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {
-    /// Another leader is known, or none any more.
+    /// The node has learned of a new leader, or no longer knows one.
     LeaderChanged {
-        /// The leader.
+        /// The new leader, if one is known.
         leader: Option<NodeId>,
-        /// Its term.
+        /// The current term.
         term: u64,
     },
     /// The configuration has changed.
@@ -32,32 +32,32 @@ pub enum Event {
     Waiting(Waiting),
     /// At the leader: a node cannot be admitted, promoted, demoted or removed now.
     ChangeBlocked {
-        /// That node.
+        /// The node whose membership was to change.
         node: NodeId,
-        /// Why not.
+        /// Why the change has to wait.
         reason: String,
     },
     /// At the leader: a member has stopped answering.
     MemberUnreachable(NodeId),
-    /// At the leader: that member answers again.
+    /// At the leader: a member that was unreachable answers again.
     MemberReachable(NodeId),
     /// A snapshot was saved, and the log before it can be dropped.
     SnapshotSaved {
-        /// The last entry that it contains.
+        /// The index of the last entry that the snapshot covers.
         index: u64,
-        /// Its size.
+        /// The size of the snapshot.
         bytes: u64,
     },
     /// At the leader: a member has received a snapshot.
     SnapshotSent {
-        /// That member.
+        /// The member that has received the snapshot.
         to: NodeId,
-        /// The last entry that it contains.
+        /// The index of the last entry that the snapshot covers.
         index: u64,
     },
     /// A snapshot from the leader has replaced the log.
     SnapshotInstalled {
-        /// The last entry that it contains.
+        /// The index of the last entry that the snapshot covers.
         index: u64,
     },
     /// A snapshot could not be saved or read back. The log is kept, and grows until one succeeds.
@@ -75,7 +75,8 @@ pub enum Event {
 }
 
 impl Event {
-    /// Whether the failure or the replacement of one host causes it in all groups of that host.
+    /// Whether the failure or the replacement of one host causes this event in all groups of that
+    /// host. Hosts log such events of the application's groups only at the level `DEBUG`.
     pub(super) const fn is_routine(&self) -> bool {
         matches!(
             self,
@@ -116,7 +117,7 @@ impl Event {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.value()).collect::<Vec<_>>();
+        let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.value()).collect::<Vec<_>>();
         match self {
             Event::LeaderChanged { leader, term } => match leader {
                 Some(leader) => write!(f, "node {leader} leads in term {term}"),
@@ -172,6 +173,7 @@ impl fmt::Display for Event {
 #[derive(Clone)]
 pub struct Events {
     shared: Arc<Shared>,
+    /// The sequence number of the next event to return. `None` before the first read.
     next: Option<u64>,
 }
 
@@ -185,10 +187,11 @@ impl Events {
     pub async fn recv(&mut self) -> Option<Event> {
         loop {
             // Subscribe first, so that an event between the two calls is not missed.
-            let news = self.shared.next_event();
+            let next_event = self.shared.next_event();
             match self.try_recv() {
                 Some(event) => return Some(event),
-                None if news.await.is_err() => return self.try_recv(),
+                // The wait fails if the node has stopped, but its last events may still be unread.
+                None if next_event.await.is_err() => return self.try_recv(),
                 None => {}
             }
         }
@@ -199,7 +202,7 @@ impl Events {
         block_on(self.recv())
     }
 
-    /// The next event, if it has happened.
+    /// The next event, or `None` if there is none yet. It does not wait.
     pub fn try_recv(&mut self) -> Option<Event> {
         self.shared.event(&mut self.next)
     }

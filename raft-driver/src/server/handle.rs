@@ -1,4 +1,7 @@
-//! The calls of a running node.
+//! `Handle`: the API of a running node.
+//!
+//! Most methods reserve room in the node's queue, post a request to its mailbox, and return a
+//! `Call` that the node completes later.
 
 use std::any::Any;
 use std::marker::PhantomData;
@@ -36,6 +39,7 @@ pub struct Handle<S> {
     timeout: Duration,
     key_retention: Duration,
     command_bytes_max: usize,
+    /// Set by `with_detailed_errors`.
     has_details: bool,
     state: PhantomData<fn() -> S>,
 }
@@ -54,17 +58,19 @@ impl<S> fmt::Debug for Handle<S> {
     }
 }
 
+/// A call that has already failed with `error`.
 pub(super) fn failed<T>(error: Error) -> Call<T> {
     let slot = Slot::new(None);
     slot.finish(Err(error));
     Call(slot)
 }
 
-/// Runs a user's closure. It has only a shared reference, so after a panic the state is as it was.
+/// Runs the closure of a read, and turns a panic into an error. The closure has only a shared
+/// reference, so a panic leaves the state unchanged.
 fn guarded<S: 'static, R>(state: &dyn Any, look: impl FnOnce(&S) -> R) -> Result<R, Error> {
     let look = panic::AssertUnwindSafe(|| state.downcast_ref().map(look));
-    let seen = panic::catch_unwind(look).ok().flatten();
-    seen.ok_or_else(|| Error::Invalid("the read has panicked".into()))
+    let result = panic::catch_unwind(look).ok().flatten();
+    result.ok_or_else(|| Error::Invalid("the read has panicked".into()))
 }
 
 impl<S: StateMachine> Handle<S> {
@@ -97,8 +103,9 @@ impl<S: StateMachine> Handle<S> {
         handle
     }
 
-    /// Replicates a command, and returns the answer once this node has applied it. The command takes
-    /// effect at most once, and [`Error::may_have_applied`] says whether it is safe to send it again.
+    /// Replicates a command, and returns the answer once this node has applied it. The command
+    /// takes effect at most once, and [`Error::may_have_applied`] says whether it is safe to send
+    /// it again.
     #[doc(alias("propose", "client_write", "write"))]
     pub fn execute(&self, command: &S::Command) -> Call<S::Answer> {
         self.submit(Self::draft(), command)
@@ -112,20 +119,21 @@ impl<S: StateMachine> Handle<S> {
 
     /// Like [`execute`](Self::execute), but exactly once for each `key`, at whichever members and
     /// however often it is called. A repetition gets the first answer, whatever its command is, and
-    /// even if the state is full. An error describes this call only, so after [`Error::Unknown`] go
-    /// on until there is an answer.
+    /// even if the state is full. An error describes this call only, so after [`Error::Unknown`]
+    /// retry until there is an answer.
     ///
     /// A key has 1 to 255 bytes, such as a UUID or the `Idempotency-Key` of an HTTP request. The
     /// cluster remembers it for [`Settings::key_retention`], through restarts and snapshots. With
-    /// about 1.8 million keys of 16 bytes the table is full, and refuses new ones. The newest 64 MiB
-    /// of answers are kept. A state on disk also loses those since its last checkpoint when it restarts.
+    /// about 1.8 million keys of 16 bytes the table is full, and refuses new ones. The newest 64
+    /// MiB of answers are kept. When a state on disk restarts, it also loses the answers since its
+    /// last checkpoint.
     #[doc(alias("idempotent", "session", "exactly_once"))]
     pub fn execute_once(&self, key: impl AsRef<[u8]>, command: &S::Command) -> Call<S::Answer> {
         self.submit_once(key.as_ref(), command)
     }
 
     /// Like [`execute_once`](Self::execute_once), and also returns a position for
-    /// [`read_after`](Self::read_after). That of a repetition may be later than the first one.
+    /// [`read_after`](Self::read_after). A repetition may get a later position than the first call.
     pub fn execute_once_indexed(
         &self,
         key: impl AsRef<[u8]>,
@@ -139,17 +147,18 @@ impl<S: StateMachine> Handle<S> {
     /// this call fails.
     #[doc(alias("ReadIndex", "ensure_linearizable"))]
     pub fn read<R: Send + 'static>(&self, look: impl FnOnce(&S) -> R + Send + 'static) -> Call<R> {
-        self.look(Request::Read, look)
+        self.submit_read(Request::Read, look)
     }
 
     /// Reads this node's state without asking the cluster. It works without a leader, and may be
-    /// stale by any amount. Just after a restart it may also lack commands that this node had answered.
+    /// stale by any amount. Just after a restart it may also lack commands that this node had
+    /// answered.
     #[doc(alias = "stale_read")]
     pub fn read_local<R: Send + 'static>(
         &self,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Call<R> {
-        self.look(Request::LocalRead, look)
+        self.submit_read(Request::LocalRead, look)
     }
 
     /// Reads this node's state once it contains the command at `position` and all before it. A
@@ -165,7 +174,7 @@ impl<S: StateMachine> Handle<S> {
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Call<R> {
         let request = |look| Request::Deferred(Box::new(Deferred::After(position, look)));
-        self.look(request, look)
+        self.submit_read(request, look)
     }
 
     /// Runs `look` on this node's state now, and again after each batch of commands and each
@@ -173,10 +182,10 @@ impl<S: StateMachine> Handle<S> {
     /// condition that lasts, such as a revision above the last one seen. Commands wait while it
     /// runs, and if it panics, only this call fails.
     ///
-    /// It begins when the node is ready, and the deadline holds only until then. It fails with
-    /// [`Error::Unavailable`] when the node is no longer ready, so that a member that is cut off is
-    /// not silent; an election can do that too, so watch again.
-    /// It counts against [`Settings::queue_bytes_max`], and ends when it is dropped.
+    /// The watch begins when the node is ready, and the deadline holds only until then. It fails
+    /// with [`Error::Unavailable`] when the node is no longer ready, so that a caller at a
+    /// partitioned member does not wait in vain. An election can cause that too, so watch again. It
+    /// counts against [`Settings::queue_bytes_max`], and ends when it is dropped.
     #[doc(alias("subscribe", "long_poll", "wait_until"))]
     pub fn watch<R: Send + 'static>(
         &self,
@@ -187,7 +196,10 @@ impl<S: StateMachine> Handle<S> {
             return failed(Error::Busy);
         };
         let slot = Slot::new(Some(charge));
-        let (call, weak) = (slot.call(), Arc::downgrade(&slot));
+        let call = slot.call();
+
+        // The running watch holds the slot only weakly, so it ends when the caller drops the call.
+        let weak = Arc::downgrade(&slot);
         let reply = Arc::new(weak.clone());
         let look = Look::Watch(Box::new(move |state| {
             if let Some(slot) = weak.upgrade().filter(|slot| !slot.is_done())
@@ -196,7 +208,9 @@ impl<S: StateMachine> Handle<S> {
                 slot.finish(result);
             }
         }));
-        // Only this keeps the slot beside the caller, so it is charged for until the watch begins.
+
+        // Apart from the caller, only this callback keeps the slot alive. So even a dropped watch
+        // counts against the queue until it begins.
         let begun = Box::new(move |result: Result<(), Error>| {
             result.unwrap_or_else(|error| slot.fail(error));
         });
@@ -211,13 +225,13 @@ impl<S: StateMachine> Handle<S> {
     /// the address, and a learner gets a vote.
     #[doc(alias = "change_membership")]
     pub fn add(&self, id: u64, address: &str) -> Call<()> {
-        self.list(id, address, true)
+        self.add_member(id, address, true)
     }
 
-    /// Adds a member that receives the log and serves calls, but has no vote. It ends when that node
-    /// has joined.
+    /// Adds a member that receives the log and serves calls, but has no vote. It ends when that
+    /// node has joined.
     pub fn add_learner(&self, id: u64, address: &str) -> Call<()> {
-        self.list(id, address, false)
+        self.add_member(id, address, false)
     }
 
     /// Gives a learner a vote once it has caught up.
@@ -251,8 +265,8 @@ impl<S: StateMachine> Handle<S> {
         self.call(|_| Request::Read(Look::Backup(Backup::new(path.into(), None))))
     }
 
-    /// Saves a snapshot at this node now, with all that it has applied, so that a restart does not
-    /// read earlier commands. A state on disk is only synced. The call has no deadline.
+    /// Saves a snapshot at this node now, with every command that it has applied, so that a restart
+    /// does not read earlier commands. A state on disk is only synced. The call has no deadline.
     #[doc(alias("compact", "trigger_snapshot"))]
     pub fn snapshot(&self) -> Call<()> {
         self.call(|_| Request::Snapshot)
@@ -274,9 +288,9 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// It commits an empty entry, and succeeds once a majority without that member has stored and
     /// applied it. During a change of the members that must hold before and after the change. Ask
-    /// any member that works; one of commit 14c6d6c0 is counted only by the leader.
+    /// any member that works. A member built from commit 14c6d6c0 is counted only by the leader.
     ///
-    /// A yes reserves nothing, so stop one member at a time and ask before each.
+    /// Success reserves nothing, so stop one member at a time and ask before each.
     #[doc(alias("safe_to_stop", "drain", "preStop"))]
     pub fn ok_to_stop(&self, id: u64, small_groups: SmallGroups) -> Call<()> {
         self.call(|_| Request::Probe(NodeId::new(id), small_groups))
@@ -301,13 +315,13 @@ impl<S: StateMachine> Handle<S> {
         Events::new(&self.node.shared)
     }
 
-    /// Stops the node gracefully. It takes no new calls, lets those in flight end, and transfers its
-    /// leadership, each for at most the shortest election timeout. The call ends when the port and the
-    /// directory are free and the state is dropped. It fails if the node had failed before.
+    /// Stops the node gracefully. It takes no new calls, lets those in flight end, and transfers
+    /// its leadership, each for at most the shortest election timeout. The call ends when the port
+    /// and the directory are free and the state is dropped. It fails if the node had failed before.
     ///
-    /// A job such as `apply` cannot be interrupted. If one outlasts the node by this handle's timeout,
-    /// and by at least five seconds, the call fails with the job's name. End the process then.
-    /// On a host, only the calls of the `Host` itself give up like this.
+    /// A job such as `apply` cannot be interrupted. If one outlasts the node by this handle's
+    /// timeout, and by at least five seconds, the call fails with the job's name. End the process
+    /// then. On a host, only the calls of the `Host` itself give up like this.
     pub fn shutdown(&self) -> Call<()> {
         self.node.shared.shutdown(self.timeout)
     }
@@ -319,6 +333,7 @@ impl<S: StateMachine> Handle<S> {
         self.node.shared.stopped(self.timeout)
     }
 
+    /// A payload that has the header of a command without a key.
     #[inline]
     fn draft() -> Draft {
         let mut draft = Draft::new();
@@ -336,14 +351,17 @@ impl<S: StateMachine> Handle<S> {
         }
     }
 
+    /// Encodes the command behind the header in `draft`, checks it, and posts it to the node.
     #[inline]
     fn submit<T: Send + 'static>(&self, mut draft: Draft, command: &S::Command) -> Call<T> {
-        let (start, bytes_max) = (draft.bytes().len(), self.command_bytes_max);
+        let start = draft.bytes().len();
+        let bytes_max = self.command_bytes_max;
         let encoded = codec::encode(command, draft.bytes());
         let bytes = draft.bytes().get(start..).unwrap_or_default();
         if bytes.len() > bytes_max {
             return failed(Error::TooLarge { bytes_max });
         }
+
         let shared = &self.node.shared;
         // An unreadable command in the log would stop every member, at every start.
         if let Err(error) = encoded.and_then(|()| codec::decode::<S::Command>(bytes)) {
@@ -351,11 +369,14 @@ impl<S: StateMachine> Handle<S> {
             let why = format!("serde cannot write this {name} and read it back: {error}");
             return failed(Error::Invalid(why));
         }
+
         let Some(charge) = shared.charge(draft.payload_len()) else {
             return failed(Error::Busy);
         };
         let slot = Slot::with_details(Some(charge), self.has_details);
         let call = slot.call();
+        // While the state may be full, a command that frees no space has to pass the node's quota
+        // check.
         if shared.may_be_full.load(Ordering::Relaxed) && !S::frees_space(command) {
             let request = Request::AboveQuota(draft.into_payload());
             shared.post(Mail::Call(request, slot, self.timeout));
@@ -365,7 +386,8 @@ impl<S: StateMachine> Handle<S> {
         call
     }
 
-    fn look<R: Send + 'static>(
+    /// Posts a read whose result is that of `look`. `request` chooses the kind of read.
+    fn submit_read<R: Send + 'static>(
         &self,
         request: impl FnOnce(Look) -> Request,
         look: impl FnOnce(&S) -> R + Send + 'static,
@@ -378,7 +400,7 @@ impl<S: StateMachine> Handle<S> {
         })
     }
 
-    fn list(&self, id: u64, address: &str, is_voter: bool) -> Call<()> {
+    fn add_member(&self, id: u64, address: &str, is_voter: bool) -> Call<()> {
         if address.len() > ADDRESS_BYTES_MAX || !(self.node.is_address)(address) {
             return failed(Error::Invalid(format!(
                 "the address {address:?} is not host:port"
@@ -388,6 +410,7 @@ impl<S: StateMachine> Handle<S> {
         self.change(&Change::Add(id, Listing { address, is_voter }))
     }
 
+    /// Proposes a change of the members or the leader.
     fn change(&self, change: &Change) -> Call<()> {
         if self.node.host.is_some() {
             let why = "the hosts choose this group's members and leader; use `Host::move_member`";
@@ -396,6 +419,7 @@ impl<S: StateMachine> Handle<S> {
         self.call(|_| Request::Command(envelope::change(change)))
     }
 
+    /// Reserves room in the queue, and posts the request that `request` builds for the call's slot.
     fn call<T: Send + 'static>(&self, request: impl FnOnce(&Arc<Slot<T>>) -> Request) -> Call<T> {
         let shared: &Shared = &self.node.shared;
         let Some(charge) = shared.charge(0) else {
