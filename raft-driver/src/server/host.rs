@@ -2,7 +2,7 @@
 //! threads.
 //!
 //! Start a [`Host`] on each machine with a [`Builder`]. Then create groups at any of them, and use
-//! each through the same [`Handle`](super::Handle) as a node of its own.
+//! each through the same [`Handle`](super::Handle) as a standalone node.
 //!
 //! ```
 //! use raft_driver::server::host::{Host, Placement};
@@ -32,10 +32,13 @@
 //!
 //! # How it works
 //!
-//! Each replica is the sans-IO machine of a [node](super), and gives out the same jobs. One loop
-//! serves those that have work, writes all their records with one sync, and passes their other jobs
-//! to pools of threads. A *catalog*, which is a group too, says which host has which replica. A group
-//! that is idle stops its heartbeats and frees its buffers, and the hosts watch each other in its place.
+//! Each replica is the same sans-IO state machine as a standalone [node](super), and produces the
+//! same jobs. One event loop serves the replicas that have work, writes all their records with one
+//! sync, and passes their other jobs to thread pools.
+//!
+//! The *catalog*, which is a Raft group too, records which host has which replica. An idle group
+//! stops its heartbeats and frees its buffers. The hosts exchange heartbeats instead, and wake the
+//! group when one of its hosts fails.
 
 mod backup;
 mod board;

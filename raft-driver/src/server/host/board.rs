@@ -1,4 +1,5 @@
-//! What a host shares with other threads: its mailbox, its groups by name, and its status.
+//! The state that a host's event loop shares with other threads: its mailbox, its groups by name,
+//! and its status.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -11,17 +12,20 @@ use super::super::call::Reply;
 use super::super::shared::Shared;
 use super::super::sync::{Mutex, lock};
 use super::Status;
-use super::checks::Order;
+use super::checks::HostCall;
 use super::task::Task;
 use crate::server::Error;
 use crate::server::prelude::*;
 
+/// Everything that other threads have posted since the loop last collected its mail.
 #[derive(Default)]
 pub(super) struct Mail {
-    /// The seats of replicas that have mail of their own.
+    /// The slot numbers of the replicas that have mail in their own mailboxes.
     pub(super) woken: Vec<u32>,
+    /// The tasks that the thread pools have finished.
     pub(super) done: Vec<Task>,
-    pub(super) calls: Vec<(Order, Reply, Duration)>,
+    /// The calls of `Host`, each with its timeout.
+    pub(super) calls: Vec<(HostCall, Reply, Duration)>,
     /// The cluster whose backups are being restored.
     pub(super) predecessor: Option<Predecessor>,
 }
@@ -29,26 +33,30 @@ pub(super) struct Mail {
 #[derive(Default)]
 struct Mailbox {
     mail: Mail,
+    /// Something was posted since the last `collect`. It may be a mere wake-up that left `mail`
+    /// empty.
     has_news: bool,
-    /// The loop waits, and has not been woken.
+    /// The loop is waiting, and has not been woken yet.
     is_asleep: bool,
 }
 
-/// A group, as this host's catalog has it.
+/// A group, as this host's copy of the catalog describes it.
 pub(super) struct Listing {
     pub(super) id: u32,
     pub(super) kind: String,
     pub(super) hosts: Vec<u64>,
     pub(super) is_formed: bool,
     pub(super) is_settled: bool,
-    /// Of its replica here.
+    /// The mailbox and the status of the group's replica on this host, if it has one.
     pub(super) shared: Option<Arc<Shared>>,
 }
 
 pub(crate) struct Board {
-    /// Only for the host's shutdown, its reason to stop, and the limit of its own calls.
+    /// The shared state of a node, reused for the host as a whole. It serves only for the host's
+    /// shutdown, its reason to stop, and the queue limit of its own calls.
     pub(crate) life: Arc<Shared>,
     mailbox: Mutex<Mailbox>,
+    /// Interrupts the loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
     pub(super) groups: Mutex<BTreeMap<String, Listing>>,
     pub(super) status: Mutex<Status>,
@@ -63,6 +71,9 @@ impl Board {
             waker: OnceLock::new(),
             groups: Mutex::default(),
         });
+
+        // A shutdown is posted to the mailbox of `life`, which calls its waker only while it counts
+        // as asleep.
         board.life.set_waker(board.waker_for(None));
         board.life.fall_asleep();
         board
@@ -72,22 +83,25 @@ impl Board {
         self.waker.get_or_init(|| waker);
     }
 
-    /// What wakes the loop, and tells it that a replica has mail.
-    pub(super) fn waker_for(self: &Arc<Self>, seat: Option<u32>) -> Arc<dyn Fn() + Send + Sync> {
+    /// A callback that wakes the loop. With a `slot`, it also tells the loop that this replica has
+    /// mail.
+    pub(super) fn waker_for(self: &Arc<Self>, slot: Option<u32>) -> Arc<dyn Fn() + Send + Sync> {
         let board = Arc::downgrade(self);
         Arc::new(move || {
             if let Some(board) = board.upgrade() {
-                board.post(|mail| mail.woken.extend(seat));
+                board.post(|mail| mail.woken.extend(slot));
             }
         })
     }
 
+    /// Lets `add` change the mail, and wakes the loop if it is waiting.
     fn post(&self, add: impl FnOnce(&mut Mail)) {
         let mut mailbox = lock(&self.mailbox);
         add(&mut mailbox.mail);
         mailbox.has_news = true;
         let must_wake = mem::take(&mut mailbox.is_asleep);
         drop(mailbox);
+
         if must_wake && let Some(wake) = self.waker.get() {
             wake();
         }
@@ -97,9 +111,10 @@ impl Board {
         self.post(|mail| mail.done.push(task));
     }
 
-    pub(super) fn post_call(&self, order: Order, reply: Reply, timeout: Duration) {
-        self.post(|mail| mail.calls.push((order, reply, timeout)));
-        // The loop has set the reason before it looked for the last time.
+    pub(super) fn post_call(&self, host_call: HostCall, reply: Reply, timeout: Duration) {
+        self.post(|mail| mail.calls.push((host_call, reply, timeout)));
+        // The host may have stopped meanwhile. The loop sets its reason to stop before it empties
+        // the mailbox for the last time, so either the loop fails this call or this check does.
         self.fail_calls();
     }
 
@@ -111,21 +126,24 @@ impl Board {
     pub(super) fn fail_calls(&self) {
         if let Some(stop) = self.life.stop() {
             let calls = mem::take(&mut lock(&self.mailbox).mail.calls);
-            (calls.iter()).for_each(|(_, reply, _)| reply.fail(Error::Stopped(stop.clone())));
+            for (_, reply, _) in &calls {
+                reply.fail(Error::Stopped(stop.clone()));
+            }
         }
     }
 
-    /// Says whether the loop may wait. If so, the next mail wakes it.
+    /// Returns whether the loop may wait. If so, the next mail wakes it.
     pub(crate) fn fall_asleep(&self) -> bool {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_asleep = !mailbox.has_news;
         mailbox.is_asleep
     }
 
-    /// Swaps the mail with an empty one.
+    /// Takes all mail, by swapping it with `into`, which must be empty.
     pub(super) fn collect(&self, into: &mut Mail) {
         let mut mailbox = lock(&self.mailbox);
-        (mailbox.is_asleep, mailbox.has_news) = (false, false);
+        mailbox.is_asleep = false;
+        mailbox.has_news = false;
         mem::swap(&mut mailbox.mail, into);
     }
 }

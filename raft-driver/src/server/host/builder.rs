@@ -1,4 +1,4 @@
-//! Starts a host.
+//! Configures a host, checks its settings, and starts it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,10 +20,10 @@ use crate::server::{self, Inbox, Settings, StateMachine, Transport};
 
 const LOG_BYTES_MIN: u64 = 256 << 10;
 const THREADS_MAX: usize = 256;
-/// A group's backup waits for its replica to open, behind those of all other groups.
+/// Long, because a group's backup waits for its replica to open, which may come after all others.
 const SALVAGE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// The transport of a host that is only salvaged.
+/// A transport that sends and receives nothing, for a host that is started only to be salvaged.
 struct Unplugged;
 
 impl Transport for Unplugged {
@@ -34,14 +34,15 @@ impl Transport for Unplugged {
     fn send(&mut self, _: NodeId, _: Option<&str>, _: &[u8]) {}
 }
 
-/// Describes a host, and starts it. With a directory that has data, both [`bootstrap`](Self::bootstrap)
-/// and [`join`](Self::join) are a restart, so a host keeps its command line.
+/// Describes a host, and starts it. With a directory that has data, both
+/// [`bootstrap`](Self::bootstrap) and [`join`](Self::join) are a restart, so a host keeps its
+/// command line.
 ///
 /// Starting blocks until the journal is read. The replicas are then opened in the background, and
 /// their calls wait for that, at most until their deadlines.
 #[must_use]
 pub struct Builder {
-    /// For all that a host has in common with a node.
+    /// Holds the options that a host has in common with a standalone node.
     node: server::Builder,
     kinds: Vec<Kind>,
     memory_bytes_max: usize,
@@ -60,6 +61,7 @@ impl Builder {
         }
     }
 
+    /// Changes one of the options in `node`.
     fn map(self, change: impl FnOnce(server::Builder) -> server::Builder) -> Self {
         let node = change(self.node);
         Builder { node, ..self }
@@ -98,19 +100,21 @@ impl Builder {
         self.map(|node| node.replacing(predecessor))
     }
 
-    /// Sets the timeouts and limits of each group. [`queue_bytes_max`](Settings::queue_bytes_max) is
-    /// for all groups together, and [`window_bytes`](Settings::window_bytes) is what a window may
-    /// grow to. The longest election timeout is at most 250 heartbeats.
+    /// Sets the timeouts and limits of each group. [`queue_bytes_max`](Settings::queue_bytes_max)
+    /// is for all groups together, and [`window_bytes`](Settings::window_bytes) is the size to
+    /// which each group's log window may grow. The longest election timeout is at most 250
+    /// heartbeats.
     pub fn settings(self, settings: Settings) -> Self {
         self.map(|node| node.settings(settings))
     }
 
-    /// Lets the host run groups whose state is an `S`. Give all hosts the same kinds, each with a type
-    /// of its own. The `name` is stored, and has 1 to 64 ASCII letters, digits, hyphens and underscores.
+    /// Lets the host run groups whose state is an `S`. Give all hosts the same kinds, each with a
+    /// type of its own. The `name` is stored, and has 1 to 64 ASCII letters, digits, hyphens and
+    /// underscores.
     ///
-    /// `open` is called for each replica at each start, on a thread of the host. It returns an empty
-    /// state, or one that it has opened in the replica's [directory](Replica::directory). An error
-    /// stops only that replica.
+    /// `open` is called for each replica at each start, on a thread of the host. It returns an
+    /// empty state, or one that it has opened in the replica's [directory](Replica::directory). An
+    /// error stops only that replica.
     pub fn kind<S: StateMachine>(
         mut self,
         name: &str,
@@ -121,9 +125,9 @@ impl Builder {
     }
 
     /// The memory for the newest entries of all groups, beyond 8 KiB for each: 512 MiB by default.
-    /// Commands wait while it is used up. It is exceeded by what other hosts' leaders send, and by
-    /// one command, so that groups never wait for each other in a circle. Forwarded commands and
-    /// snapshot chunks wait in another eighth of it, or 1 MiB.
+    /// Commands wait while it is used up. It may be exceeded by the entries that leaders on other
+    /// hosts send, and by one command, so that groups never wait for each other in a circle.
+    /// Forwarded commands and snapshot chunks wait in another eighth of it, or 1 MiB.
     pub const fn memory_bytes_max(mut self, bytes: usize) -> Self {
         self.memory_bytes_max = bytes;
         self
@@ -138,8 +142,8 @@ impl Builder {
         self
     }
 
-    /// How many threads apply commands and serve reads: 2 by default, and at most 256. While all are
-    /// stuck in slow states, the host adds up to 1,024.
+    /// How many threads apply commands and serve reads: 2 by default, and at most 256. While all
+    /// are stuck in slow states, the host adds up to 1,024.
     pub const fn apply_threads(mut self, threads: usize) -> Self {
         self.threads = threads;
         self
@@ -153,16 +157,17 @@ impl Builder {
     /// # Errors
     ///
     /// The settings or the list are wrong, the host cannot listen, or its directory is in use,
-    /// damaged or another's. The text says what to do.
+    /// damaged or that of another host. The text says what to do.
     pub fn bootstrap(mut self, hosts: &[(u64, impl ToString)]) -> io::Result<Host> {
-        let (listed, id) = (self.node.addresses(hosts)?, self.node.id);
+        let listed = self.node.addresses(hosts)?;
+        let id = self.node.id;
         let own = listed.get(&id).ok_or_else(|| unlisted(id.value()))?;
         self.node.announce.get_or_insert_with(|| own.clone());
         self.start(listed)
     }
 
-    /// Starts a host that joins a running cluster, of which it knows some `hosts`. It takes part once
-    /// [`Host::add_host`] has been called for it, at any host. It never creates a cluster.
+    /// Starts a host that joins a running cluster, of which it knows some `hosts`. It takes part
+    /// once [`Host::add_host`] has been called for it, at any host. It never creates a cluster.
     ///
     /// # Errors
     ///
@@ -170,27 +175,30 @@ impl Builder {
     pub fn join(mut self, hosts: &[(u64, impl ToString)]) -> io::Result<Host> {
         let mut listed = self.node.addresses(hosts)?;
         self.node.announce = self.node.announce.or(listed.remove(&self.node.id));
-        match listed.is_empty() {
-            true => Err(wrong(
+        if listed.is_empty() {
+            Err(wrong(
                 "a host that joins needs the address of another".into(),
-            )),
-            false => self.start(listed),
+            ))
+        } else {
+            self.start(listed)
         }
     }
 
     /// [Salvages](Host::salvage) the groups of a stopped host into an existing `directory`, without
-    /// a network. That also works if its cluster was replaced, or a member has diverged. Returns the
-    /// groups, whose statuses show how much this host has of each.
+    /// a network. That also works if its cluster was replaced, or a member has diverged. Returns
+    /// the groups, whose statuses show how much this host has of each.
     ///
     /// # Errors
     ///
     /// The host's directory is in use or damaged, or some group was not written. The others were.
     pub fn salvage(mut self, directory: impl AsRef<Path>) -> io::Result<Vec<Group>> {
         self.node = self.node.insecure().transport(Unplugged);
-        let (program, own) = (self.node.program_of("hosts")?, self.node.directory.clone());
+        let program = self.node.program_of("hosts")?;
+        let own = self.node.directory.clone();
         if !own.join(JOURNAL).exists() {
             return Err(wrong(format!("{own:?} is not the directory of a host")));
         }
+
         let network = self
             .node
             .network(&BTreeMap::new(), &program, String::new())?;
@@ -198,20 +206,26 @@ impl Builder {
         let data = Data::open(&own, &program, setup.id)?;
         setup.directory = Some(own);
         setup.is_offline = true;
+
         let host = runtime::start(setup, data, network, 2)?.with_timeout(SALVAGE_TIMEOUT);
         host.salvage(directory).wait().map_err(io::Error::other)?;
         Ok(host.groups())
     }
 
     fn start(mut self, listed: BTreeMap<NodeId, String>) -> io::Result<Host> {
-        let (program, announce) = (self.node.program_of("hosts")?, self.node.announced()?);
-        let (directory, threads) = (self.node.directory.clone(), self.threads);
+        let program = self.node.program_of("hosts")?;
+        let announce = self.node.announced()?;
+        let directory = self.node.directory.clone();
+        let threads = self.threads;
         let network = self.node.network(&listed, &program, announce)?;
         let mut setup = self.into_setup(listed)?;
-        // In that time each running host that knows this address dials it.
+        // Within this time, each running host that knows this address dials it. So a host that
+        // listens for as long learns of an existing cluster before it would create one.
         setup.listening_time = network.timeout;
+
         let mut data = Data::open(&directory, &program, setup.id)?;
-        // It would serve a second cluster until the first one dials it again.
+        // After a restart, a displaced host would serve a second cluster until the first one dials
+        // it again.
         if data.was_displaced()? {
             return Err(data.within(wrong(
                 "another cluster knows this host at this address; to return to that cluster, start \
@@ -223,12 +237,16 @@ impl Builder {
         runtime::start(setup, data, network, threads)
     }
 
+    /// Checks the settings and the kinds. `listed` has the hosts that were passed to `bootstrap` or
+    /// `join`.
     pub(crate) fn into_setup(self, listed: BTreeMap<NodeId, String>) -> io::Result<Setup> {
         let settings = self.node.settings;
         settings.check()?;
+
+        // A kind is looked up both by its name and by its state's type, so both must be unique.
         for (position, kind) in self.kinds.iter().enumerate() {
             check_name("kind", &kind.name).map_err(wrong)?;
-            let is_alike = |it: &&Kind| it.name == kind.name || it.state == kind.state;
+            let is_alike = |other: &&Kind| other.name == kind.name || other.state == kind.state;
             if let Some(other) = self.kinds.iter().take(position).find(is_alike) {
                 return Err(wrong(format!(
                     "the kinds {:?} and {:?} need different names and types",
@@ -236,6 +254,7 @@ impl Builder {
                 )));
             }
         }
+
         let rule = if settings.election_timeout_max / 250 > settings.heartbeat_interval {
             "the longest election timeout must be at most 250 heartbeat intervals".into()
         } else if self.log_bytes_max < LOG_BYTES_MIN {
@@ -264,8 +283,9 @@ impl Builder {
 
 impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kinds: Vec<&str> = self.kinds.iter().map(|it| it.name.as_str()).collect();
-        (f.debug_struct("Builder").field("node", &self.node))
+        let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name.as_str()).collect();
+        f.debug_struct("Builder")
+            .field("node", &self.node)
             .field("kinds", &kinds)
             .finish_non_exhaustive()
     }

@@ -1,18 +1,30 @@
 //! The catalog: the hosts of a cluster, and each group's name, kind and placement.
 //!
-//! It is the state of a group of its own, with up to five members. Every host has a
-//! [copy](super::view) and runs exactly the replicas that its copy gives it. Commands are applied to
-//! both, so they must be deterministic, and their effect is part of the stored format. So a host
-//! [chooses](plan) a placement before it proposes it.
+//! The catalog is the state machine of a Raft group of its own, with up to five members. Every host
+//! has a [copy](super::view), and runs exactly the replicas that its copy assigns to it. Commands
+//! are applied both to the state machine and to the copies, so they must be deterministic, and
+//! their effect is part of the stored format. A host therefore [chooses](plan) a placement before
+//! it proposes it. The names of fields and variants are stored too, in the group's log and
+//! snapshots.
 //!
-//! A *seat* is one incarnation of one member: its number names the replica's stream and files. Ids
-//! and seats come from one counter and are never used again, so nothing that is late can reach a
-//! later group or revive a replica. A host with another directory gets new seats. That may be a
-//! mistake, so until a group has replaced the member, the old directory can get its seat back.
+//! # Replica slots
 //!
-//! One seat *founds* a new group, and the others join it. The group takes no calls until the catalog
-//! has recorded it as *formed*, and from then on no seat may found it. It also records Raft's
-//! id of the group, in case a founder whose directory was rolled back founds a second one.
+//! A *slot* (`Seat`) stands for one incarnation of one member of a group. Its number names the
+//! replica's journal stream and files. Group ids and slot numbers come from one counter and are
+//! never reused, so a delayed message can neither reach a later group nor revive a replica.
+//!
+//! A host that starts with another data directory gets new slots. That may be the operator's
+//! mistake, so until a group has replaced the member, the old directory can get its slot back.
+//!
+//! # Forming a group
+//!
+//! The replica in one slot, the *founder*, bootstraps a new group, and the others join it. The
+//! group takes no calls until the catalog has recorded it as *formed*, and from then on no replica
+//! may bootstrap it. The catalog also records Raft's id of the group, in case a founder whose
+//! directory was rolled back bootstraps a second one.
+//!
+//! Adding, moving or renewing a slot begins a new *epoch*. The group is *settled* once its Raft
+//! configuration matches the slots of that epoch, and all members vote.
 
 mod placing;
 mod plan;
@@ -33,105 +45,120 @@ pub(super) use placing::describe;
 
 /// The id of the catalog's own group. Its name is empty.
 pub(super) const CATALOG: u32 = 0;
-/// A member that moves needs a second seat, and a group has at most seven.
+/// The most members of a group. A member that moves needs a second slot, and a group has at most
+/// seven slots.
 pub(super) const MEMBERS_MAX: usize = 5;
 /// The whole catalog has to fit into one frame.
 const GROUPS_MAX: usize = 100_000;
 pub(super) const HOSTS_MAX: usize = 256;
 
+/// A replica slot: the assignment of one incarnation of a group's member to a host.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Seat {
     pub(crate) host: u64,
+    /// Unique in the cluster. It changes when the member has to start again with an empty replica.
     pub(crate) number: u32,
-    /// It is dropped once the group has removed its member.
+    /// The member is being moved away. The slot is dropped once the group has removed the member.
     pub(crate) is_leaving: bool,
-    /// The group has not settled with it, so it may have neither data nor a vote.
+    /// The group has not settled with this slot yet, so its replica may have neither data nor a
+    /// vote.
     pub(crate) is_new: bool,
-    /// The directories and the seats of the incarnations that the group may still have.
+    /// The directory id and the slot number of each earlier incarnation on this host that the group
+    /// may still have as its member.
     former: Vec<(u64, u32)>,
 }
 
+/// The catalog's record of one Raft group.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub(super) name: String,
     pub(super) kind: String,
-    /// In the order in which they are to lead.
+    /// The replica slots, in order of preference for leadership.
     pub(crate) seats: Vec<Seat>,
-    /// Counts the changes of the seats.
+    /// Counts the changes of the slots.
     pub(crate) epoch: u64,
-    /// The group's members are those of this epoch.
+    /// The group's Raft configuration matches the slots of this epoch.
     pub(crate) is_settled: bool,
-    /// The seat that may found the group, until it is formed.
+    /// The number of the slot that may bootstrap the group. `None` once the group is formed.
     pub(super) founder: Option<u32>,
     /// Raft's id of the group, once it is formed.
     pub(crate) formed_as: Option<u64>,
-    /// The file on the founder's machine that the group begins with.
+    /// The backup file, on the founder's machine, that holds the group's initial state.
     pub(super) backup: Option<String>,
 }
 
 impl Group {
+    /// The hosts of all slots, including those that are leaving.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = NodeId> {
-        self.seats.iter().map(|seat| NodeId::new(seat.host))
+        self.seats.iter().map(|slot| NodeId::new(slot.host))
     }
 
+    /// The hosts of the slots that are not leaving, in order of preference for leadership.
     pub(crate) fn staying(&self) -> impl Iterator<Item = NodeId> {
-        let staying = self.seats.iter().filter(|seat| !seat.is_leaving);
-        staying.map(|seat| NodeId::new(seat.host))
+        let staying = self.seats.iter().filter(|slot| !slot.is_leaving);
+        staying.map(|slot| NodeId::new(slot.host))
     }
 
     pub(crate) const fn is_formed(&self) -> bool {
         self.founder.is_none()
     }
 
+    /// The group's slot on `host`. A group has at most one on each host.
     pub(crate) fn seat(&self, host: u64) -> Option<&Seat> {
-        self.seats.iter().find(|seat| seat.host == host)
+        self.seats.iter().find(|slot| slot.host == host)
     }
 
+    /// Whether the group has a slot on `host` that is not leaving.
     fn stays(&self, host: u64) -> bool {
-        self.seat(host).is_some_and(|seat| !seat.is_leaving)
+        self.seat(host).is_some_and(|slot| !slot.is_leaving)
     }
 
     pub(crate) fn is_moving(&self) -> bool {
-        self.seats.iter().any(|seat| seat.is_leaving)
+        self.seats.iter().any(|slot| slot.is_leaving)
     }
 
-    /// Whether it has no room for another seat.
+    /// Whether the group has no room for another slot.
     pub(crate) const fn is_full(&self) -> bool {
         self.seats.len() >= MEMBERS_MAX + 2
     }
 }
 
-/// The order of the variants is stored.
+/// Whether a host takes replicas. The order of the variants is part of the stored format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Duty {
     Serving,
-    /// It gets no seats.
+    /// The host gets no slots.
     Drained,
-    /// It is forgotten once it has no seats.
+    /// The host gets no slots, and is forgotten once it has none left.
     Removed,
 }
 
+/// The catalog's record of one host.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Host {
     pub(super) address: String,
-    /// The random id of its directory, once it has joined.
+    /// The random id of the host's data directory, once it has joined.
     pub(super) disk: Option<u64>,
     pub(super) duty: Duty,
-    /// Its seats: all, and of the users' groups those that stay and those that are to lead.
+    /// The number of its slots, including the catalog's and those that are leaving.
     pub(super) seats: u32,
+    /// The number of its slots in the application's groups that are not leaving.
     staying: u32,
+    /// The number of the application's groups whose preferred leader it is.
     leading: u32,
 }
 
-/// The order of the variants is stored. `down` has the hosts that the caller does not hear, which
-/// are chosen last and not relied on.
+/// A change of the catalog. The order of the variants is part of the stored format.
+///
+/// `down` lists the hosts that the proposing host considers down. They are chosen last, and are not
+/// relied on for a majority.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Command {
     Create {
         name: String,
         kind: String,
         placement: Choice,
-        /// The caller's host, and the file there.
+        /// For a restore: the caller's host, and the backup file on it.
         backup: Option<(u64, String)>,
         down: Vec<u64>,
     },
@@ -142,47 +169,51 @@ pub(super) enum Command {
         to: u64,
         down: Vec<u64>,
     },
-    /// It also changes the address, and ends a drain.
+    /// Adds a host by id and address. For a known host it changes the address, and ends a drain.
     AddHost(u64, String),
     Drain {
         host: u64,
         duty: Duty,
         down: Vec<u64>,
     },
-    /// A host has another directory than the `previous` one.
+    /// Records that a host runs with the directory `disk`, in place of the `previous` one.
     Register {
         host: u64,
         disk: u64,
         previous: Option<u64>,
     },
-    /// Groups with an epoch each, and how far they have got with it.
+    /// For each of some groups: its id, an epoch, and its progress towards that epoch's placement.
     Report(Vec<(u32, u64, Progress)>),
     Rebalance,
-    /// The replica in this seat is no member: it got the seat back too late, or is of a second group.
+    /// Gives a new slot to a replica, named by group id and slot number, that is not a member. It
+    /// got its old slot back too late, or belongs to a second Raft group.
     Rejoin(u32, u32),
-    /// In place of `Drain` and `Rebalance`, once all hosts read it.
+    /// Replaces `Drain` and `Rebalance`, once all hosts can decode it.
     Apply(plan::Plan),
-    /// In place of a `Move` within one host, once all hosts read it: a group, the epoch in which it
-    /// was found to have a majority without one of its seats, and that seat.
+    /// Replaces a `Move` within one host, once all hosts can decode it. It has a group id, the
+    /// epoch in which the group was found to have a majority without one of its slots, and that
+    /// slot's number.
     Renew(u32, u64, u32),
 }
 
-/// The address and the directory of each initial host.
+/// The address and the directory id of each initial host, by host id.
 pub(super) type Genesis = BTreeMap<u64, (String, u64)>;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Catalog {
+    /// The random id of the cluster. It is never zero.
     pub(super) cluster: u64,
-    /// From this a new member of the catalog's group makes its initial state.
+    /// A new member of the catalog's group builds its initial state from this.
     pub(super) genesis: Genesis,
-    /// One, plus the commands that were accepted.
+    /// The number of accepted commands, plus one.
     pub(super) version: u64,
-    /// The last id or seat.
+    /// The last group id or slot number that was given out.
     counter: u32,
     pub(super) hosts: BTreeMap<u64, Host>,
     pub(super) groups: BTreeMap<u32, Group>,
+    /// The id of each of the application's groups, by name.
     names: BTreeMap<String, u32>,
-    /// How many of the users' groups are not settled.
+    /// How many of the application's groups are not settled.
     pub(super) unsettled: u32,
 }
 
@@ -194,6 +225,7 @@ pub(super) fn unknown_host(host: u64) -> String {
 }
 
 impl Catalog {
+    /// The first catalog of a cluster. Its own group is on the initial hosts with the lowest ids.
     pub(super) fn new(cluster: u64, genesis: Genesis) -> Self {
         let mut catalog = Catalog {
             cluster,
@@ -205,6 +237,7 @@ impl Catalog {
             names: BTreeMap::new(),
             unsettled: 0,
         };
+
         let first: Vec<u64> = genesis.keys().copied().take(MEMBERS_MAX).collect();
         for (id, (address, disk)) in genesis {
             catalog.add_host(id, address).disk = Some(disk);
@@ -219,13 +252,16 @@ impl Catalog {
         Some((id, self.groups.get(&id)?))
     }
 
+    /// Applies a command. After an error the catalog is unchanged.
     pub(super) fn apply(&mut self, command: &Command) -> Applied {
-        // One command takes a few numbers for each group at most.
+        // A command takes at most a few numbers for each group, so this margin prevents an
+        // overflow.
         if self.counter > u32::MAX / 2 && !matches!(command, Command::Report(_)) {
             return Err(
                 "the cluster has used up its ids; restore its groups into a new one".into(),
             );
         }
+
         let mut changed = match command {
             Command::Create {
                 name,
@@ -252,10 +288,10 @@ impl Catalog {
                 Vec::new()
             }
             Command::Drain { host, duty, down } => {
-                // It may fail at any of the groups.
-                let mut changed = self.clone();
-                let ids = changed.drain(*host, *duty, down)?;
-                *self = changed;
+                // A drain may fail after it has changed some groups, so it works on a copy.
+                let mut copy = self.clone();
+                let ids = copy.drain(*host, *duty, down)?;
+                *self = copy;
                 ids
             }
             Command::Register {
@@ -263,14 +299,15 @@ impl Catalog {
                 disk,
                 previous,
             } => self.register(*host, *disk, *previous)?,
-            Command::Report(all) => (all.iter())
+            Command::Report(reports) => reports
+                .iter()
                 .filter_map(|(id, epoch, progress)| self.report(*id, *epoch, *progress))
                 .collect(),
             Command::Rebalance => self.rebalance(),
             Command::Apply(plan) => {
-                let mut changed = self.clone();
-                let ids = changed.apply_plan(plan)?;
-                *self = changed;
+                let mut copy = self.clone();
+                let ids = copy.apply_plan(plan)?;
+                *self = copy;
                 ids
             }
             Command::Renew(id, epoch, number) => self.renew_checked(*id, *epoch, *number)?,
@@ -279,10 +316,15 @@ impl Catalog {
                 None => Vec::new(),
             },
         };
-        while let Some(host) = self.lacks_catalog() {
-            changed.extend(self.reseat(CATALOG, |it, seats| seats.push(it.new_seat(host))));
+
+        // The command may have added a host, or made room in the catalog's own group.
+        while let Some(host) = self.host_lacking_catalog() {
+            changed.extend(
+                self.change_slots(CATALOG, |catalog, slots| slots.push(catalog.new_slot(host))),
+            );
         }
-        (self.hosts).retain(|_, host| host.duty != Duty::Removed || host.seats > 0);
+        self.hosts
+            .retain(|_, host| host.duty != Duty::Removed || host.seats > 0);
         self.version += 1;
         Ok(changed)
     }
@@ -296,25 +338,29 @@ impl Catalog {
             staying: 0,
             leading: 0,
         });
-        (host.address, host.duty) = (address, Duty::Serving);
+        host.address = address;
+        host.duty = Duty::Serving;
         host
     }
 
-    const fn draw(&mut self) -> u32 {
+    /// An unused number, for a group id or a slot.
+    const fn next_number(&mut self) -> u32 {
         self.counter += 1;
         self.counter
     }
 
-    const fn new_seat(&mut self, host: u64) -> Seat {
+    const fn new_slot(&mut self, host: u64) -> Seat {
         Seat {
             host,
-            number: self.draw(),
+            number: self.next_number(),
             is_leaving: false,
             is_new: true,
             former: Vec::new(),
         }
     }
 
+    /// A group that is not formed yet, with a new slot on each of `hosts`. The first is the
+    /// founder.
     fn new_group(
         &mut self,
         name: String,
@@ -322,41 +368,45 @@ impl Catalog {
         hosts: &[u64],
         backup: Option<String>,
     ) -> Group {
-        let seats: Vec<Seat> = hosts.iter().map(|host| self.new_seat(*host)).collect();
+        let slots: Vec<Seat> = hosts.iter().map(|host| self.new_slot(*host)).collect();
         Group {
             name,
             kind,
-            founder: seats.first().map(|seat| seat.number),
+            founder: slots.first().map(|slot| slot.number),
             formed_as: None,
-            seats,
+            seats: slots,
             epoch: 1,
             is_settled: false,
             backup,
         }
     }
 
-    fn count(&mut self, group: &Group, step: i32) {
-        let is_users = !group.name.is_empty();
+    /// Adds a group to the counts of the catalog and its hosts (`step` 1), or subtracts it (-1).
+    fn adjust_counts(&mut self, group: &Group, step: i32) {
+        let is_user_group = !group.name.is_empty();
         let leader = group
             .staying()
             .next()
-            .filter(|_| is_users)
+            .filter(|_| is_user_group)
             .map(NodeId::value);
         let add = |count: &mut u32, holds: bool| {
             *count = count.saturating_add_signed(step * i32::from(holds));
         };
-        add(&mut self.unsettled, is_users && !group.is_settled);
-        for seat in &group.seats {
-            if let Some(host) = self.hosts.get_mut(&seat.host) {
+
+        add(&mut self.unsettled, is_user_group && !group.is_settled);
+        for slot in &group.seats {
+            if let Some(host) = self.hosts.get_mut(&slot.host) {
                 add(&mut host.seats, true);
-                add(&mut host.staying, is_users && !seat.is_leaving);
-                add(&mut host.leading, leader == Some(seat.host));
+                add(&mut host.staying, is_user_group && !slot.is_leaving);
+                add(&mut host.leading, leader == Some(slot.host));
             }
         }
     }
 
+    /// Inserts a group. Every change of a group goes through `take` and `put`, which keep the
+    /// counts and the names up to date.
     fn put(&mut self, id: u32, group: Group) {
-        self.count(&group, 1);
+        self.adjust_counts(&group, 1);
         if id != CATALOG {
             self.names.insert(group.name.clone(), id);
         }
@@ -365,22 +415,30 @@ impl Catalog {
 
     fn take(&mut self, id: u32) -> Option<Group> {
         let group = self.groups.remove(&id)?;
-        self.count(&group, -1);
+        self.adjust_counts(&group, -1);
         self.names.remove(&group.name);
         Some(group)
     }
 
-    /// Changes a group's seats, and returns the ids that it had and has. A group that is not formed
-    /// has no data and may have lost its founder, so it begins again under a new id.
-    fn reseat(&mut self, id: u32, change: impl FnOnce(&mut Self, &mut Vec<Seat>)) -> [u32; 2] {
-        let (mut new_id, Some(mut group)) = (id, self.take(id)) else {
+    /// Changes a group's slots and begins a new epoch. Returns the group's old and new id.
+    fn change_slots(
+        &mut self,
+        id: u32,
+        change: impl FnOnce(&mut Self, &mut Vec<Seat>),
+    ) -> [u32; 2] {
+        let Some(mut group) = self.take(id) else {
             return [id; 2];
         };
         change(self, &mut group.seats);
-        (group.epoch, group.is_settled) = (group.epoch + 1, false);
+        group.epoch += 1;
+        group.is_settled = false;
+
+        // A group that is not formed has no data and may have lost its founder, so it starts again
+        // under a new id.
+        let mut new_id = id;
         if !group.is_formed() && id != CATALOG {
             let hosts: Vec<u64> = group.staying().map(NodeId::value).collect();
-            new_id = self.draw();
+            new_id = self.next_number();
             group = self.new_group(group.name, group.kind, &hosts, group.backup);
         }
         self.put(new_id, group);
@@ -409,14 +467,16 @@ impl Catalog {
                      the same files, or leave this one out, or destroy the group to go back to it"
                 ));
             }
+            // The group exists as requested, so a repeated call succeeds.
             Some(_) => return Ok(Vec::new()),
             None if self.names.len() >= GROUPS_MAX => {
                 return Err(format!("a cluster has at most {GROUPS_MAX} groups"));
             }
             None => {}
         }
+
         let hosts = self.place(placement, founder, down)?;
-        let id = self.draw();
+        let id = self.next_number();
         let group = self.new_group(name.into(), kind.into(), &hosts, backup);
         self.put(id, group);
         Ok(vec![id])

@@ -1,8 +1,9 @@
-//! The calls that first have to know whether groups can do without a host: `ok_to_stop`, and
-//! `move_member` from a host to itself.
+//! Runs the calls that must first find out whether groups keep their majority without a host:
+//! `ok_to_stop`, and `move_member` from a host to itself, which is called a *renewal* here.
 //!
-//! The catalog says only where members belong. So the calling host brings its copy up to date, and
-//! asks the hosts of each group. The group's leader [probes](super::probes) its members. An answer
+//! The catalog says only where members belong, not whether they are healthy. So the calling host
+//! brings its copy of the catalog up to date, and sends a `Question` to the hosts of each group.
+//! The group's leader [probes](super::probes) its members, and answers with a `Finding`. A finding
 //! holds for one epoch of the group's placement.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,88 +18,106 @@ use crate::server::call::{Phase, Reply, Slot, answer};
 use crate::server::prelude::*;
 use crate::server::{Call, Error, Stop, Waiting};
 
-/// A finding counts for this many of the pauses between questions.
+/// A finding expires after this many of the pauses between questions.
 const FINDING_PAUSES_MAX: u64 = 10;
 
-/// Asks whether groups can do without a host.
+/// Asks whether some groups keep their majority without `host`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Question {
-    /// The start of the asking host, and the number of its call.
+    /// The start id of the asking host, and the number of its check.
     pub(super) call: (u64, u64),
     pub(super) host: u64,
+    /// Whether the caller has passed `SmallGroups::AllowOutage`.
     pub(super) allows_outage: bool,
-    /// Each with its epoch.
+    /// The id and the epoch of each group.
     pub(super) groups: Vec<(u32, u64)>,
 }
 
-/// The order of the variants is stored.
+/// The answer for one group. The order of the variants is part of the wire format.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Finding {
+    /// The group can do without the host.
     Safe,
+    /// The group needs the host, for this reason.
     Unsafe(String),
     /// The member on the host in question has stopped.
     Stopped,
 }
 
-/// A group, its epoch, and what was found.
+/// The id, the epoch and the finding of each group.
 pub(super) type Findings = Vec<(u32, u64, Finding)>;
 
-/// What a user asks of the cluster.
-pub(super) enum Order {
+/// A call of `Host`, on its way to the event loop.
+pub(super) enum HostCall {
+    /// A command that can be proposed to the catalog at once.
     Change(Command),
-    /// It is about the host with this id.
+    /// A call that needs a check of the host with this id.
     Check(u64, Purpose),
 }
 
+/// Why a host is checked.
 pub(super) enum Purpose {
+    /// The caller wants to stop the host.
     Stop(SmallGroups),
-    /// The member of the group with this name is to be deleted and copied again.
+    /// The host's member of the group with this name is to be deleted and copied again.
     Renew(String),
 }
 
-/// What the host has to do for the checks.
+/// I/O that the event loop performs for a check.
 pub(super) enum Action {
+    /// Propose a command to the catalog, with this reply and deadline.
     Request(Command, Reply, Instant),
+    /// Send a question to a host.
     Ask(NodeId, Question),
 }
 
+/// One call in progress.
 struct Check {
+    /// The host that the groups would have to do without.
     host: u64,
     purpose: Purpose,
     reply: Reply,
     deadline: Instant,
-    /// A command after which the host's copy of the catalog is current.
+    /// A pending command of the catalog. Once it has ended, this host's copy is up to date.
     barrier: Option<Call<()>>,
+    /// When the groups that have not answered are asked again.
     next_round: Instant,
-    /// The epoch in which each group was found safe, and when.
+    /// By group id: the epoch in which the group was found safe, and when.
     safe: BTreeMap<u32, (u64, Instant)>,
     /// For a renewal: the group as it was when the call began.
     original: Option<Group>,
+    /// A finding has said that a member on `host` has stopped.
     has_stopped: bool,
+    /// The id of a group that was found unsafe, and the reason.
     objection: Option<(u32, String)>,
 }
 
+/// The checks in progress at this host.
 #[derive(Default)]
 pub(super) struct Checks {
+    /// By the number that their questions carry.
     open: BTreeMap<u64, Check>,
+    /// The number of the newest check.
     next: u64,
     /// Findings have arrived since the last review.
-    pub(super) has_news: bool,
+    pub(super) has_new_findings: bool,
 }
 
-/// What a review needs to know of its host.
-pub(super) struct Surroundings<'a> {
+/// The state of this host, as far as a review of the checks needs it.
+pub(super) struct ReviewContext<'a> {
     pub(super) catalog: Option<&'a Catalog>,
     /// In real time.
     pub(super) now: Instant,
     /// Questions are repeated after this time.
     pub(super) pause: Duration,
+    /// The random id of this start of the host.
     pub(super) start: u64,
-    /// Whether a host is of a release after commit 639d299d.
+    /// Whether a host runs a release after commit 639d299d, and so answers questions.
     pub(super) is_recent: &'a dyn Fn(u64) -> bool,
 }
 
 impl Checks {
+    /// Begins a check. Returns the request for its barrier, which is an empty report.
     pub(super) fn push(
         &mut self,
         host: u64,
@@ -106,13 +125,13 @@ impl Checks {
         reply: Reply,
         deadline: Instant,
     ) -> Action {
-        let slot = Slot::<()>::new(None);
+        let barrier = Slot::<()>::new(None);
         let check = Check {
             host,
             purpose,
             reply,
             deadline,
-            barrier: Some(slot.call()),
+            barrier: Some(barrier.call()),
             next_round: Instant::ZERO,
             safe: BTreeMap::new(),
             original: None,
@@ -121,14 +140,14 @@ impl Checks {
         };
         self.next += 1;
         self.open.insert(self.next, check);
-        Action::Request(Command::Report(Vec::new()), slot, deadline)
+        Action::Request(Command::Report(Vec::new()), barrier, deadline)
     }
 
     pub(super) fn handle_findings(&mut self, now: Instant, number: u64, findings: Findings) {
         let Some(check) = self.open.get_mut(&number) else {
             return;
         };
-        self.has_news = true;
+        self.has_new_findings = true;
         for (id, epoch, finding) in findings {
             match finding {
                 Finding::Safe => drop(check.safe.insert(id, (epoch, now))),
@@ -138,16 +157,18 @@ impl Checks {
         }
     }
 
-    /// A host has failed, restarted or returned, so earlier findings may no longer hold.
+    /// Called when a host has failed, restarted or returned, since earlier findings may no longer
+    /// hold.
     pub(super) fn forget_findings(&mut self) {
         self.open.values_mut().for_each(|check| check.safe.clear());
     }
 
-    pub(super) fn review(&mut self, host: &Surroundings<'_>) -> Vec<Action> {
+    /// Advances all checks, and drops those that have ended.
+    pub(super) fn review(&mut self, context: &ReviewContext<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
-        self.has_news = false;
+        self.has_new_findings = false;
         self.open.retain(|number, check| {
-            let is_open = check.review(*number, host, &mut actions);
+            let is_open = check.review(*number, context, &mut actions);
             is_open.unwrap_or_else(|error| {
                 check.reply.give_up(error);
                 false
@@ -164,43 +185,48 @@ impl Checks {
 }
 
 impl Check {
-    /// Returns whether the check goes on.
+    /// Advances the check. Returns whether it is still open.
     fn review(
         &mut self,
         number: u64,
-        host: &Surroundings<'_>,
+        context: &ReviewContext<'_>,
         actions: &mut Vec<Action>,
     ) -> Result<bool, Error> {
+        // Wait for the barrier. An outdated catalog could lack some groups of the host.
         let no_catalog = || Error::Unavailable(Waiting::Leader);
         if let Some(barrier) = self.barrier.take_if(|call| call.is_finished()) {
             barrier.wait().map_err(|_| no_catalog())?;
         }
-        let Some(catalog) = host.catalog.filter(|_| self.barrier.is_none()) else {
-            return (host.now < self.deadline)
-                .then_some(true)
-                .ok_or_else(no_catalog);
+        let Some(catalog) = context.catalog.filter(|_| self.barrier.is_none()) else {
+            return if context.now < self.deadline {
+                Ok(true)
+            } else {
+                Err(no_catalog())
+            };
         };
         if !catalog.hosts.contains_key(&self.host) {
             return Err(Error::Invalid(unknown_host(self.host)));
         }
-        let oldest = host
-            .now
-            .saturating_sub(host.pause.saturating_mul(FINDING_PAUSES_MAX));
+
+        let lifetime = context.pause.saturating_mul(FINDING_PAUSES_MAX);
+        let oldest = context.now.saturating_sub(lifetime);
         self.safe.retain(|_, (_, found)| *found >= oldest);
         let pending = match &self.purpose {
             Purpose::Stop(_) => self.review_stop(catalog)?,
-            Purpose::Renew(name) => self.review_renewal(name.clone(), catalog, host, actions)?,
+            Purpose::Renew(name) => self.review_renewal(name.clone(), catalog, context, actions)?,
         };
+        // With no group pending, the call has been answered or passed on to the catalog.
         let Some((_, first)) = pending.first() else {
             return Ok(false);
         };
-        if host.now >= self.deadline {
+
+        if context.now >= self.deadline {
             let why = "it has not answered in time; check that it has a leader, or allow more time";
             return Err(self.refusal(first, why));
         }
-        if host.now >= self.next_round {
-            self.next_round = host.now.saturating_add(host.pause);
-            self.ask((host.start, number), &pending, actions);
+        if context.now >= self.next_round {
+            self.next_round = context.now.saturating_add(context.pause);
+            self.ask((context.start, number), &pending, actions);
         }
         Ok(true)
     }
@@ -213,20 +239,23 @@ impl Check {
         }
     }
 
+    /// Whether the group was found safe in its current epoch.
     fn is_safe(&self, id: u32, group: &Group) -> bool {
         self.safe
             .get(&id)
             .is_some_and(|(epoch, _)| *epoch == group.epoch)
     }
 
-    /// Returns the groups that have yet to answer. A group that is not formed has nothing to lose.
+    /// Returns the groups that have yet to answer. If there are none, the call succeeds.
     fn review_stop<'a>(&mut self, catalog: &'a Catalog) -> Result<Vec<(u32, &'a Group)>, Error> {
         if let Some((id, why)) = self.objection.take()
             && let Some(group) = catalog.groups.get(&id)
         {
             return Err(self.refusal(group, &why));
         }
+
         let groups = catalog.groups.iter().map(|(id, group)| (*id, group));
+        // A group that is not formed has nothing to lose.
         let affected =
             groups.filter(|(_, group)| group.is_formed() && group.seat(self.host).is_some());
         let pending: Vec<_> = affected
@@ -238,24 +267,25 @@ impl Check {
         Ok(pending)
     }
 
-    /// Returns the group while the call waits for it.
+    /// Returns the group as long as the check has to wait for it.
     fn review_renewal<'a>(
         &mut self,
         name: String,
         catalog: &'a Catalog,
-        host: &Surroundings<'_>,
+        context: &ReviewContext<'_>,
         actions: &mut Vec<Action>,
     ) -> Result<Vec<(u32, &'a Group)>, Error> {
         let (id, group) = catalog
             .find_member(&name, self.host)
             .map_err(Error::Invalid)?;
         let original = self.original.get_or_insert_with(|| group.clone());
-        let number = |group: &Group| group.seat(self.host).map(|seat| seat.number);
-        let was_new = original.seat(self.host).is_some_and(|seat| seat.is_new);
+        let slot_number = |group: &Group| group.seat(self.host).map(|slot| slot.number);
+        let was_new = original.seat(self.host).is_some_and(|slot| slot.is_new);
         let has_changed = original.epoch != group.epoch;
 
-        // A running copy must not begin again each time that the call is repeated.
-        if number(original) != number(group) || (was_new && !self.has_stopped) {
+        // The member has got a new slot since the call began, or was already being copied then. A
+        // repeated call must not restart a running copy, so only wait for the group to settle.
+        if slot_number(original) != slot_number(group) || (was_new && !self.has_stopped) {
             if group.is_settled {
                 answer(&self.reply, ());
                 return Ok(Vec::new());
@@ -263,6 +293,8 @@ impl Check {
             self.reply.enter(Phase::Recorded);
             return Ok(vec![(id, group)]);
         }
+
+        // Nothing has been changed yet, so a failure from here on is reported as having no effect.
         self.reply.enter(Phase::Queued);
         if has_changed {
             return Err(self.refusal(group, "its members have just changed; call again"));
@@ -270,30 +302,36 @@ impl Check {
         if let Some((_, why)) = self.objection.take() {
             return Err(self.refusal(group, &why));
         }
-        // Hosts of commit 639d299d answer no question, and read only the released commands.
+
+        // Wait for a finding only if some running member can give one. Hosts built from commit
+        // 639d299d answer no question, and decode only the released commands.
         let mut running = group
             .hosts()
             .map(NodeId::value)
             .filter(|member| *member != self.host || !self.has_stopped);
         let is_safe = self.is_safe(id, group);
-        if !is_safe && running.any(host.is_recent) {
+        if !is_safe && running.any(context.is_recent) {
             return Ok(vec![(id, group)]);
         }
+
         // No other call can have counted on a stopped member, so its renewal needs no epoch.
-        if let Some(seat) = number(group).filter(|_| is_safe && self.has_stopped) {
+        if let Some(slot) = slot_number(group).filter(|_| is_safe && self.has_stopped) {
             let reply = Slot::<()>::new(None);
             self.reply.enter(Phase::Sent);
             self.barrier = Some(reply.call());
             actions.push(Action::Request(
-                Command::Rejoin(id, seat),
+                Command::Rejoin(id, slot),
                 reply,
                 self.deadline,
             ));
             return Ok(vec![(id, group)]);
         }
-        let command = match number(group) {
-            Some(seat) if catalog.hosts.keys().copied().all(host.is_recent) => {
-                Command::Renew(id, group.epoch, seat)
+
+        // `Renew` is refused if the epoch changes before it is applied, but all hosts must be able
+        // to decode it. The request takes over the reply, so the check ends here.
+        let command = match slot_number(group) {
+            Some(slot) if catalog.hosts.keys().copied().all(context.is_recent) => {
+                Command::Renew(id, group.epoch, slot)
             }
             Some(_) | None => Command::Move {
                 name,
@@ -310,14 +348,14 @@ impl Check {
     fn ask(&self, call: (u64, u64), groups: &[(u32, &Group)], actions: &mut Vec<Action>) {
         let hosts: BTreeSet<NodeId> = groups.iter().flat_map(|(_, group)| group.hosts()).collect();
         for to in hosts {
-            let there = groups
+            let hosted = groups
                 .iter()
                 .filter(|(_, group)| group.seat(to.value()).is_some());
             let question = Question {
                 call,
                 host: self.host,
                 allows_outage: matches!(self.purpose, Purpose::Stop(SmallGroups::AllowOutage)),
-                groups: there.map(|(id, group)| (*id, group.epoch)).collect(),
+                groups: hosted.map(|(id, group)| (*id, group.epoch)).collect(),
             };
             actions.push(Action::Ask(to, question));
         }

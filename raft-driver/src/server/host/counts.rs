@@ -1,15 +1,16 @@
-//! Sums up the states of a host's members as they change, so that its status takes constant time.
+//! Running totals over a host's replicas. They are updated whenever a replica changes, so that the
+//! host's status takes constant time.
 
 use node_io::health::Gauges;
 
 use crate::member::MEMBERS_MAX;
 use crate::server::replica::hosted::{Condition, Hosted};
 
-/// What one member adds to the counts. The default adds nothing.
+/// One replica's contribution to the counts. The default contributes nothing.
 #[derive(Clone, Copy, PartialEq, Default)]
 pub(super) struct Share {
-    /// The catalog's member counts only for the health.
-    is_users: bool,
+    /// False for the catalog's replica, which counts only for the health.
+    is_user_group: bool,
     is_running: bool,
     leads: bool,
     is_asleep: bool,
@@ -18,10 +19,10 @@ pub(super) struct Share {
 }
 
 impl Share {
-    pub(super) fn of(replica: &Hosted, is_users: bool) -> Self {
+    pub(super) fn of(replica: &Hosted, is_user_group: bool) -> Self {
         let raft = replica.raft();
         Share {
-            is_users,
+            is_user_group,
             is_running: true,
             leads: raft.is_some_and(|raft| raft.is_leader()),
             is_asleep: replica.is_asleep(),
@@ -31,7 +32,8 @@ impl Share {
     }
 }
 
-/// The fields are those of [`Status`](super::Status).
+/// The totals. The visible fields are those of [`Status`](super::Status), and count only the
+/// application's groups. The private ones also count the catalog's replica.
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) running: usize,
@@ -40,9 +42,11 @@ pub(super) struct Counts {
     pub(super) with_leader: usize,
     pub(super) ready: usize,
     pub(super) alarmed: usize,
-    /// These three include the catalog's member.
+    /// How many replicas report that their group can commit.
     committing: usize,
+    /// How many replicas report that they may be stopped.
     dispensable: usize,
+    /// At index `n`: how many replicas report that their group tolerates `n` more failures.
     by_tolerance: [usize; MEMBERS_MAX],
 }
 
@@ -52,12 +56,13 @@ impl Counts {
         self.add(new, 1);
     }
 
+    /// `step` is 1 to add the share, and -1 to subtract it.
     fn add(&mut self, share: Share, step: isize) {
         let add = |count: &mut usize, holds: bool| {
             *count = count.saturating_add_signed(step * isize::from(holds));
         };
         let condition = share.condition;
-        if share.is_users {
+        if share.is_user_group {
             add(&mut self.running, share.is_running);
             add(&mut self.leading, share.leads);
             add(&mut self.asleep, share.is_asleep);
@@ -65,18 +70,19 @@ impl Counts {
             add(&mut self.ready, condition.is_ready);
             add(&mut self.alarmed, condition.has_alarm);
         }
+
         let health = condition.health;
         add(&mut self.committing, health.can_commit);
         add(&mut self.dispensable, health.is_ok_to_stop);
-        if let Some(count) = health
-            .failure_tolerance
-            .and_then(|it| self.by_tolerance.get_mut(it))
+        if let Some(tolerance) = health.failure_tolerance
+            && let Some(count) = self.by_tolerance.get_mut(tolerance)
         {
             add(count, true);
         }
     }
 
-    /// The worst answers of a host with this many members, of which some may not run.
+    /// The worst value of each gauge among the host's `members` replicas. A replica that is not
+    /// running counts as unable to commit, and as not safe to stop.
     pub(super) fn health(&self, members: usize) -> Gauges {
         Gauges {
             can_commit: self.committing >= members,

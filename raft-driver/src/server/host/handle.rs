@@ -1,4 +1,7 @@
-//! The calls of a running host.
+//! `Host`: the API of a running host.
+//!
+//! Calls that change the cluster are posted to the host's event loop. Queries read the state that
+//! the loop has last published.
 
 use std::any::{self, TypeId};
 use std::fmt;
@@ -9,7 +12,7 @@ use std::time::Duration;
 
 use super::board::Board;
 use super::catalog::{Command, Duty};
-use super::checks::{Order, Purpose};
+use super::checks::{HostCall, Purpose};
 use super::setup::{Setup, check_name};
 use super::{Builder, Group, Placement, Status};
 use crate::book::is_address;
@@ -32,6 +35,7 @@ use crate::server::{Call, Error, Handle, SmallGroups, StateMachine, Stop};
 #[doc(alias("NodeHost", "MultiRaft", "multi_raft", "shard"))]
 #[derive(Clone)]
 pub struct Host {
+    /// Shared with the handles of the groups. Dropping the last reference shuts the host down.
     running: Arc<Running>,
     pub(super) setup: Arc<Setup>,
     pub(super) board: Arc<Board>,
@@ -107,8 +111,8 @@ impl Host {
         host
     }
 
-    /// Creates a group of the [kind](Builder::kind) whose state is an `S`, unless it exists. It ends
-    /// when the group takes calls. The `name` has 1 to 64 ASCII letters, digits, hyphens and
+    /// Creates a group of the [kind](Builder::kind) whose state is an `S`, unless it exists. It
+    /// ends when the group takes calls. The `name` has 1 to 64 ASCII letters, digits, hyphens and
     /// underscores. Keep many of these calls in flight to create many groups quickly.
     pub fn create<S: StateMachine>(&self, name: &str, placement: Placement) -> Call<()> {
         let Some(kind) = self.kind_of::<S>() else {
@@ -130,20 +134,25 @@ impl Host {
     /// The group is unknown, on other hosts, or of another kind.
     pub fn group<S: StateMachine>(&self, name: &str) -> Result<Handle<S>, GroupError> {
         let groups = lock(&self.board.groups);
-        // A command must not be acknowledged while a host that has lost it could found the group again.
-        let listing = groups.get(name).filter(|it| it.is_formed);
+        // A group takes no calls until it is formed. Before that, a founder that has lost its data
+        // could bootstrap the group again, and acknowledged commands would be lost.
+        let listing = groups.get(name).filter(|listing| listing.is_formed);
         let listing = listing.ok_or(GroupError::Unknown)?;
         if self.kind_of::<S>() != Some(&listing.kind) {
             let kind = listing.kind.clone();
             return Err(GroupError::WrongKind { kind });
         }
-        // The group removes a member before the catalog learns of that.
-        let is_member = |it: &Arc<Shared>| !it.is_closed() || it.stop() != Some(Stop::Gone);
+
+        // The group removes a member before the catalog learns of it, so the listing may still have
+        // a replica that is gone.
+        let is_member =
+            |shared: &Arc<Shared>| !shared.is_closed() || shared.stop() != Some(Stop::Gone);
         let shared = listing.shared.clone().filter(is_member).ok_or_else(|| {
             let mut hosts = listing.hosts.clone();
-            hosts.retain(|it| *it != self.setup.id.value());
+            hosts.retain(|host| *host != self.setup.id.value());
             GroupError::NotHere { hosts }
         })?;
+
         let running = Running::hosted(shared, self.running.clone());
         let settings = self.setup.settings.clone().call_timeout(self.timeout);
         Ok(Handle::new(running, &settings))
@@ -155,24 +164,24 @@ impl Host {
         self.call(check_name("group", name).map(|()| Command::Destroy(name.into())))
     }
 
-    /// Moves a group's member to another host, while the group takes calls. The old member is removed
-    /// once the new one has caught up, and `from` need not be running. While `to` is down the move
-    /// waits, and a move in the other direction undoes it.
+    /// Moves a group's member to another host, while the group takes calls. The old member is
+    /// removed once the new one has caught up, and `from` need not be running. While `to` is down
+    /// the move waits, and a move in the other direction undoes it.
     ///
-    /// If `from` and `to` are the same, that member is deleted and then copied from the others. That
-    /// cures one that is damaged or has diverged. It is refused unless the others are a majority, as
-    /// [`ok_to_stop`](Self::ok_to_stop) finds that. While the member is copied and has not stopped,
-    /// the same call only waits.
+    /// If `from` and `to` are the same, that member is deleted and then copied from the others.
+    /// That repairs a member that is damaged or has diverged. It is refused unless the others form
+    /// a majority, by the same test as [`ok_to_stop`](Self::ok_to_stop). While the member is being
+    /// copied and has not stopped, a repeated call only waits.
     pub fn move_member(&self, name: &str, from: u64, to: u64) -> Call<()> {
-        let (name, down) = (check_name("group", name).map(|()| name.into()), Vec::new());
+        let name = check_name("group", name).map(|()| name.into());
         if from == to {
-            return self.order(name.map(|name| Order::Check(from, Purpose::Renew(name))));
+            return self.submit(name.map(|name| HostCall::Check(from, Purpose::Renew(name))));
         }
         self.call(name.map(|name| Command::Move {
             name,
             from,
             to,
-            down,
+            down: Vec::new(),
         }))
     }
 
@@ -180,36 +189,38 @@ impl Host {
     ///
     /// It is [`Handle::ok_to_stop`] for the catalog and for every group with a member there, so it
     /// wakes those groups. Ask any host that works, with more time for thousands of groups. A group
-    /// whose hosts are all of commit 639d299d cannot answer.
+    /// whose hosts are all built from commit 639d299d cannot answer.
     #[doc(alias("safe_to_stop", "preStop"))]
     pub fn ok_to_stop(&self, id: u64, small_groups: SmallGroups) -> Call<()> {
-        self.order(Ok(Order::Check(id, Purpose::Stop(small_groups))))
+        self.submit(Ok(HostCall::Check(id, Purpose::Stop(small_groups))))
     }
 
-    /// Adds a host, and ends when it has joined. Start it with [`Builder::join`], before or after this
-    /// call. It gets new groups, and existing ones by a [`rebalance`](Self::rebalance). For a known
-    /// host the call changes the address, and ends a drain.
+    /// Adds a host, and ends when it has joined. Start it with [`Builder::join`], before or after
+    /// this call. It gets new groups, and existing ones by a [`rebalance`](Self::rebalance). For a
+    /// known host the call changes the address, and ends a drain.
     pub fn add_host(&self, id: u64, address: &str) -> Call<()> {
-        self.call(match is_address(address) {
-            true => Ok(Command::AddHost(id, address.into())),
-            false => Err(format!("the address {address:?} is not host:port")),
-        })
+        let command = if is_address(address) {
+            Ok(Command::AddHost(id, address.into()))
+        } else {
+            Err(format!("the address {address:?} is not host:port"))
+        };
+        self.call(command)
     }
 
-    /// Moves all members from a host to those with the fewest, and gives it no new ones. It is refused
-    /// if some group would find no host. It works for a host that is down.
+    /// Moves all members from a host to those with the fewest, and gives it no new ones. It is
+    /// refused if some group would find no host. It works for a host that is down.
     pub fn drain(&self, id: u64) -> Call<()> {
-        self.relieve(id, Duty::Drained)
+        self.drain_as(id, Duty::Drained)
     }
 
     /// [Drains](Self::drain) a host, and then forgets it. To replace a host, add the new one first.
     #[doc(alias = "replace")]
     pub fn remove_host(&self, id: u64) -> Call<()> {
-        self.relieve(id, Duty::Removed)
+        self.drain_as(id, Duty::Removed)
     }
 
-    /// Moves members and leaderships, at most one of each in a group, so that all hosts have about as
-    /// many. It counts groups, and does not weigh them.
+    /// Moves members and leaderships, at most one of each in a group, so that all hosts have about
+    /// as many. It counts groups, and does not weigh them.
     pub fn rebalance(&self) -> Call<()> {
         self.call(Ok(Command::Rebalance))
     }
@@ -234,9 +245,9 @@ impl Host {
         groups.collect()
     }
 
-    /// Stops the host gracefully: each replica [shuts down](Handle::shutdown) and hands its leadership
-    /// over. The call ends when the port and the directory are free and all states are dropped.
-    /// It gives up on a job that hangs, as that of a single node does.
+    /// Stops the host gracefully: each replica [shuts down](Handle::shutdown) and transfers its
+    /// leadership. The call ends when the port and the directory are free and all states are
+    /// dropped. It gives up on a job that hangs, as the shutdown of a standalone node does.
     pub fn shutdown(&self) -> Call<()> {
         self.board.life.shutdown(self.timeout)
     }
@@ -247,20 +258,23 @@ impl Host {
         self.board.life.stopped(self.timeout)
     }
 
-    fn relieve(&self, host: u64, duty: Duty) -> Call<()> {
+    /// Drains a host. `duty` says whether it is then kept or forgotten.
+    fn drain_as(&self, host: u64, duty: Duty) -> Call<()> {
         let down = Vec::new();
         self.call(Ok(Command::Drain { host, duty, down }))
     }
 
+    /// The name of the kind whose state is an `S`.
     fn kind_of<S: StateMachine>(&self) -> Option<&str> {
         let kind = self
             .setup
             .kinds
             .iter()
-            .find(|it| it.state == TypeId::of::<S>());
-        kind.map(|it| it.name.as_str())
+            .find(|kind| kind.state == TypeId::of::<S>());
+        kind.map(|kind| kind.name.as_str())
     }
 
+    /// Checks the arguments, and builds the command that creates a group.
     pub(super) fn creation(
         &self,
         name: &str,
@@ -278,23 +292,27 @@ impl Host {
         })
     }
 
+    /// Proposes a command to the catalog. The event loop fills in its list of hosts that are
+    /// `down`.
     fn call(&self, command: Result<Command, String>) -> Call<()> {
-        self.order(command.map(Order::Change))
+        self.submit(command.map(HostCall::Change))
     }
 
-    fn order(&self, order: Result<Order, String>) -> Call<()> {
+    /// Reserves room in the host's queue, and posts a call.
+    fn submit(&self, host_call: Result<HostCall, String>) -> Call<()> {
         let Some(charge) = self.board.life.charge(0) else {
             return failed(Error::Busy);
         };
         let slot = Slot::new(Some(charge));
         let call = slot.call();
-        self.post(order, slot);
+        self.post(host_call, slot);
         call
     }
 
-    pub(super) fn post(&self, order: Result<Order, String>, reply: Reply) {
-        match order {
-            Ok(order) => self.board.post_call(order, reply, self.timeout),
+    /// Posts a call to the event loop, or fails it if its arguments were invalid.
+    pub(super) fn post(&self, host_call: Result<HostCall, String>, reply: Reply) {
+        match host_call {
+            Ok(host_call) => self.board.post_call(host_call, reply, self.timeout),
             Err(why) => reply.fail(Error::Invalid(why)),
         }
     }

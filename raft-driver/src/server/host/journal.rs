@@ -1,13 +1,14 @@
-//! The job that writes a host's journal: the records of all replicas in one batch, with one sync.
+//! Writes a host's journal: the records of all replicas in one batch, with one sync.
 //!
-//! Each replica has a [stream](crate::server::storage::stream), and drops the front of it when it
-//! has a snapshot. The journal can drop only its own front, which the oldest record of any stream
-//! pins. So when more than half of the journal is garbage, each write also copies the oldest records
-//! that are still needed to the end. That needs no replica, so it works for one that is idle, stuck
-//! or stopped. The journal stays within about twice the needed bytes, plus [`Journal::slack_bytes`].
+//! Each replica has a [stream](crate::server::storage::stream) of records, and drops the front of
+//! it when it has a snapshot. The journal can drop only its own front, which is *pinned* by the
+//! oldest record that any stream still needs. So when more than half of the journal is garbage,
+//! each write also copies the oldest needed records to the end. Copying does not involve the
+//! replica, so it works for one that is idle, stuck or stopped. The journal stays within about
+//! twice the needed bytes, plus [`Journal::slack_bytes`].
 //!
-//! A drop in a stream is not stored by itself. A start may thus find records that were dropped, and
-//! takes the longest end of a stream that has no gap.
+//! Dropping the front of a stream writes nothing. After a restart the journal may thus still have
+//! dropped records, so the host takes the longest suffix of each stream that has no gap.
 
 mod scan;
 
@@ -23,27 +24,32 @@ use crate::server::storage::Storage;
 use crate::server::storage::log::Log;
 use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Place, Stream, Table, split};
 
-/// A write examines at least this much of the oldest batches, and twice its own size.
+/// A write that copies records examines at least this much of the oldest batches, and at least
+/// twice its own size.
 const CLEANED_BYTES_MIN: u64 = 256 << 10;
-/// A batch takes no more records once it is this long. It has a limit, and is always read whole.
+/// A batch takes no more records once it is this long, because its size is limited and it is always
+/// read whole.
 const FULL_BATCH_BYTES: usize = 8 << 20;
 
 /// A batch that has records which are still needed.
 struct Pin {
+    /// How many of its records are needed.
     records: u32,
-    /// About how many bytes were written before it, and how many it takes.
+    /// Approximately how many bytes were written before the batch.
     offset: u64,
+    /// Approximately how many bytes the batch takes.
     bytes: u64,
 }
 
-/// One write.
+/// The input of one write of the journal.
 #[derive(Default)]
 pub(crate) struct Commit {
-    /// The journal jobs of replicas, each with its stream.
+    /// The journal jobs of replicas, each with its stream id, which is the replica's slot number.
     pub(super) logs: Vec<(u32, Box<Log>)>,
-    /// The host's own records: the stream, the contents, and whether they replace all before.
+    /// The host's own records: the stream id, the contents, and whether the record replaces all
+    /// earlier ones of its stream.
     pub(super) records: Vec<(u32, Vec<u8>, bool)>,
-    /// Streams that are never used again.
+    /// The streams to delete. Their ids are never used again.
     pub(super) closed: Vec<u32>,
 }
 
@@ -53,13 +59,15 @@ impl Commit {
     }
 }
 
-/// What the journal holds, and what has been written since the start.
+/// The size of the journal, and totals of its writes since the host started.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Usage {
     pub(super) bytes: u64,
+    /// The bytes of the records that some stream still needs.
     pub(super) needed_bytes: u64,
     pub(super) writes: u64,
     pub(super) written_bytes: u64,
+    /// The bytes of old records that were copied to the end.
     pub(super) copied_bytes: u64,
 }
 
@@ -68,30 +76,37 @@ struct Pushed {
     stream: u32,
     number: u64,
     bytes: u64,
+    /// The record replaces all earlier ones of its stream.
     replaces: bool,
 }
 
+/// The shared journal. The event loop moves it into a task for each write, and gets it back after.
 pub(crate) struct Journal {
     journal: node_io::Journal<Storage>,
+    /// The clone of `journal` through which streams read their records.
     reader: Arc<Mutex<node_io::Journal<Storage>>>,
     streams: BTreeMap<u32, Stream>,
     pins: BTreeMap<Position, Pin>,
-    /// The offsets at which the journal begins and ends.
-    span: (u64, u64),
-    /// Garbage up to this size is left alone. It is also the step in which the journal is dropped.
+    /// Where the journal begins and ends, on the scale of `Pin::offset`.
+    start_offset: u64,
+    end_offset: u64,
+    /// Garbage up to this size is left alone. The front is dropped in steps of at least this size.
     slack_bytes: u64,
+    /// The batch that is being built. `pushed` describes its records.
     batch: Batch,
     pushed: Vec<Pushed>,
+    /// The input of the next `run`. Afterwards it holds the replicas' finished jobs.
     pub(super) commit: Commit,
     pub(super) usage: Usage,
 }
 
+/// Approximately the size on disk of a batch whose records have `records_bytes`.
 const fn stored_bytes(records_bytes: u64) -> u64 {
     (records_bytes + 64).next_multiple_of(BLOCK_BYTES)
 }
 
 impl Journal {
-    /// A stream, which is created if it is new.
+    /// The stream with this id, which is created if it does not exist.
     pub(super) fn stream(&mut self, id: u32) -> Stream {
         let new = || Stream::new(id, Table::default(), &self.reader);
         self.streams.entry(id).or_insert_with(new).clone()
@@ -101,26 +116,29 @@ impl Journal {
         self.streams.keys().copied()
     }
 
+    /// The offset of the oldest pinned batch, or the end of the journal if there is none.
     fn oldest_offset(&self) -> u64 {
         let oldest = self.pins.first_key_value();
-        oldest.map_or(self.span.1, |(_, pin)| pin.offset)
+        oldest.map_or(self.end_offset, |(_, pin)| pin.offset)
     }
 
     fn is_mostly_garbage(&self) -> bool {
-        self.span.1 - self.oldest_offset() > 2 * self.usage.needed_bytes + self.slack_bytes
+        self.end_offset - self.oldest_offset() > 2 * self.usage.needed_bytes + self.slack_bytes
     }
 
-    /// Whether a run without records would shrink the journal.
-    pub(super) fn has_chores(&self) -> bool {
+    /// Whether a `run` without new records would shrink the journal.
+    pub(super) fn can_shrink(&self) -> bool {
         self.is_mostly_garbage() || self.droppable().is_some()
     }
 
-    /// Where the journal may begin, if that is worth the sync of its manifest.
+    /// The position and the offset of the oldest pinned batch, if dropping all before it frees
+    /// enough to be worth a sync of the journal's manifest.
     fn droppable(&self) -> Option<(Position, u64)> {
         let (position, pin) = self.pins.first_key_value()?;
-        (pin.offset - self.span.0 >= self.slack_bytes).then_some((*position, pin.offset))
+        (pin.offset - self.start_offset >= self.slack_bytes).then_some((*position, pin.offset))
     }
 
+    /// Writes `self.commit`, and blocks until it is durable.
     pub(super) fn run(&mut self) -> Result<(), Error> {
         let mut commit = mem::take(&mut self.commit);
         let written = self.write(&mut commit);
@@ -139,7 +157,7 @@ impl Journal {
             if self.batch.len() >= FULL_BATCH_BYTES {
                 was_full |= self.append()?;
             }
-            self.take(*id, log);
+            self.push_job(*id, log);
         }
         for (id, contents, replaces) in commit.records.drain(..) {
             self.push(id, &contents, replaces);
@@ -148,16 +166,22 @@ impl Journal {
             self.drop_before(id, u64::MAX);
             self.streams.remove(&id);
         }
+
         was_full |= self.append()?;
-        (commit.logs.iter_mut()).for_each(|(_, log)| log.was_full = was_full);
+        for (_, log) in &mut commit.logs {
+            log.was_full = was_full;
+        }
         Ok(())
     }
 
-    /// Shrinks the journal, and writes the batch. Says whether that has needed the reserve.
+    /// Shrinks the journal, and writes the batch. Returns whether the disk was full, so that the
+    /// write needed the journal's reserve.
     fn append(&mut self) -> Result<bool, Error> {
+        // A batch loses its pin only once the copies of its records are durable, so this drops
+        // nothing that a restart would need.
         if let Some((position, offset)) = self.droppable() {
             self.journal.drop_before(position)?;
-            self.span.0 = offset;
+            self.start_offset = offset;
         }
         if self.is_mostly_garbage() {
             self.copy_oldest()?;
@@ -165,6 +189,7 @@ impl Journal {
         if self.pushed.is_empty() {
             return Ok(false);
         }
+
         let bytes = stored_bytes(self.batch.len() as u64);
         let mut written = self.journal.append(&mut self.batch);
         let was_full = written.as_ref().is_err_and(Error::is_full);
@@ -176,8 +201,9 @@ impl Journal {
         Ok(was_full)
     }
 
-    /// Does for a replica's job what it would do with a journal of its own.
-    fn take(&mut self, id: u32, log: &mut Log) {
+    /// Adds the record of a replica's job to the batch, and does the job's chores, as `Log::run`
+    /// does for a standalone node.
+    fn push_job(&mut self, id: u32, log: &mut Log) {
         let chores = mem::take(&mut log.chores);
         if let Some(Place::Number(number)) = chores.drop_before {
             self.drop_before(id, number);
@@ -185,6 +211,7 @@ impl Journal {
         if chores.release_space {
             self.journal.release_space();
         }
+
         if let (Some(append), Some(record)) = (&mut log.append, log.batch.records().next()) {
             let number = self.push(id, record.bytes, append.summary.replaces().is_some());
             append.position = Some(Place::Number(number));
@@ -196,10 +223,13 @@ impl Journal {
     /// Adds a new record to the batch, and returns its number.
     fn push(&mut self, id: u32, contents: &[u8], replaces: bool) -> u64 {
         let numbers = self.stream(id).numbers();
-        // Only the host's own stream has several records in a batch, and those come last.
-        let before = self.pushed.last().filter(|it| it.stream == id);
-        let number = before.map_or(numbers.end, |it| it.number + 1);
+        // A stream learns of a record only once it is written, so a further record in the same
+        // batch counts on from the previous one. Only the host's own stream has several records in
+        // a batch, and those come last.
+        let previous = self.pushed.last().filter(|pushed| pushed.stream == id);
+        let number = previous.map_or(numbers.end, |pushed| pushed.number + 1);
         let first = if replaces { number } else { numbers.start };
+
         let parts = [&number.to_le_bytes(), &first.to_le_bytes(), contents];
         self.batch.push(id, &parts);
         self.pushed.push(Pushed {
@@ -220,9 +250,10 @@ impl Journal {
                 let (Some(stream), Some((number, ..))) = (stream, split(record.bytes)) else {
                     continue;
                 };
+                // The record is garbage if its stream has dropped it, or has a later copy of it.
                 let location = stream.table().location(number).copied();
-                if let Some(Location { bytes, .. }) = location.filter(|it| it.position == *position)
-                {
+                let needed = location.filter(|location| location.position == *position);
+                if let Some(Location { bytes, .. }) = needed {
                     self.batch.push(record.stream, &[record.bytes]);
                     self.usage.copied_bytes += bytes;
                     self.pushed.push(Pushed {
@@ -241,46 +272,57 @@ impl Journal {
         Ok(())
     }
 
-    /// Points the streams at a batch, once that is durable.
+    /// Updates the streams and the pins, once the batch is durable at `position`.
     fn note_written(&mut self, position: Position, bytes: u64) {
-        let (offset, records) = (self.span.1, 1);
+        // The batch holds one extra pin until the end of this function. In the loop a record may
+        // replace an earlier one of the same batch, which must not unpin it.
         let pin = Pin {
-            records,
-            offset,
+            records: 1,
+            offset: self.end_offset,
             bytes,
         };
-        // It is pinned once more during the loop, in which a record may replace an earlier one.
         self.pins.insert(position, pin);
-        self.span.1 += bytes;
+        self.end_offset += bytes;
         self.usage.writes += 1;
         self.usage.written_bytes += bytes;
-        let mut all = mem::take(&mut self.pushed);
-        for pushed in all.drain(..) {
+
+        let mut records = mem::take(&mut self.pushed);
+        for pushed in records.drain(..) {
             let Some(stream) = self.streams.get(&pushed.stream) else {
                 continue;
             };
-            let (mut table, bytes) = (stream.table(), pushed.bytes);
+            let mut table = stream.table();
+            let bytes = pushed.bytes;
             let location = Location { position, bytes };
-            let old = (table.location(pushed.number)).map(|old| mem::replace(old, location));
+            // A copied record moves to its new location. A new record is appended to the stream.
+            let old = table
+                .location(pushed.number)
+                .map(|old| mem::replace(old, location));
             if old.is_none() {
                 if pushed.number != table.end() {
-                    // It is a copy, and a record before it in the batch has replaced it.
+                    // This is a copy of a record that an earlier one in the batch has replaced.
                     continue;
                 }
                 table.locations.push_back(location);
             }
             drop(table);
+
             self.usage.needed_bytes += bytes;
-            (self.pins.entry(position)).and_modify(|pin| pin.records += 1);
-            old.into_iter().for_each(|old| self.release(old));
+            self.pins.entry(position).and_modify(|pin| pin.records += 1);
+            if let Some(old) = old {
+                self.release(old);
+            }
             if pushed.replaces {
                 self.drop_before(pushed.stream, pushed.number);
             }
         }
-        self.pushed = all;
+
+        // Keep the allocation, and release the extra pin.
+        self.pushed = records;
         self.release(Location { position, bytes: 0 });
     }
 
+    /// Drops the records of stream `id` whose numbers are below `number`.
     fn drop_before(&mut self, id: u32, number: u64) {
         let Some(stream) = self.streams.get(&id).cloned() else {
             return;
@@ -297,6 +339,7 @@ impl Journal {
         table.locations.shrink_to(2 * len);
     }
 
+    /// Marks a record as garbage, and unpins its batch if no other record in it is needed.
     fn release(&mut self, location: Location) {
         self.usage.needed_bytes -= location.bytes;
         if let Some(pin) = self.pins.get_mut(&location.position) {
@@ -319,12 +362,14 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_was_read_again_for_each_of_its_records() {
+    fn a_batch_is_read_once_for_its_later_records() {
         let directory = SimulatedDirectory::new();
         let mut journal = open(&directory, 1 << 20);
-        journal.commit.records = (0..9).map(|it| (1, vec![it], false)).collect();
+        journal.commit.records = (0..9).map(|byte| (1, vec![byte], false)).collect();
         journal.run().unwrap();
         assert_eq!(journal.stream(1).read(3).unwrap(), [3]);
+
+        // Once the disk has failed, only the cached records can be read.
         directory.inject(0, Fault::PowerCut);
         assert!(journal.close().is_err());
         assert!(journal.stream(1).read(2).is_err());
@@ -332,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_kept_a_journal_of_any_length_in_memory() {
+    fn a_start_caches_a_bounded_part_of_the_journal() {
         let directory = SimulatedDirectory::new();
         let mut journal = open(&directory, 1000);
         for byte in 0..20 {
@@ -341,6 +386,6 @@ mod tests {
         }
         let stream = open(&directory, 1000).stream(1);
         assert!((1..=3).contains(&stream.table().cached.len()));
-        (0..20).for_each(|it| assert_eq!(stream.read(it.into()).unwrap(), [it; 1000]));
+        (0..20).for_each(|byte| assert_eq!(stream.read(byte.into()).unwrap(), [byte; 1000]));
     }
 }

@@ -1,12 +1,13 @@
-//! Carries the frames of all groups, and the hosts' own messages, over one link to each host.
+//! Multiplexes the frames of all groups, and the hosts' own messages, over one link to each host. A
+//! packet has one of two forms, with sizes in bytes:
 //!
 //! ```text
 //! 32 | cluster 8 | group 4 | a replica's frame
 //! 33 | cluster 8, or zero  | a message, by postcard
 //! ```
 //!
-//! A short frame overtakes the long ones of other groups, but not those of its own. And a link is
-//! busy only for the groups that have filled it. So a transfer delays only its own group.
+//! A short frame overtakes the long frames of other groups, but not those of its own. A link counts
+//! as busy only for the groups that have filled it. So a long transfer delays only its own group.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -24,39 +25,46 @@ use crate::server::prelude::*;
 
 const FRAME: u8 = 32;
 const MESSAGE: u8 = 33;
-/// A bit of the byte after a heartbeat.
+/// A flag in the byte that follows a heartbeat. See `Heartbeat::reads_plans`.
 const READS_PLANS: u8 = 1;
-/// What precedes a replica's frame.
+/// The length of the header before a replica's frame.
 pub(super) const HEADER_BYTES: usize = 13;
+/// Frames and messages up to this length may overtake a link's queue.
 const SHORT_BYTES_MAX: usize = 4 << 10;
-/// With this backlog a link is busy for each group that has more than [`SHARE_BYTES`] of it.
+/// A link with this backlog is busy for each group that has more than [`SHARE_BYTES`] in it.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
 const SHARE_BYTES: usize = 64 << 10;
 
-/// The order of the variants is stored. A message may grow at its end.
+/// A message between hosts. The order of the variants is part of the wire format. A later release
+/// may append bytes to a message, which earlier ones ignore.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Message {
     Heartbeat(Heartbeat),
-    /// Asks for the catalog after a version.
+    /// Asks for the changes of the catalog after this version.
     Pull(u64),
+    /// The answer to a `Pull`.
     Update(Update),
-    /// For a member of the catalog's group: the sender's start, a number, and a command.
+    /// Asks a member of the catalog's group to propose a command. It has the sender's start id and
+    /// the request's number.
     Request(u64, u64, Command),
+    /// The result of a `Request`, with the same start id and number.
     Answer(u64, u64, Answer),
-    /// How much the sender needs the clocks [to be slowed](super::pace).
+    /// The factor by which the sender needs the clocks [to be slowed](super::pace).
     Slowdown(u8),
-    /// Commit 639d299d drops these two.
+    /// Hosts built from commit 639d299d drop this message and the next.
     Question(Question),
+    /// The answer to the `Question` with this `call`.
     Findings((u64, u64), Findings),
 }
 
 pub(super) enum Packet<'a> {
+    /// A frame for the group with this id.
     Frame(u32, &'a [u8]),
     Message(Message),
 }
 
 impl<'a> Packet<'a> {
-    /// With the sender's cluster, if it has one.
+    /// Decodes a packet, and the id of the sender's cluster if it has one.
     pub(super) fn read(bytes: &'a [u8]) -> Option<(Option<u64>, Self)> {
         let (&[kind, cluster @ ..], rest) = bytes.split_first_chunk::<9>()?;
         let packet = match kind {
@@ -67,49 +75,55 @@ impl<'a> Packet<'a> {
             MESSAGE => {
                 let (mut message, rest) = postcard::take_from_bytes(rest).ok()?;
                 if let Message::Heartbeat(heartbeat) = &mut message {
-                    heartbeat.reads_plans = rest.first().is_some_and(|it| it & READS_PLANS != 0);
+                    heartbeat.reads_plans =
+                        rest.first().is_some_and(|flags| flags & READS_PLANS != 0);
                 }
                 Packet::Message(message)
             }
             _ => return None,
         };
-        Some((
-            Some(u64::from_le_bytes(cluster)).filter(|it| *it != 0),
-            packet,
-        ))
+        let cluster = Some(u64::from_le_bytes(cluster)).filter(|id| *id != 0);
+        Some((cluster, packet))
     }
 }
 
-/// What one group has in the queue of a link: where that ends, and at most how much it is.
+/// The frames that one group has in the queue of one link.
 pub(super) struct Flight {
     to: NodeId,
+    /// The value of `Links::queued` after the group's last frame.
     end: u64,
+    /// An upper bound of the group's bytes in the queue.
     bytes: usize,
 }
 
+/// The state of the links that all groups share.
 #[derive(Default)]
 pub(super) struct Links {
+    /// The cluster id that outgoing packets carry.
     pub(super) cluster: Option<u64>,
-    /// For each link, the bytes so far that could not overtake.
+    /// For each link: the total bytes ever added to its queue, without the packets that overtook
+    /// it.
     queued: BTreeMap<NodeId, u64>,
-    /// The links that carry a long transfer, and when each was last seen to.
+    /// The links that carry a long transfer, and when each last made progress.
     pub(super) slow: BTreeMap<NodeId, Instant>,
+    /// The packet that is being built.
     buffer: Vec<u8>,
 }
 
 impl Links {
+    /// Starts a new packet in the buffer.
     fn begin(&mut self, kind: u8) {
         self.buffer.clear();
         self.buffer.shrink_to(BACKLOG_BYTES_MAX);
         self.buffer.push(kind);
-        (self.buffer).extend(self.cluster.unwrap_or(0).to_le_bytes());
+        self.buffer.extend(self.cluster.unwrap_or(0).to_le_bytes());
     }
 
-    /// Sends the buffer behind the link's queue, and returns where that now ends.
+    /// Adds the buffer to the link's queue, and returns the queue's new end.
     fn enqueue(&mut self, link: &mut dyn Link, to: NodeId) -> u64 {
         link.send(to, &self.buffer);
         let end = self.queued.entry(to).or_default();
-        // The transport adds a length.
+        // The transport adds a length prefix of four bytes.
         *end += self.buffer.len() as u64 + 4;
         *end
     }
@@ -122,9 +136,11 @@ impl Links {
         if matches!(message, Message::Heartbeat(heartbeat) if heartbeat.reads_plans) {
             self.buffer.push(READS_PLANS);
         }
-        match self.buffer.len() <= SHORT_BYTES_MAX {
-            true => link.send_urgent(to, &self.buffer),
-            false => drop(self.enqueue(link, to)),
+
+        if self.buffer.len() <= SHORT_BYTES_MAX {
+            link.send_urgent(to, &self.buffer);
+        } else {
+            self.enqueue(link, to);
         }
     }
 }
@@ -135,11 +151,13 @@ pub(super) struct GroupLink<'a> {
     pub(super) links: &'a mut Links,
     pub(super) group: u32,
     pub(super) flights: &'a mut Vec<Flight>,
-    /// The replica was told to wait, and no event tells it when there is room again.
+    /// `is_busy` has told the replica to wait. No event says when there is room again, so the host
+    /// has to set a timer.
     pub(super) was_busy: Cell<bool>,
 }
 
 impl GroupLink<'_> {
+    /// Builds the packet for a frame of this group.
     fn wrap(&mut self, frame: &[u8]) {
         self.links.begin(FRAME);
         self.links.buffer.extend(self.group.to_le_bytes());
@@ -150,11 +168,14 @@ impl GroupLink<'_> {
 impl Link for GroupLink<'_> {
     fn send(&mut self, to: NodeId, frame: &[u8]) {
         let before = self.backlog(to);
+        // Overtake only if the group has nothing queued, so that its frames stay in order.
         if before == 0 && frame.len() <= SHORT_BYTES_MAX {
             return self.send_urgent(to, frame);
         }
+
         self.wrap(frame);
-        let (end, bytes) = (self.links.enqueue(self.link, to), before + frame.len());
+        let end = self.links.enqueue(self.link, to);
+        let bytes = before + frame.len();
         self.flights.retain(|flight| flight.to != to);
         self.flights.push(Flight { to, end, bytes });
     }
@@ -165,6 +186,7 @@ impl Link for GroupLink<'_> {
     }
 
     fn is_busy(&self, to: NodeId) -> bool {
+        // A group with nothing in the queue may always send, however full others have made it.
         let own = self.backlog(to);
         let is_busy = (own > 0 && self.link.is_busy(to))
             || (own > SHARE_BYTES && self.link.backlog(to) >= BACKLOG_BYTES_MAX);
@@ -177,13 +199,18 @@ impl Link for GroupLink<'_> {
         self.links.slow.contains_key(&to) && self.backlog(to) > 0
     }
 
+    /// An upper bound of this group's bytes that are still in the link's queue.
     fn backlog(&self, to: NodeId) -> usize {
         let Some(flight) = self.flights.iter().find(|flight| flight.to == to) else {
             return 0;
         };
+        // The queue drains in order, so the bytes behind the group's last frame are not its own.
         let behind = self.links.queued.get(&to).map_or(0, |end| end - flight.end);
         let behind = usize::try_from(behind).unwrap_or(usize::MAX);
-        (self.link.backlog(to).saturating_sub(behind)).min(flight.bytes)
+        self.link
+            .backlog(to)
+            .saturating_sub(behind)
+            .min(flight.bytes)
     }
 }
 

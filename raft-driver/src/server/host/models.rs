@@ -1,4 +1,5 @@
-//! Loom models of a host's mailbox and pools. Tasks and commands are stand-ins.
+//! Loom models of a host's mailbox and thread pools. They compile the real `board` and `pool`
+//! modules against stand-ins for tasks and calls.
 
 #[path = "board.rs"]
 mod board;
@@ -6,7 +7,7 @@ mod board;
 mod pool;
 
 mod checks {
-    pub(super) type Order = ();
+    pub(super) type HostCall = ();
 }
 
 mod task {
@@ -48,7 +49,7 @@ use board::{Board, Mail};
 use pool::Pool;
 use task::Task;
 
-/// A board, and what wakes its loop.
+/// A board, and the signal that wakes its loop.
 fn board() -> (Arc<Board>, Arc<Signal>) {
     let board = Board::new(Shared::new(NodeId::new(1), 1 << 20));
     let signal = Arc::new(Signal::default());
@@ -57,7 +58,7 @@ fn board() -> (Arc<Board>, Arc<Signal>) {
     (board, signal)
 }
 
-/// Runs the loop until that many tasks are done and replicas are woken.
+/// Runs the loop until it has collected `count` finished tasks and woken replicas in total.
 fn collect(board: &Board, signal: &Signal, mut count: usize) {
     while count > 0 {
         if board.fall_asleep() {
@@ -73,12 +74,14 @@ fn collect(board: &Board, signal: &Signal, mut count: usize) {
 fn a_host_never_sleeps_through_the_mail_of_a_replica() {
     model(|| {
         let (board, signal) = board();
-        let callers = [1, 2].map(|seat| {
-            let wake = board.waker_for(Some(seat));
+        let callers = [1, 2].map(|slot| {
+            let wake = board.waker_for(Some(slot));
             spawn(move || wake())
         });
         collect(&board, &signal, 2);
-        callers.into_iter().for_each(|it| it.join().unwrap());
+        for caller in callers {
+            caller.join().unwrap();
+        }
     });
 }
 
@@ -106,14 +109,17 @@ fn a_task_that_hangs_keeps_no_idle_thread_from_the_next_one() {
     // A third preemption takes half a minute.
     builder.preemption_bound = Some(2);
     builder.check(|| {
-        let ((board, signal), latch) = (board(), Arc::new(Signal::default()));
+        let (board, signal) = board();
+        let latch = Arc::new(Signal::default());
         let mut pool = Pool::new("model", (2, 2), &board);
+        // The first task blocks until the second has run, so they need a thread each.
         let tasks = || [Task::Waits, Task::Sets].map(|task| task(Arc::clone(&latch)));
         for task in tasks() {
             pool.new.push(task);
             pool.serve(Instant::ZERO).unwrap();
         }
         collect(&board, &signal, 2);
+
         pool.new.extend(tasks());
         pool.serve(Instant::ZERO).unwrap();
         collect(&board, &signal, 2);

@@ -1,13 +1,17 @@
-//! A host of many groups, as a sans-IO machine.
+//! The logic of a host of many groups, as a sans-IO state machine.
 //!
-//! Its runtime passes it packets, calls [`serve`](Node::serve), runs its [tasks](Task) and posts them
-//! back to its [board](Board), and waits until [`poll_timeout`](Node::poll_timeout). After an error
-//! the runtime [halts](Node::halt) it.
+//! The runtime passes it packets, calls [`serve`](Node::serve), runs its [tasks](Task) and posts
+//! them back to its [board](Board), and waits until [`poll_timeout`](Node::poll_timeout). After an
+//! error the runtime [halts](Node::halt) it.
+//!
+//! A replica is identified by the number of its slot in the [catalog](super::catalog), and does its
+//! work in *turns*, one replica at a time.
 
 mod cluster;
 mod fetches;
 mod health;
 mod replicas;
+mod shutdown;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -23,7 +27,7 @@ use raft_core::GroupId;
 
 use super::board::{Board, Mail};
 use super::catalog::CATALOG;
-use super::checks::{Checks, Order};
+use super::checks::{Checks, HostCall};
 use super::files::Files;
 use super::journal::{Commit, Journal, Usage};
 use super::links::{HEADER_BYTES, Packet};
@@ -45,14 +49,15 @@ use crate::server::shared::{self, Shared};
 use crate::server::storage::Storage;
 use fetches::{Fetches, fetched_for};
 
-/// After this many replicas, or a quarter of a heartbeat interval, a turn ends, so that their records
-/// are written and frames are read.
+/// `serve` returns after this many turns, or after a quarter of a heartbeat interval, so that the
+/// replicas' records get written and incoming frames get read.
 const TURNS_MAX: usize = 256;
 
 pub(crate) struct Node {
     setup: Arc<Setup>,
     board: Arc<Board>,
-    /// By the clock of the groups, which [may be slowed](super::pace). The runtime uses real time.
+    /// The time on the clock of the groups, which [may be slowed](super::pace). The runtime uses
+    /// real time.
     now: Instant,
     /// Gives each replica its seed.
     random: clocks::Jitter,
@@ -60,57 +65,73 @@ pub(crate) struct Node {
     files: Files,
     /// The memory of all calls that exceed their groups' own queues.
     queued_bytes: Arc<AtomicUsize>,
-    /// `None` while it is written.
+    /// `None` while a task is writing it.
     journal: Option<Box<Journal>>,
+    /// The journal's usage after its last write.
     usage: Usage,
+    /// Collects the input of the journal's next write.
     commit: Commit,
+    /// The tasks that the runtime has yet to take.
     tasks: VecDeque<Task>,
     fetches: BTreeMap<NodeId, Fetches>,
+    /// This host's copy of the catalog.
     view: View,
+    /// The updates that the catalog's replica on this host has applied.
     feed: Feed,
     peers: Peers,
     requests: Requests,
     checks: Checks,
     probes: Probes,
     summary: health::Summary,
-    /// The progress of groups that this host leads, until it is reported.
+    /// By group id: the epoch and the progress of groups that this host leads, until they are
+    /// reported to the catalog.
     progress: BTreeMap<u32, (u64, Progress)>,
-    /// The groups and seats of replicas that have stopped because they were removed.
+    /// The group ids and slot numbers of replicas that have stopped because their groups removed
+    /// them.
     removed: Vec<(u32, u32)>,
-    /// The replicas are those of the catalog. They are not while it lists another directory.
+    /// Whether the replicas follow the catalog. They do not while it lists another directory for
+    /// this host.
     is_in_step: bool,
-    /// The host's own request in flight.
+    /// The reply of the request that the host itself has in flight. See `own_command`.
     own_request: Option<Reply>,
-    /// The replicas to wake, each perhaps with a host whose process has ended.
+    /// The slot numbers of the replicas to wake, each perhaps with a host whose process has ended.
     waking: VecDeque<(u32, Option<NodeId>)>,
     timers: Timers,
-    /// The hosts and their addresses have changed.
+    /// The hosts or their addresses may have changed since the last `poll_hosts`.
     has_new_hosts: bool,
     /// The real time at which a graceful shutdown ends at the latest.
     closing: Option<Instant>,
     /// The cluster whose backups were restored, until the runtime has taken it.
     pub(super) predecessor: Option<Predecessor>,
+    /// The mail that `collect` has taken, until `serve` handles it.
     mail: Mail,
+    /// A reused buffer for the mail of the replica whose turn it is.
     replica_mail: Vec<shared::Mail>,
 }
 
+/// Times on the clock of the groups.
 #[derive(Default)]
 struct Timers {
+    /// When the next heartbeats are sent, and the other periodic work is done.
     heartbeat: Instant,
+    /// When the next batch of replicas may be woken.
     waking: Instant,
-    /// No other request for the catalog is sent before this.
+    /// No further `Message::Pull` is sent before this.
     pull: Instant,
+    /// `shed_logs` does nothing before this.
     shedding: Instant,
     /// When the last write of the journal began.
     journal: Instant,
+    /// When to retry the fetches that a link's backlog holds back.
     fetches: Option<Instant>,
 }
 
 impl Node {
-    /// Reads the directory, and gives out the tasks that open the replicas. `seed` differs at every
-    /// start. The host's clock begins at zero.
+    /// Reads the directory, and queues the tasks that open the replicas. `seed` must differ at
+    /// every start. The host's clock begins at zero.
     pub(crate) fn open(setup: Arc<Setup>, storage: Storage, seed: u64) -> io::Result<Self> {
-        let (settings, mut random) = (&setup.settings, clocks::Jitter::new(seed));
+        let settings = &setup.settings;
+        let mut random = clocks::Jitter::new(seed);
         let files = Files::open(storage.clone())?;
         let mut journal = Box::new(Journal::open(storage, setup.log_bytes_max)?);
         let mut node = Node {
@@ -129,6 +150,7 @@ impl Node {
             tasks: VecDeque::new(),
             fetches: BTreeMap::new(),
             feed: Feed::default(),
+            // The start id is never zero, which in a heartbeat's echo means "not heard yet".
             peers: Peers::new(random.next_u64() | 1, settings.election_timeout_min.into()),
             requests: Requests::default(),
             checks: Checks::default(),
@@ -148,11 +170,13 @@ impl Node {
             random,
             setup,
         };
+
         node.check_owner()?;
         node.follow_catalog(Vec::new());
         Ok(node)
     }
 
+    /// The longest frame of a replica. It leaves room for the header of the packet.
     fn frame_bytes(setup: &Setup) -> usize {
         setup.settings.frame_bytes() - HEADER_BYTES
     }
@@ -170,10 +194,13 @@ impl Node {
     pub(crate) fn poll_hosts(&mut self) -> Option<BTreeMap<NodeId, String>> {
         let catalog = self.view.catalog.as_ref()?;
         let hosts = mem::take(&mut self.has_new_hosts).then_some(&catalog.hosts)?;
-        let hosts = (hosts.iter()).map(|(id, it)| (NodeId::new(*id), it.address.clone()));
+        let hosts = hosts
+            .iter()
+            .map(|(id, host)| (NodeId::new(*id), host.address.clone()));
         Some(hosts.collect())
     }
 
+    /// Tells the host that the wall clock shows `wall` at the real time `now`.
     pub(crate) fn set_wall_clock(&mut self, now: Instant, wall: SystemTime) {
         let since_start = now.saturating_since(Instant::ZERO).into();
         self.table.wall = wall.checked_sub(since_start).unwrap_or(wall);
@@ -183,20 +210,23 @@ impl Node {
         self.tasks.pop_front()
     }
 
-    /// The catalog has a lane of its own, so that it can destroy or move the groups that hang.
+    /// The lane in which a task must run. The catalog has its own, so that it can still destroy or
+    /// move groups whose tasks hang.
     pub(crate) fn lane_of(&self, task: &Task) -> Lane {
         match task.seat() {
-            Some(seat) if self.table.seats.get(&CATALOG) == Some(&seat) => Lane::Catalog,
+            Some(slot) if self.table.seats.get(&CATALOG) == Some(&slot) => Lane::Catalog,
             Some(_) | None => task.lane(),
         }
     }
 
+    /// The real time at which `serve` is next due.
     pub(crate) fn poll_timeout(&self) -> Instant {
         let waking = Some(self.timers.waking).filter(|_| !self.waking.is_empty());
         let timers = [waking, self.timers.fetches];
         let first = self.table.poll_timeout().min(self.timers.heartbeat);
         let first = timers.into_iter().flatten().fold(first, Instant::min);
-        (self.table.pace.real_at(first)).min(self.closing.unwrap_or(Instant::MAX))
+        let first = self.table.pace.real_at(first);
+        first.min(self.closing.unwrap_or(Instant::MAX))
     }
 
     pub(crate) fn handle_packet(
@@ -207,29 +237,37 @@ impl Node {
         link: &mut dyn Link,
     ) {
         let now = self.set_time(now);
-        let (own, Some((cluster, packet))) = (self.view.cluster(), Packet::read(bytes)) else {
+        let Some((cluster, packet)) = Packet::read(bytes) else {
             return;
         };
+        // Drop the packets of another cluster. A host that has no cluster yet may talk to any.
+        let own = self.view.cluster();
         if own.zip(cluster).is_some_and(|(own, other)| own != other) {
             return;
         }
+
         self.peers.note_heard(now, from);
         match packet {
             Packet::Message(message) => self.handle_message(from, cluster, message, link),
-            // Only the catalog creates a replica. One that a late frame created would have no vote.
+            // A frame for an unknown group is dropped. Only the catalog creates replicas: one that
+            // a delayed frame created would have forgotten its vote.
             Packet::Frame(group, frame) => {
-                if let Some(&seat) = self.table.seats.get(&group) {
-                    let handle =
-                        |it: &mut Hosted, turn: Turn<'_>| it.handle_frame(turn, from, frame);
-                    self.table.call(seat, (now, link), handle);
-                    self.table.schedule(seat);
+                if let Some(&slot) = self.table.seats.get(&group) {
+                    let handle = |replica: &mut Hosted, turn: Turn<'_>| {
+                        replica.handle_frame(turn, from, frame)
+                    };
+                    self.table.call(slot, (now, link), handle);
+                    self.table.schedule(slot);
                 }
             }
         }
     }
 
-    /// A long transfer has advanced. It is not known whose, so it must not count as contact within
-    /// any group. Instead the heartbeats of the groups that wait for the link overtake it.
+    /// Records that a long transfer to or from `host` has advanced.
+    ///
+    /// The transfer's group is unknown, so this must not count as a heartbeat within any group.
+    /// Instead the link is marked as slow, and the heartbeats of the groups that wait for it
+    /// overtake the transfer.
     pub(crate) fn handle_contact(&mut self, now: Instant, host: NodeId, contact: Contact) {
         let now = self.set_time(now);
         self.peers.note_heard(now, host);
@@ -238,13 +276,14 @@ impl Node {
         }
     }
 
+    /// Advances the clock of the groups to the time `real`, and returns its reading.
     fn set_time(&mut self, real: Instant) -> Instant {
         self.now = self.table.pace.read(real);
         self.now
     }
 
-    /// Takes the mail. Call it before [`serve`](Self::serve), and read the clock in between: a command
-    /// must not get a time from before its call.
+    /// Takes the mail. Call it before [`serve`](Self::serve), and read the clock in between: a
+    /// command must not get a timestamp from before its call.
     pub(crate) fn collect(&mut self) {
         self.board.collect(&mut self.mail);
     }
@@ -259,39 +298,43 @@ impl Node {
         self.handle_mail(link)?;
         self.serve_cluster(link);
         self.table.handle_timeout(self.now);
+
+        // Give the ready replicas a turn each. One that becomes ready meanwhile waits for the next
+        // call.
         self.set_time(clock());
         let interval = Duration::from(self.setup.settings.heartbeat_interval);
-        let until = self
-            .table
-            .pace
-            .real()
-            .saturating_add(interval.saturating_div(4));
+        let began = self.table.pace.real();
+        let until = began.saturating_add(interval.saturating_div(4));
         for _ in 0..self.table.ready_len().min(TURNS_MAX) {
-            if let Some(seat) = self.table.poll_ready() {
-                self.serve_replica(seat, clock, link);
+            if let Some(slot) = self.table.poll_ready() {
+                self.serve_replica(slot, clock, link);
             }
             if self.table.pace.real() >= until {
                 break;
             }
         }
+
         self.answer_requests(link);
-        while let Some(seat) = self.table.stopped.pop() {
-            self.handle_stopped(seat)?;
+        while let Some(slot) = self.table.stopped.pop() {
+            self.handle_stopped(slot)?;
         }
         self.start_fetches(link);
+        // After all turns, so that their records share one sync.
         self.start_journal();
-        self.close()
+        self.advance_shutdown()
     }
 
     fn handle_mail(&mut self, link: &mut dyn Link) -> Result<(), Stop> {
-        for seat in self.mail.woken.drain(..) {
-            (self.table.schedule(seat).into_iter()).for_each(|entry| entry.has_mail = true);
+        for slot in self.mail.woken.drain(..) {
+            if let Some(entry) = self.table.schedule(slot) {
+                entry.has_mail = true;
+            }
         }
         self.predecessor = self.predecessor.take().or(self.mail.predecessor.take());
-        for (order, reply, timeout) in mem::take(&mut self.mail.calls) {
-            match order {
-                Order::Change(command) => self.request(command, reply, timeout.into()),
-                Order::Check(host, purpose) => {
+        for (host_call, reply, timeout) in mem::take(&mut self.mail.calls) {
+            match host_call {
+                HostCall::Change(command) => self.request(command, reply, timeout.into()),
+                HostCall::Check(host, purpose) => {
                     self.begin_check(host, purpose, reply, timeout.into(), link)
                 }
             }
@@ -305,6 +348,8 @@ impl Node {
         Ok(())
     }
 
+    /// Takes the journal back from its task, and returns the written jobs to their replicas. A
+    /// failed write stops the whole host.
     fn handle_written(
         &mut self,
         mut journal: Box<Journal>,
@@ -317,33 +362,45 @@ impl Node {
             }
             stop => stop,
         })?;
-        for (seat, log) in journal.commit.logs.drain(..) {
-            self.give_back(seat, Work::Journal(log).into(), link);
+
+        for (slot, log) in journal.commit.logs.drain(..) {
+            self.give_back(slot, Work::Journal(log).into(), link);
         }
-        (self.usage, self.journal) = (journal.usage, Some(journal));
+        self.usage = journal.usage;
+        self.journal = Some(journal);
+
+        // The host acts on a change of the catalog only now that it is durable.
         if let Some(changed) = self.view.handle_written().map_err(Stop::storage)? {
             self.follow_catalog(changed);
         }
         Ok(())
     }
 
-    fn serve_replica(&mut self, seat: u32, clock: &dyn Fn() -> Instant, link: &mut dyn Link) {
-        let Some(entry) = (self.table.entries.get_mut(&seat)).filter(|it| it.replica.is_some())
-        else {
+    /// Gives a replica one turn: passes it its mail, steers it towards its placement in the
+    /// catalog, lets it do its work, and collects its jobs.
+    fn serve_replica(&mut self, slot: u32, clock: &dyn Fn() -> Instant, link: &mut dyn Link) {
+        let entry = self.table.entries.get_mut(&slot);
+        let Some(entry) = entry.filter(|entry| entry.replica.is_some()) else {
             return;
         };
-        let (id, mut has_more) = (entry.group, false);
-        let (has_mail, writes) = (mem::take(&mut entry.has_mail), self.commit.logs.len());
+        let id = entry.group;
+        let writes_before = self.commit.logs.len();
+
+        let has_mail = mem::take(&mut entry.has_mail);
+        let mut has_more_mail = false;
         if has_mail {
             entry.shared.collect(&mut self.replica_mail);
-            has_more = !entry.shared.fall_asleep();
-            // A command must not get a time from before its call, since leases count from it.
+            // Mail that arrives between these two calls triggers no wake-up.
+            has_more_mail = !entry.shared.fall_asleep();
+            // A command must not get a timestamp from before its call, since leases count from it.
             self.now = self.table.pace.read(clock());
         }
         let now = self.now;
-        // A leader that has fallen quiet may get no further turn.
-        let raft = entry.replica.as_ref().and_then(|it| it.raft());
-        let steers = now >= entry.next_steering || raft.is_some_and(|it| it.is_quiet());
+
+        // Steer at most four times in a heartbeat interval. A quiet replica is always steered,
+        // because a leader that has fallen quiet may get no further turn.
+        let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
+        let steers = now >= entry.next_steering || raft.is_some_and(|raft| raft.is_quiet());
         if steers && raft.is_some() {
             let interval = Duration::from(self.setup.settings.heartbeat_interval);
             entry.next_steering = now.saturating_add(interval.saturating_div(4));
@@ -353,120 +410,80 @@ impl Node {
             .catalog
             .as_ref()
             .filter(|_| steers && self.closing.is_none());
-        let group = catalog.and_then(|it| it.groups.get(&id));
-        let (peers, mail, mut jobs) = (&self.peers, &mut self.replica_mail, Vec::new());
-        let (me, progress, logs) = (self.setup.id, &mut self.progress, &mut self.commit.logs);
-        let served = self.table.call(seat, (now, link), |replica, turn| {
-            // Every call has to reach the replica, which ends it.
+        let group = catalog.and_then(|catalog| catalog.groups.get(&id));
+
+        let me = self.setup.id;
+        let mut jobs = Vec::new();
+        let peers = &self.peers;
+        let mail = &mut self.replica_mail;
+        let progress = &mut self.progress;
+        let logs = &mut self.commit.logs;
+        let served = self.table.call(slot, (now, link), |replica, turn| {
+            // Pass on all mail even after an error, because only the replica ends its calls.
             let handled = mail.drain(..).map(|mail| replica.handle_mail(now, mail));
             handled.fold(Ok(()), Result::and)?;
-            let is_down = |it| it != me && !peers.is_up(it);
+
+            let is_down = |host| host != me && !peers.is_up(host);
             if let Some(group) = group
                 && let Some(made) = replica.steer(now, turn.link, group, &is_down)?
             {
                 progress.insert(id, (group.epoch, made));
             }
+
             let due = replica.serve(turn)?;
             while let Some(job) = replica.poll_job() {
                 match job.work {
-                    Work::Journal(log) => logs.push((seat, log)),
+                    Work::Journal(log) => logs.push((slot, log)),
                     _ => jobs.push(job),
                 }
             }
             Ok(due)
         });
+
         if let Some((due, was_busy)) = served {
+            // No event says when a busy link has room again, so poll it.
             let retry = was_busy.then(|| now.saturating_add(BUSY_PAUSE));
-            self.table
-                .set_timer(seat, retry.map_or(due, |it| it.min(due)));
+            let due = retry.map_or(due, |retry| retry.min(due));
+            self.table.set_timer(slot, due);
         }
-        if has_more && let Some(entry) = self.table.schedule(seat) {
+        if has_more_mail && let Some(entry) = self.table.schedule(slot) {
             entry.has_mail = true;
         }
+
         let ended = clock();
-        let is_idle = !has_mail && jobs.is_empty() && self.commit.logs.len() == writes;
-        (self.table.pace).note_turn(ended, if is_idle { IDLE_TURN_WEIGHT } else { 1 });
+        let is_idle = !has_mail && jobs.is_empty() && self.commit.logs.len() == writes_before;
+        let weight = if is_idle { IDLE_TURN_WEIGHT } else { 1 };
+        self.table.pace.note_turn(ended, weight);
         self.set_time(ended);
+
         for job in jobs {
-            (self.table.entries.entry(seat)).and_modify(|entry| entry.away += 1);
+            self.table
+                .entries
+                .entry(slot)
+                .and_modify(|entry| entry.away += 1);
             match fetched_for(&job) {
-                Some(to) => (self.fetches.entry(to).or_default().waiting).push_back((seat, job)),
-                None => self.tasks.push_back(Task::Job(seat, job)),
+                // Reads for a member that catches up are rationed by `start_fetches`.
+                Some(to) => {
+                    let fetches = self.fetches.entry(to).or_default();
+                    fetches.waiting.push_back((slot, job));
+                }
+                None => self.tasks.push_back(Task::Job(slot, job)),
             }
         }
     }
 
+    /// Starts a write of the journal, if there is work for one and none is in flight.
     fn start_journal(&mut self) {
         let Some(journal) = &mut self.journal else {
             return;
         };
         self.view.write(&mut self.commit);
-        if !self.commit.is_empty() || journal.has_chores() {
+        if !self.commit.is_empty() || journal.can_shrink() {
             mem::swap(&mut journal.commit, &mut self.commit);
             self.timers.journal = self.now;
             let journal = self.journal.take();
-            (self.tasks).extend(journal.map(|it| Task::Journal(it, Ok(()))));
-        }
-    }
-
-    /// Shuts each replica down as a node of its own would, and then ends in [`Stop::Shutdown`].
-    fn close(&mut self) -> Result<(), Stop> {
-        let (entries, real) = (|| self.table.entries.values(), self.table.pace.real());
-        match self.closing {
-            None if self.board.life.is_closed() => {
-                entries().for_each(|entry| entry.shared.post(shared::Mail::Shutdown));
-                let time = Duration::from(self.setup.settings.election_timeout_min);
-                self.closing = Some(real.saturating_add(time.saturating_mul(3)));
-                self.timers.heartbeat = self.now;
-                Ok(())
-            }
-            Some(until) if real >= until => Err(Stop::Shutdown),
-            Some(_) if self.table.counts.running == 0 => match self.table.of_group(CATALOG) {
-                Some((_, entry)) if entry.replica.is_some() => Ok(()),
-                Some(_) | None => Err(Stop::Shutdown),
-            },
-            Some(_) | None => Ok(()),
-        }
-    }
-
-    /// Says why the host has stopped, ends all calls and cancels long tasks. It is not served again.
-    pub(crate) fn halt(&mut self, stop: &Stop) {
-        self.board.life.close(stop);
-        self.board.fail_calls();
-        for (_, reply, _) in self.mail.calls.drain(..) {
-            reply.fail(crate::server::Error::Stopped(stop.clone()));
-        }
-        self.requests.fail(None, stop);
-        self.checks.fail(stop);
-        for seat in self.table.entries.keys().copied().collect::<Vec<_>>() {
-            self.table.stop(seat, stop.clone());
-        }
-        self.publish();
-    }
-
-    /// Closes the journal and drops the states. Call it after [`halt`](Self::halt), when no task runs.
-    pub(crate) fn finish(mut self) {
-        let mut done = mem::take(&mut self.mail.done);
-        self.collect();
-        done.extend(self.mail.done.drain(..).chain(self.tasks.drain(..)));
-        for task in done {
-            match task {
-                Task::Journal(journal, Ok(())) => self.journal = Some(journal),
-                close @ Task::Close(..) => drop(close.run()),
-                other => Task::discard(other),
-            }
-        }
-        if let (Some(mut journal), Some(Stop::Shutdown)) =
-            (self.journal.take(), self.board.life.stop())
-            && let Err(error) = journal.close()
-        {
-            tracing::warn!("the journal was not closed: {error}");
-        }
-        let entries = mem::take(&mut self.table.entries);
-        drop(self);
-        for entry in entries.into_values() {
-            Task::discard(entry.remains);
-            entry.shared.finish();
+            self.tasks
+                .extend(journal.map(|journal| Task::Journal(journal, Ok(()))));
         }
     }
 }

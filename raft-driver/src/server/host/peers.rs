@@ -1,7 +1,8 @@
-//! The heartbeats between hosts, which stand in for those of all quiet groups.
+//! The failure detector between hosts. Its heartbeats stand in for those of all quiet groups, which
+//! send none of their own.
 //!
-//! They only decide when a group is woken, and so when an election may begin. They count for no
-//! vote, commit or read.
+//! These heartbeats only decide when a group is woken, and so when an election may begin. They
+//! count for no vote, commit or read.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -13,52 +14,60 @@ use serde::{Deserialize, Serialize};
 use super::catalog::HOSTS_MAX;
 use crate::server::prelude::*;
 
-/// A host that has missed more stops of replicas wakes all groups that it shares with the sender.
+/// The most stopped replicas that a heartbeat names. A host that has missed more wakes all groups
+/// that it shares with the sender.
 const STOPS_MAX: usize = 32;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Heartbeat {
-    /// The random ids of the sender's directory and of its start.
+    /// The random id of the sender's data directory.
     pub(super) disk: u64,
+    /// The sender's *start id*, which is random and changes at each restart.
     pub(super) start: u64,
-    /// The receiver's start, as the sender has last heard it.
+    /// The receiver's start id, as the sender has last heard it, or zero.
     pub(super) echo: u64,
-    /// Of the sender's catalog.
+    /// The version of the sender's copy of the catalog.
     pub(super) version: u64,
-    /// It is shutting down, or its journal has stalled. It should get no groups to lead.
+    /// The sender is shutting down, or its journal has stalled. It should get no groups to lead.
     pub(super) is_unfit: bool,
-    /// How many replicas have stopped since its start, and the groups of the recent ones.
+    /// How many of the sender's replicas have stopped since it started.
     pub(super) stops: u64,
+    /// The group ids of the replicas that have stopped recently.
     pub(super) stopped: Vec<u32>,
-    /// Whether the sender reads the catalog's plans. It is a byte after the message, which commit
-    /// 639d299d neither sends nor reads.
+    /// Whether the sender can decode the catalog's plans. This is sent as a byte after the message,
+    /// which commit 639d299d neither sends nor reads.
     #[serde(skip)]
     pub(super) reads_plans: bool,
 }
 
+/// The state of another host. Most fields are from its last heartbeat.
 #[derive(Default)]
 struct Peer {
-    heard: Instant,
+    last_heard: Instant,
     is_up: bool,
     is_unfit: bool,
     start: u64,
     stops: u64,
     reads_plans: bool,
-    /// Its directory, if it has had no cluster at some time since this host's start.
-    blank_disk: Option<u64>,
+    /// The id of its directory, if its last heartbeat shows that it had no cluster at some time
+    /// after this host's start.
+    empty_disk: Option<u64>,
 }
 
 pub(super) struct Peers {
+    /// This host's start id.
     pub(super) start: u64,
     /// A host that is silent for this long is down.
     timeout: Duration,
     peers: BTreeMap<NodeId, Peer>,
-    /// The hosts that have failed, restarted or returned since the last call.
+    /// The hosts that have failed, restarted or returned since the last `poll_changed`.
     changed: Vec<NodeId>,
+    /// How many of this host's replicas have stopped since it started.
     stops: u64,
-    /// Each is named for a while, since a late frame of its replica may send a follower to sleep.
+    /// The group id and the time of recent stops, newest first. Heartbeats repeat each for a while,
+    /// since a delayed frame of the stopped replica may send a follower back to sleep.
     stopped: VecDeque<(u32, Instant)>,
-    /// Some host has a cluster.
+    /// Some host has said that it belongs to a cluster, so this one must not create another.
     pub(super) has_heard_cluster: bool,
 }
 
@@ -75,38 +84,45 @@ impl Peers {
         }
     }
 
+    /// Whether a host is reachable, and has not declared itself unfit.
     pub(super) fn is_up(&self, host: NodeId) -> bool {
-        (self.peers.get(&host)).is_some_and(|it| it.is_up && !it.is_unfit)
+        self.peers
+            .get(&host)
+            .is_some_and(|peer| peer.is_up && !peer.is_unfit)
     }
 
-    /// The hosts that are heard, whether the catalog lists them or not.
-    pub(super) fn heard(&self) -> impl Iterator<Item = NodeId> {
+    /// The hosts that are reachable, even if they are unfit or the catalog does not list them.
+    pub(super) fn reachable(&self) -> impl Iterator<Item = NodeId> {
         let up = self.peers.iter().filter(|(_, peer)| peer.is_up);
         up.map(|(host, _)| *host)
     }
 
-    /// By its last heartbeat, however old that is.
+    /// Whether a host can decode plans, according to its last heartbeat, however old that is.
     pub(super) fn reads_plans(&self, host: NodeId) -> bool {
-        self.peers.get(&host).is_some_and(|it| it.reads_plans)
+        self.peers.get(&host).is_some_and(|peer| peer.reads_plans)
     }
 
-    pub(super) fn blank_disk(&self, host: NodeId) -> Option<u64> {
-        self.peers.get(&host).filter(|it| it.is_up)?.blank_disk
+    /// The directory id of a reachable host that has no cluster.
+    pub(super) fn empty_disk(&self, host: NodeId) -> Option<u64> {
+        self.peers.get(&host).filter(|peer| peer.is_up)?.empty_disk
     }
 
-    /// Anything has arrived from a host.
+    /// Records that something has arrived from a host.
     pub(super) fn note_heard(&mut self, now: Instant, host: NodeId) {
+        // The senders need not be in the catalog, so its limit does not bound this map.
         if self.peers.len() >= 2 * HOSTS_MAX {
             self.peers.retain(|_, peer| peer.is_up);
         }
+
         let peer = self.peers.entry(host).or_default();
-        peer.heard = now;
+        peer.last_heard = now;
         if !mem::replace(&mut peer.is_up, true) {
             self.changed.push(host);
         }
     }
 
-    /// There is evidence that a host's process has ended. Says whether that is still news.
+    /// Records evidence that a host's process has ended. Returns whether the host was heard from
+    /// recently enough for that to be news.
     pub(super) fn note_down(&mut self, now: Instant, host: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
@@ -114,31 +130,44 @@ impl Peers {
         if mem::take(&mut peer.is_up) {
             self.changed.push(host);
         }
-        now.saturating_since(peer.heard) < self.timeout.saturating_mul(4)
+        now.saturating_since(peer.last_heard) < self.timeout.saturating_mul(4)
     }
 
-    pub(super) fn handle_heartbeat(&mut self, host: NodeId, cluster: Option<u64>, it: &Heartbeat) {
+    pub(super) fn handle_heartbeat(
+        &mut self,
+        host: NodeId,
+        cluster: Option<u64>,
+        heartbeat: &Heartbeat,
+    ) {
         let peer = self.peers.entry(host).or_default();
         self.has_heard_cluster |= cluster.is_some();
-        peer.blank_disk = (cluster.is_none() && it.echo == self.start).then_some(it.disk);
-        let has_restarted = mem::replace(&mut peer.start, it.start) != it.start;
-        let missed = it.stops.saturating_sub(peer.stops);
-        (peer.stops, peer.is_unfit) = (it.stops, it.is_unfit);
-        peer.reads_plans = it.reads_plans;
-        if has_restarted || missed > it.stopped.len() as u64 {
+        // The echo proves that the heartbeat is not a delayed one from before this host's start.
+        let is_empty = cluster.is_none() && heartbeat.echo == self.start;
+        peer.empty_disk = is_empty.then_some(heartbeat.disk);
+
+        let has_restarted = mem::replace(&mut peer.start, heartbeat.start) != heartbeat.start;
+        let missed = heartbeat.stops.saturating_sub(peer.stops);
+        peer.stops = heartbeat.stops;
+        peer.is_unfit = heartbeat.is_unfit;
+        peer.reads_plans = heartbeat.reads_plans;
+
+        // If more replicas have stopped than the heartbeat names, any group may be affected.
+        if has_restarted || missed > heartbeat.stopped.len() as u64 {
             self.changed.push(host);
         }
     }
 
+    /// Records that this host's replica of `group` has stopped, for the next heartbeats.
     pub(super) fn note_stopped(&mut self, now: Instant, group: u32) {
         self.stops += 1;
         self.stopped.truncate(STOPS_MAX - 1);
         self.stopped.push_front((group, now));
     }
 
+    /// Marks silent hosts as down, and forgets old stops.
     pub(super) fn handle_timeout(&mut self, now: Instant) {
         for (host, peer) in &mut self.peers {
-            if peer.is_up && now.saturating_since(peer.heard) >= self.timeout {
+            if peer.is_up && now.saturating_since(peer.last_heard) >= self.timeout {
                 peer.is_up = false;
                 self.changed.push(*host);
             }
@@ -151,6 +180,7 @@ impl Peers {
         mem::take(&mut self.changed)
     }
 
+    /// The next heartbeat for a host. The caller sets `is_unfit`.
     pub(super) fn heartbeat(&self, to: NodeId, disk: u64, version: u64) -> Heartbeat {
         Heartbeat {
             disk,

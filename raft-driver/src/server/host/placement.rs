@@ -1,4 +1,4 @@
-//! Where a new group is to be.
+//! The caller's choice of hosts for a new group.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,10 +9,13 @@ use crate::server::prelude::*;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement(pub(super) Choice);
 
-/// The order of the variants is stored.
+/// A `Placement` as the catalog stores it. The names and the order of the variants are part of the
+/// stored format.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Choice {
+    /// The number of members, on hosts that the cluster chooses.
     Any(usize),
+    /// The ids of the hosts, in order of preference for leadership.
     On(Vec<u64>),
 }
 
@@ -32,12 +35,13 @@ impl Placement {
 }
 
 impl Choice {
+    /// Checks the number of members, and that no host is named twice.
     pub(super) fn check(&self) -> Result<(), String> {
         let (members, hosts) = match self {
             Choice::Any(members) => (*members, &[][..]),
             Choice::On(hosts) => (hosts.len(), hosts.as_slice()),
         };
-        let is_repeated = |host: &&u64| hosts.iter().filter(|it| it == host).count() > 1;
+        let is_repeated = |host: &&u64| hosts.iter().filter(|other| other == host).count() > 1;
         if !(1..=MEMBERS_MAX).contains(&members) {
             Err(format!("a group has 1 to {MEMBERS_MAX} members"))
         } else if let Some(host) = hosts.iter().find(is_repeated) {

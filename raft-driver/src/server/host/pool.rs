@@ -1,7 +1,8 @@
-//! The threads that run one lane of a host's tasks, in the order in which those came.
+//! A thread pool that runs one lane of a host's tasks, in the order in which they were submitted.
 //!
-//! A task cannot be interrupted. So if all threads have been in their tasks for a while and another
-//! task waits, the pool adds a thread, up to a limit. Such a thread ends when it is idle.
+//! A task cannot be interrupted. So if all threads have been busy for a while and another task is
+//! waiting, the pool has *stalled*, and adds a thread, up to a limit. Extra threads end when they
+//! are idle.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,16 +15,21 @@ use super::board::Board;
 use super::task::Task;
 use crate::server::prelude::*;
 
+/// The pool has stalled if tasks are waiting and none has begun for this long.
 const STALL_TIME: Duration = Duration::from_millis(20);
+/// An extra thread ends after it has been idle for this long.
 const IDLE_TIME: std::time::Duration = std::time::Duration::from_secs(10);
 
+/// The state that the pool shares with its threads.
 #[derive(Default)]
 struct State {
     queue: VecDeque<Task>,
     threads: usize,
+    /// How many threads are waiting for a task.
     idle: usize,
     /// How many tasks have begun.
     begun: u64,
+    /// The threads end once the queue is empty.
     is_over: bool,
 }
 
@@ -32,10 +38,12 @@ pub(super) struct Pool {
     shared: Arc<(Mutex<State>, Condvar)>,
     board: Arc<Board>,
     threads: Vec<JoinHandle<()>>,
-    /// How many threads it keeps, and may have.
+    /// The usual number of threads, and the most that stalls may raise it to.
     limits: (usize, usize),
+    /// The tasks that the next `serve` adds to the queue.
     pub(super) new: Vec<Task>,
-    /// While tasks may wait: how many had begun, and when the pool stalls if no other one does.
+    /// Set while tasks may be waiting: the value of `State::begun`, and the time at which the pool
+    /// has stalled if that value is still the same.
     watch: Option<(u64, Instant)>,
 }
 
@@ -61,25 +69,36 @@ impl Pool {
         if self.new.is_empty() && now < self.poll_timeout() {
             return Ok(());
         }
+
         let (usual, most) = self.limits;
         let mut state = lock(&self.shared.0);
         state.queue.extend(self.new.drain(..));
-        let (begun, waiting) = (state.begun, state.queue.len());
+        let begun = state.begun;
+        let waiting = state.queue.len();
+
+        // The watch is void if a task has begun since it was set.
         let watch = self.watch.filter(|(seen, _)| *seen == begun);
         let is_stalled = watch.is_some_and(|(_, at)| now >= at) && state.idle == 0;
         let limit = if is_stalled { most } else { usual };
         let grows = waiting > state.idle && state.threads < limit;
         state.threads += usize::from(grows);
+
+        // Keep a watch that has not expired, or start a new one. None is needed if nothing waits,
+        // or if the pool cannot grow.
         let watch = watch.filter(|(_, at)| now < *at);
         let watch = watch.unwrap_or((begun, now.saturating_add(STALL_TIME)));
         self.watch = Some(watch).filter(|_| waiting > 0 && state.threads < most);
+
+        // One notification is enough: a thread that takes a task wakes the next one.
         let must_notify = waiting > 0 && state.idle > 0;
         drop(state);
         if must_notify {
             self.shared.1.notify_one();
         }
+
         if grows {
-            let (shared, board) = (Arc::clone(&self.shared), Arc::clone(&self.board));
+            let shared = Arc::clone(&self.shared);
+            let board = Arc::clone(&self.board);
             self.threads.retain(|thread| !thread.is_finished());
             match spawn(self.name, move || work(&shared, &board, usual)) {
                 Ok(thread) => self.threads.push(thread),
@@ -91,18 +110,21 @@ impl Pool {
         Ok(())
     }
 
-    /// Runs what is queued, except for opening replicas, and ends the threads.
+    /// Runs the queued tasks, except those that open replicas, and joins the threads.
     pub(super) fn finish(self) {
         let mut state = lock(&self.shared.0);
         state.queue.retain(|task| !matches!(task, Task::Open(..)));
         state.is_over = true;
         drop(state);
         self.shared.1.notify_all();
-        // Tasks catch the panics of states.
-        (self.threads.into_iter()).for_each(|thread| drop(thread.join()));
+        for thread in self.threads {
+            // The result is of no interest, because tasks catch the panics of state machines.
+            drop(thread.join());
+        }
     }
 }
 
+/// The main function of a thread. `usual` is the number of threads that the pool keeps when idle.
 fn work((mutex, wakeup): &(Mutex<State>, Condvar), board: &Board, usual: usize) {
     let mut state = lock(mutex);
     loop {
@@ -110,6 +132,7 @@ fn work((mutex, wakeup): &(Mutex<State>, Condvar), board: &Board, usual: usize) 
             state.begun += 1;
             let has_more = !state.queue.is_empty() && state.idle > 0;
             drop(state);
+            // Pass the notification on before running the task, which may hang.
             if has_more {
                 wakeup.notify_one();
             }
@@ -119,6 +142,7 @@ fn work((mutex, wakeup): &(Mutex<State>, Condvar), board: &Board, usual: usize) 
         } else if state.is_over {
             return;
         }
+
         state.idle += 1;
         let waited = wakeup.wait_timeout(state, IDLE_TIME);
         let (guard, waited) = waited.unwrap_or_else(PoisonError::into_inner);

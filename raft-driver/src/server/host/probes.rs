@@ -1,4 +1,5 @@
-//! Answers the [questions](super::checks) of hosts, by probing the groups that this host leads.
+//! Answers the [questions](super::checks) of hosts, by probing the groups that this host leads. A
+//! probe is the group's own `ok_to_stop` call.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,9 +18,10 @@ use crate::server::{Call, Error, Stop};
 /// A probe wakes its group, so only this many run at a time.
 const RUNNING_MAX: usize = 256;
 
-/// The asking host, its start, and the number of its call.
+/// Identifies a check: the asking host, its start id, and the number of the check.
 pub(super) type Asker = (NodeId, (u64, u64));
 
+/// The question whether one group, in one epoch, can do without `host`.
 struct Probe {
     asker: Asker,
     group: u32,
@@ -32,19 +34,22 @@ struct Probe {
 pub(super) struct Probes {
     waiting: VecDeque<Probe>,
     running: Vec<(Probe, Call<()>)>,
-    /// The groups of both lists, since a question is repeated until it is answered.
+    /// The probes in `waiting` and `running`. A question is repeated until it is answered, and must
+    /// not start a second probe.
     known: BTreeSet<(Asker, u32)>,
-    /// When each call last asked. The probes of one that has ended are not started.
+    /// When each check last asked. Probes are not started for a check that has stopped asking.
     asked: BTreeMap<Asker, Instant>,
 }
 
 impl Probes {
+    /// Queues a probe for each group of a question, unless it has one.
     pub(super) fn push(&mut self, now: Instant, from: NodeId, question: &Question) {
         let asker = (from, question.call);
         self.asked.insert(asker, now);
-        let small_groups = match question.allows_outage {
-            true => SmallGroups::AllowOutage,
-            false => SmallGroups::Protect,
+        let small_groups = if question.allows_outage {
+            SmallGroups::AllowOutage
+        } else {
+            SmallGroups::Protect
         };
         for &(group, epoch) in &question.groups {
             if self.known.insert((asker, group)) {
@@ -59,22 +64,26 @@ impl Probes {
         }
     }
 
-    /// Starts probes, and returns the findings of those that have ended. A follower probes only if
-    /// `answers` denies that its leader's host does.
+    /// Starts waiting probes, and returns the findings of those that have ended.
+    ///
+    /// `can_answer` says whether a host's release answers questions. A follower probes only if its
+    /// leader's host does not.
     pub(super) fn review(
         &mut self,
         (catalog, table): (&Catalog, &Table),
         timeout: Duration,
-        answers: impl Fn(NodeId) -> bool,
+        can_answer: impl Fn(NodeId) -> bool,
     ) -> BTreeMap<Asker, Findings> {
         let now = table.pace.real();
         self.asked
             .retain(|_, at| now.saturating_since(*at) < timeout);
+
         let mut findings = BTreeMap::<Asker, Findings>::new();
         let is_current = |probe: &Probe| {
             let group = catalog.groups.get(&probe.group);
             group.is_some_and(|group| group.epoch == probe.epoch)
         };
+        // A finding is dropped if the group's placement has changed since the question.
         let mut end = |probe: &Probe, finding: Option<Finding>| {
             self.known.remove(&(probe.asker, probe.group));
             if let Some(finding) = finding.filter(|_| is_current(probe)) {
@@ -82,15 +91,17 @@ impl Probes {
                 list.push((probe.group, probe.epoch, finding));
             }
         };
+
         for (probe, call) in self.running.extract_if(.., |(_, call)| call.is_finished()) {
             let finding = match call.wait() {
                 Ok(()) => Some(Finding::Safe),
                 Err(Error::NotOkToStop(why)) => Some(Finding::Unsafe(why)),
-                // The group has no leader, or another one. The question comes again.
+                // The group has no leader, or its leader has changed. The asker will ask again.
                 Err(_) => None,
             };
             end(&probe, finding);
         }
+
         while self.running.len() < RUNNING_MAX
             && let Some(probe) = self.waiting.pop_front()
         {
@@ -99,20 +110,22 @@ impl Probes {
                 end(&probe, None);
                 continue;
             };
+
             let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
             let leader = raft.and_then(|raft| raft.leader());
-            if leader.is_some_and(|leader| leader == entry.shared.id || !answers(leader)) {
+            if leader.is_some_and(|leader| leader == entry.shared.id || !can_answer(leader)) {
                 let slot = Slot::<()>::new(None);
-                let (call, request) = (slot.call(), Request::Probe(probe.host, probe.small_groups));
+                let call = slot.call();
+                let request = Request::Probe(probe.host, probe.small_groups);
                 entry.shared.post(Mail::Call(request, slot, timeout.into()));
                 self.running.push((probe, call));
             } else {
+                // This replica does not probe. If it is the one in question and has stopped, say
+                // so, because a renewal depends on that.
                 let has_stopped = entry.stop.as_ref().is_some_and(|stop| *stop != Stop::Gone);
-                let is_meant = probe.host == entry.shared.id;
-                end(
-                    &probe,
-                    (has_stopped && is_meant).then_some(Finding::Stopped),
-                );
+                let is_in_question = probe.host == entry.shared.id;
+                let finding = (has_stopped && is_in_question).then_some(Finding::Stopped);
+                end(&probe, finding);
             }
         }
         findings

@@ -1,12 +1,15 @@
-//! Gives groups their seats on the hosts that a command names.
+//! Assigns the slots of new groups to hosts, and moves members between hosts.
 
 use super::{Applied, Catalog, Duty, Group, Seat, unknown_host};
 use crate::server::host::placement::Choice;
 use crate::server::prelude::*;
 
 impl Catalog {
+    /// Whether a host can take replicas: it has joined, and is not drained.
     pub(super) fn is_serving(&self, host: u64) -> bool {
-        (self.hosts.get(&host)).is_some_and(|it| it.duty == Duty::Serving && it.disk.is_some())
+        self.hosts
+            .get(&host)
+            .is_some_and(|known| known.duty == Duty::Serving && known.disk.is_some())
     }
 
     pub(super) fn check_serving(&self, host: u64) -> Result<(), String> {
@@ -19,12 +22,17 @@ impl Catalog {
         }
     }
 
+    /// The ids of the groups that have a slot on `host`.
     pub(super) fn groups_on(&self, host: u64) -> Vec<u32> {
-        let groups = self.groups.iter().filter(|(_, it)| it.seat(host).is_some());
+        let groups = self
+            .groups
+            .iter()
+            .filter(|(_, group)| group.seat(host).is_some());
         groups.map(|(id, _)| *id).collect()
     }
 
-    /// The hosts of a new group, its founder first.
+    /// The hosts of a new group, with its founder first. `founder` is the host that has the group's
+    /// backup, if it is restored from one.
     pub(super) fn place(
         &self,
         placement: &Choice,
@@ -36,9 +44,13 @@ impl Catalog {
             Choice::On(hosts) => hosts.clone(),
             Choice::Any(members) => self.choose_hosts(*members, founder, down, self.names.len())?,
         };
-        hosts.iter().try_for_each(|it| self.check_serving(*it))?;
-        hosts.sort_by_key(|it| (Some(*it) != founder, down.contains(it)));
-        match founder.filter(|it| hosts.first() != Some(it)) {
+        hosts
+            .iter()
+            .try_for_each(|host| self.check_serving(*host))?;
+
+        // The first host bootstraps the group, so hosts that are down come last.
+        hosts.sort_by_key(|host| (Some(*host) != founder, down.contains(host)));
+        match founder.filter(|host| hosts.first() != Some(host)) {
             Some(host) => Err(format!(
                 "host {host} has the backup, so it must be among the group's hosts"
             )),
@@ -46,22 +58,27 @@ impl Catalog {
         }
     }
 
-    /// Gives a member a successor, which takes its place in the order of leaders. A successor that
-    /// was leaving keeps its seat, so a move can be undone.
+    /// Marks the member on `from` as leaving. Its successor on `to`, if any, takes its position in
+    /// the order of leaders. Returns the group's old and new id.
     pub(super) fn replace(&mut self, id: u32, from: u64, to: Option<u64>) -> [u32; 2] {
-        self.reseat(id, |catalog, seats| {
-            let Some(position) = seats.iter().position(|seat| seat.host == from) else {
+        self.change_slots(id, |catalog, slots| {
+            let Some(position) = slots.iter().position(|slot| slot.host == from) else {
                 return;
             };
-            let mut old = seats.remove(position);
+            let mut old = slots.remove(position);
             old.is_leaving = true;
+
             if let Some(to) = to {
-                let leaving = seats.extract_if(.., |seat| seat.host == to).next();
-                let mut new = leaving.unwrap_or_else(|| catalog.new_seat(to));
-                (new.is_leaving, new.is_new) = (false, true);
-                seats.insert(position.min(seats.len()), new);
+                // A successor that was itself leaving keeps its slot, so a move can be undone.
+                let leaving = slots.extract_if(.., |slot| slot.host == to).next();
+                let mut new = leaving.unwrap_or_else(|| catalog.new_slot(to));
+                new.is_leaving = false;
+                new.is_new = true;
+                slots.insert(position.min(slots.len()), new);
             }
-            seats.push(old);
+
+            // The old member keeps its slot, and so its data, until the group has removed it.
+            slots.push(old);
         })
     }
 
@@ -78,26 +95,32 @@ impl Catalog {
         }
     }
 
-    /// Stored commands replay this, so its guard stays as it is. The real one is in `checks`.
+    /// Applies `Command::Move`. If `from` equals `to`, the member is deleted and copied again.
+    ///
+    /// Stored commands are replayed through this function, so its test for a majority must not
+    /// change. The reliable test is in the module `checks`.
     pub(super) fn move_member(&mut self, name: &str, from: u64, to: u64, down: &[u64]) -> Applied {
         let unknown = || format!("there is no group {name:?}");
         let (id, group) = self.find(name).ok_or_else(unknown)?;
-        let is_sound = |it: &&Seat| it.host != from && !it.is_new && !down.contains(&it.host);
+        let is_sound =
+            |slot: &&Seat| slot.host != from && !slot.is_new && !down.contains(&slot.host);
         let others_suffice = 2 * group.seats.iter().filter(is_sound).count() > group.seats.len();
+
         match (group.stays(from), group.stays(to)) {
             (false, _) if !self.hosts.contains_key(&from) => Err(unknown_host(from)),
-            // It is the same call again.
+            // The member has already moved, so this is a repeated call.
             (false, true) => Ok(Vec::new()),
             (false, false) => Err(format!("the group {name:?} has no member on host {from}")),
             (true, true) if from != to => {
                 Err(format!("the group {name:?} has a member on host {to}"))
             }
+            // In this arm and the next two, `from` equals `to`.
             (true, true) if !others_suffice => Err(format!(
                 "the group {name:?} could lose its majority; wait until it is settled and its \
                  hosts are up, or move the member to another host"
             )),
-            // Its copy must not begin again each time that the call is repeated.
-            (true, true) if group.seat(from).is_some_and(|it| it.is_new) => Ok(Vec::new()),
+            // The member is still being copied. A repeated call must not restart the copy.
+            (true, true) if group.seat(from).is_some_and(|slot| slot.is_new) => Ok(Vec::new()),
             (true, true) => Ok(self.renew(id, from).into()),
             (true, false) => {
                 self.check_serving(to)?;
@@ -108,6 +131,7 @@ impl Catalog {
     }
 }
 
+/// Names a group in an error message.
 pub(in crate::server::host) fn describe(group: &Group) -> String {
     match group.name.as_str() {
         "" => "the catalog".into(),
@@ -115,20 +139,19 @@ pub(in crate::server::host) fn describe(group: &Group) -> String {
     }
 }
 
+/// Refuses to move a founder that is restoring a backup, or to add a slot to a full group.
 pub(super) fn check_move(group: &Group, from: u64, to: u64) -> Result<(), String> {
-    let is_founder = group.founder == group.seat(from).map(|it| it.number);
-    // Another host may have another file at that path.
+    let is_founder = group.founder == group.seat(from).map(|slot| slot.number);
+    // The new founder's machine may have a different file at the backup's path.
     if is_founder && group.backup.is_some() {
         let group = describe(group);
         Err(format!(
             "host {from} is restoring {group} from its backup; wait for that, or destroy the group"
         ))
     } else if group.is_full() && group.seat(to).is_none() {
-        let leaving = group.seats.iter().filter(|it| it.is_leaving);
-        let (group, hosts) = (
-            describe(group),
-            leaving.map(|it| it.host).collect::<Vec<_>>(),
-        );
+        let leaving = group.seats.iter().filter(|slot| slot.is_leaving);
+        let hosts: Vec<u64> = leaving.map(|slot| slot.host).collect();
+        let group = describe(group);
         Err(format!(
             "too many members of {group} are moving; wait for them, or call `add_host` for one \
              of the hosts {hosts:?} and move the member back there"

@@ -1,9 +1,11 @@
-//! Chooses hosts once, at the host that takes a call, so that the log has the choice and not its
-//! inputs. Stored commands then keep their effect, whatever rule a later release has.
+//! Plans placements before they are proposed.
 //!
-//! A new group's hosts fit into the released `Create`. A drain or a rebalance becomes a [`Plan`],
-//! which hosts of commit 639d299d cannot read. The choices are those of the
-//! [released rule](super::released) today.
+//! The host that takes a call chooses the hosts once, so the log holds the choice and not its
+//! inputs. A stored command then keeps its effect, whatever placement rule a later release has.
+//!
+//! The hosts of a new group fit into the `Create` command that all releases know. A drain or a
+//! rebalance becomes a [`Plan`], which hosts built from commit 639d299d cannot decode. Today the
+//! planner makes the same choices as the [released rule](super::released).
 
 use std::collections::BTreeMap;
 
@@ -18,10 +20,10 @@ use crate::server::prelude::*;
 /// The outcome of a drain or a rebalance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(in crate::server::host) struct Plan {
-    /// The host that is to keep no seat, and its new duty.
+    /// For a drain: the host that is to keep no slot, and its new duty.
     drained: Option<(u64, Duty)>,
-    /// The id and the epoch of each group that changes, and its hosts in the order in which they
-    /// are to lead. At most one host differs from those of that epoch.
+    /// For each group that changes: its id, the epoch that the plan is based on, and its hosts in
+    /// order of preference for leadership. At most one host differs from those of that epoch.
     groups: Vec<(u32, u64, Vec<u64>)>,
 }
 
@@ -34,8 +36,11 @@ fn outdated() -> String {
 }
 
 impl Catalog {
-    /// A `Create` that names its hosts. `in_flight` has the planned commands that this copy of the
-    /// catalog may lack, so that many new groups do not all choose the same hosts.
+    /// Turns a `Create` with `Choice::Any` into one that names its hosts. Returns `None` for other
+    /// commands, if the group exists, or if it cannot be placed.
+    ///
+    /// `in_flight` has the planned commands that this copy of the catalog may lack. They count
+    /// towards the hosts' loads, so that many new groups do not all choose the same hosts.
     pub(in crate::server::host) fn plan_creation<'a>(
         &self,
         command: &Command,
@@ -54,6 +59,8 @@ impl Catalog {
         if self.names.contains_key(name) {
             return None;
         }
+
+        // A scratch catalog with only the hosts, to which the loads in flight are added.
         let mut loads = Catalog::new(self.cluster, BTreeMap::new());
         loads.hosts.clone_from(&self.hosts);
         let mut groups = self.names.len();
@@ -66,6 +73,7 @@ impl Catalog {
                 });
             }
         }
+
         let founder = backup.as_ref().map(|(host, _)| *host);
         let hosts = loads.choose_hosts(*members, founder, down, groups).ok()?;
         Some(Command::Create {
@@ -77,6 +85,7 @@ impl Catalog {
         })
     }
 
+    /// The hosts that `command` names, if it creates a group that this catalog does not have yet.
     fn hosts_of_new_group<'a>(&self, command: &'a Command) -> Option<&'a [u64]> {
         match command {
             Command::Create {
@@ -90,6 +99,7 @@ impl Catalog {
 
     /// The plan for a `Drain` or a `Rebalance`, unless this copy of the catalog would refuse it.
     pub(in crate::server::host) fn plan_moves(&self, command: &Command) -> Option<Command> {
+        // Run the command on a copy. The plan is the difference between that copy and this catalog.
         let (outcome, drained) = match command {
             Command::Drain { host, duty, down } if self.hosts.contains_key(host) => {
                 let mut outcome = self.clone();
@@ -103,8 +113,10 @@ impl Catalog {
             }
             _ => return None,
         };
+
         let change = |(id, group): (&u32, &Group)| {
-            // A group that is not formed gets a new id when it moves.
+            // Look the group up by name, because one that is not formed gets a new id when it
+            // moves.
             let moved = match *id {
                 CATALOG => outcome.groups.get(id)?,
                 _ => outcome.find(&group.name)?.1,
@@ -116,30 +128,43 @@ impl Catalog {
         Some(Command::Apply(Plan { drained, groups }))
     }
 
-    /// After an error the catalog has to be discarded.
+    /// Fails if the plan is outdated. The catalog may then be partly changed, and must be
+    /// discarded.
     pub(super) fn apply_plan(&mut self, plan: &Plan) -> Applied {
         if let Some((host, duty)) = plan.drained {
             self.hosts.get_mut(&host).ok_or_else(outdated)?.duty = duty;
         }
+
         let mut changed = Vec::new();
         for (id, epoch, hosts) in &plan.groups {
             let group = self.groups.get(id).filter(|group| group.epoch == *epoch);
             let group = group.ok_or_else(outdated)?;
-            let from = staying(group).into_iter().find(|it| !hosts.contains(it));
+
+            // At most one member moves. A drained member of the catalog's group may have no
+            // successor.
+            let from = staying(group)
+                .into_iter()
+                .find(|host| !hosts.contains(host));
             let to = hosts.iter().copied().find(|host| !group.stays(*host));
             if let Some((from, to)) = from.zip(to) {
                 self.check_serving(to)?;
                 check_move(group, from, to)?;
             }
             let [old_id, new_id] = from.map_or([*id; 2], |from| self.replace(*id, from, to));
+
+            // Put the slots into the planned order of leaders, with those that are leaving last.
             let mut group = self.take(new_id).ok_or_else(outdated)?;
-            let rank = |host| hosts.iter().position(|it| *it == host);
-            (group.seats).sort_by_key(|seat| rank(seat.host).unwrap_or(usize::MAX));
+            let rank = |host| hosts.iter().position(|planned| *planned == host);
+            group
+                .seats
+                .sort_by_key(|slot| rank(slot.host).unwrap_or(usize::MAX));
             self.put(new_id, group);
             changed.extend([old_id, new_id]);
         }
-        let has_seats = |(host, _)| self.groups.values().any(|group| group.stays(host));
-        if plan.drained.is_some_and(has_seats) {
+
+        // The drained host may have got another group since the plan was made.
+        let has_slots = |(host, _)| self.groups.values().any(|group| group.stays(host));
+        if plan.drained.is_some_and(has_slots) {
             return Err(outdated());
         }
         Ok(changed)

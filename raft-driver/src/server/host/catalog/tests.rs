@@ -1,4 +1,5 @@
-//! Stored commands keep their effect. Small clusters and few names make ties and conflicts common.
+//! Tests that stored commands keep their encoding and their effect. The clusters are small and have
+//! few group names, so that ties and conflicts are common.
 
 use std::collections::BTreeSet;
 
@@ -18,9 +19,10 @@ fn first_catalog(random: &mut Random) -> Catalog {
     )
 }
 
-/// Any command that commit 639d299d has, and its kind.
-fn draw(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
-    let (host, other) = (random.between(1, 7), random.between(1, 7));
+/// A random one of the commands that commit 639d299d has, and a number for its kind.
+fn random_command(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
+    let host = random.between(1, 7);
+    let other = random.between(1, 7);
     let name = format!("g{}", random.below(16));
     let down: Vec<u64> = (1..=7).filter(|_| random.chance(60)).collect();
     let kind = random.below(13);
@@ -56,7 +58,7 @@ fn draw(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
         7 => Command::Register {
             host,
             disk: random.below(10),
-            previous: catalog.hosts.get(&host).and_then(|it| it.disk),
+            previous: catalog.hosts.get(&host).and_then(|known| known.disk),
         },
         8 => Command::Rebalance,
         9 => {
@@ -66,15 +68,11 @@ fn draw(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
         }
         _ => {
             let report = |(id, group): (&u32, &Group)| {
-                let (raft_id, is_settled) = (u64::from(*id), random.chance(900));
-                (
-                    *id,
-                    group.epoch,
-                    Progress {
-                        group: raft_id,
-                        is_settled,
-                    },
-                )
+                let progress = Progress {
+                    group: u64::from(*id),
+                    is_settled: random.chance(900),
+                };
+                (*id, group.epoch, progress)
             };
             Command::Report(catalog.groups.iter().map(report).collect())
         }
@@ -85,12 +83,15 @@ fn draw(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
 /// The fixture has a checksum for each run, of all its commands and of the catalog after each.
 #[test]
 fn released_commands_keep_their_bytes_and_their_effect() {
-    let (mut checksums, mut effective) = (String::new(), BTreeSet::new());
+    let mut checksums = String::new();
+    // The kinds of commands that have changed a catalog at least once.
+    let mut effective = BTreeSet::new();
     for run in 0..RUNS {
         let mut random = Random::new(run, Stream::Network);
-        let (mut catalog, mut checksum) = (first_catalog(&mut random), crc32fast::Hasher::new());
+        let mut catalog = first_catalog(&mut random);
+        let mut checksum = crc32fast::Hasher::new();
         for _ in 0..COMMANDS {
-            let (kind, command) = draw(&mut random, &catalog);
+            let (kind, command) = random_command(&mut random, &catalog);
             let before = (catalog.groups.clone(), catalog.hosts.clone());
             let is_accepted = catalog.apply(&command).is_ok();
             if (&catalog.groups, &catalog.hosts) != (&before.0, &before.1) {
@@ -100,6 +101,7 @@ fn released_commands_keep_their_bytes_and_their_effect() {
         }
         checksums += &format!("{:08x}\n", checksum.finalize());
     }
+
     assert_eq!(effective.len(), 13);
     let fixture = include_str!("../../../../tests/specimens/host/catalog.checksums");
     assert_eq!(checksums, fixture);
@@ -120,9 +122,10 @@ fn a_stored_choice_places_groups_as_the_released_rule_does() {
         let mut random = Random::new(run, Stream::Network);
         let mut catalog = first_catalog(&mut random);
         for _ in 0..COMMANDS {
-            let (_, command) = draw(&mut random, &catalog);
+            let (_, command) = random_command(&mut random, &catalog);
             let creation = catalog.plan_creation(&command, [].into_iter());
-            let (plan, mut planned) = (creation.or(catalog.plan_moves(&command)), catalog.clone());
+            let plan = creation.or(catalog.plan_moves(&command));
+            let mut planned = catalog.clone();
             let is_accepted = catalog.apply(&command).is_ok();
             if let Some(plan) = plan {
                 assert_eq!(
@@ -145,8 +148,12 @@ fn a_stored_choice_places_groups_as_the_released_rule_does() {
 #[test]
 fn a_plan_and_a_renewal_keep_their_bytes() {
     let genesis = (1..=2).map(|id| (id, (String::new(), id)));
-    let (host, duty, down) = (2, Duty::Drained, Vec::new());
-    let plan = Catalog::new(7, genesis.collect()).plan_moves(&Command::Drain { host, duty, down });
+    let drain = Command::Drain {
+        host: 2,
+        duty: Duty::Drained,
+        down: Vec::new(),
+    };
+    let plan = Catalog::new(7, genesis.collect()).plan_moves(&drain);
     assert_eq!(
         postcard::to_allocvec(&plan.unwrap()).unwrap(),
         [9, 1, 2, 1, 1, 0, 1, 1, 1]

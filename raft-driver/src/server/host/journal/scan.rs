@@ -1,4 +1,4 @@
-//! Reads a host's journal once at its start, and sorts the records by stream and number.
+//! Reads a host's journal once when the host starts, and sorts the records by stream and number.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,35 +11,41 @@ use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Stream, Table, split};
 
-/// No stream has this many records. The bytes with which a node's record begins are more.
+/// No stream has this many records. The first bytes of a standalone node's record, read as a record
+/// number, are above it, so such a journal is recognized as foreign.
 const NUMBER_MAX: u64 = 1 << 48;
 
 /// A record's bytes, if there was room to keep them.
 type Contents = Option<Box<[u8]>>;
 
-/// The records of one stream so far. A later copy of a record takes the place of an earlier one.
+/// The records of one stream that the scan has found so far. A later copy of a record replaces an
+/// earlier one.
 #[derive(Default)]
 struct Scanned {
+    /// The records with lower numbers are known to have been dropped.
     first: u64,
     records: BTreeMap<u64, (Location, Contents)>,
 }
 
 impl Scanned {
-    /// Keeps the contents if there is `room` for them.
+    /// Adds a record, as `split` returns it. Its contents are kept only while `room`, the bytes
+    /// left for caching, is not used up.
     fn push(&mut self, position: Position, record: (u64, u64, &[u8]), room: &mut u64) {
         let (number, first, contents) = record;
         if first > self.first {
-            (self.first, self.records) = (first, self.records.split_off(&first));
+            self.first = first;
+            self.records = self.records.split_off(&first);
         }
         if number >= self.first {
             let bytes = contents.len() as u64 + OVERHEAD_BYTES;
             *room = room.saturating_sub(bytes);
             let contents = (*room > 0).then(|| contents.into());
-            (self.records).insert(number, (Location { position, bytes }, contents));
+            self.records
+                .insert(number, (Location { position, bytes }, contents));
         }
     }
 
-    /// The longest end without a gap. All before a gap was dropped.
+    /// The longest suffix of the records that has no gap. All records before a gap were dropped.
     fn into_table(self) -> Table {
         let mut table = Table::default();
         for (number, (location, contents)) in self.records.into_iter().rev() {
@@ -48,7 +54,7 @@ impl Scanned {
             }
             table.first = number;
             table.locations.push_front(location);
-            table.cached.extend(contents.map(|it| (number, it)));
+            table.cached.extend(contents.map(|bytes| (number, bytes)));
         }
         table
     }
@@ -65,50 +71,64 @@ impl Journal {
         options.segment_bytes = (log_bytes_max / 16).clamp(64 << 10, options.segment_bytes);
         options.reserve_bytes = options.reserve_bytes.min(options.segment_bytes);
         options.spare_bytes = 8 * options.segment_bytes;
+
+        // Sort the records into their streams, and sum up the size of each batch.
         let mut room = log_bytes_max.saturating_mul(3);
         let mut scanned = BTreeMap::<u32, Scanned>::new();
-        let (mut batches, mut is_foreign) = (BTreeMap::<Position, u64>::new(), false);
+        let mut batches = BTreeMap::<Position, u64>::new();
+        let mut is_foreign = false;
         let (journal, _) = node_io::Journal::open(storage, options, |position, record| {
             *batches.entry(position).or_default() += record.bytes.len() as u64 + 8;
             let parts = split(record.bytes);
             match parts.filter(|&(number, first, _)| (first..NUMBER_MAX).contains(&number)) {
-                Some(it) => {
-                    (scanned.entry(record.stream).or_default()).push(position, it, &mut room)
+                Some(parts) => {
+                    let stream = scanned.entry(record.stream).or_default();
+                    stream.push(position, parts, &mut room);
                 }
                 None => is_foreign = true,
             }
         })?;
         if is_foreign {
-            let (found, wanted) = ("a single node or another program".into(), "a host".into());
-            return Err(Error::Foreign { found, wanted });
+            return Err(Error::Foreign {
+                found: "a single node or another program".into(),
+                wanted: "a host".into(),
+            });
         }
+
         let mut opened = Journal {
             reader: Arc::new(Mutex::new(journal.clone())),
             journal,
             streams: BTreeMap::new(),
             pins: BTreeMap::new(),
-            span: (0, 0),
+            start_offset: 0,
+            end_offset: 0,
             slack_bytes: options.segment_bytes,
             batch: Batch::new(),
             pushed: Vec::new(),
             commit: Default::default(),
             usage: Default::default(),
         };
+
+        // Give each batch its offset, count the needed records in it, and keep the pins of the
+        // batches that have any.
         for (position, records_bytes) in batches {
-            let (records, offset, bytes) = (0, opened.span.1, stored_bytes(records_bytes));
+            let bytes = stored_bytes(records_bytes);
             let pin = Pin {
-                records,
-                offset,
+                records: 0,
+                offset: opened.end_offset,
                 bytes,
             };
             opened.pins.insert(position, pin);
-            opened.span.1 += bytes;
+            opened.end_offset += bytes;
         }
         for (id, scanned) in scanned {
             let table = scanned.into_table();
             for location in &table.locations {
                 opened.usage.needed_bytes += location.bytes;
-                (opened.pins.entry(location.position)).and_modify(|pin| pin.records += 1);
+                opened
+                    .pins
+                    .entry(location.position)
+                    .and_modify(|pin| pin.records += 1);
             }
             let stream = Stream::new(id, table, &opened.reader);
             opened.streams.insert(id, stream);

@@ -1,5 +1,5 @@
-//! A host's dealings with the other hosts: the bootstrap, heartbeats, the catalog and its changes,
-//! and waking the groups whose members have failed or returned.
+//! The protocol between hosts: bootstrapping the cluster, heartbeats, spreading and changing the
+//! catalog, and waking the groups whose members have failed or returned.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -19,11 +19,12 @@ use crate::server::host::{Peer, Status};
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Progress;
 
-/// This many replicas are woken in each sixteenth of a heartbeat interval. Their elections share
-/// syncs, and do not crowd out the groups that have leaders.
+/// At most this many replicas are woken in each sixteenth of a heartbeat interval. Their elections
+/// then share syncs, and do not crowd out the groups that have leaders.
 const WAKINGS_MAX: usize = 128;
+/// The most groups in one `Command::Report`.
 const REPORTS_MAX: usize = 4096;
-/// The most that the progress of one group takes in a command.
+/// The most bytes that one group takes in a `Command::Report`.
 const REPORT_BYTES_MAX: usize = 32;
 
 impl Node {
@@ -33,9 +34,12 @@ impl Node {
 
     /// The real time after which a request is repeated.
     pub(super) fn request_pause(&self) -> Duration {
-        (self.election_max()).saturating_mul(self.table.pace.slowdown.into())
+        self.election_max()
+            .saturating_mul(self.table.pace.slowdown.into())
     }
 
+    /// Whether this host should lead no groups: a write of its journal has stalled, or it is
+    /// shutting down.
     fn is_unfit(&self) -> bool {
         let waited = self.now.saturating_since(self.timers.journal);
         let is_stalled =
@@ -56,6 +60,7 @@ impl Node {
         }
     }
 
+    /// Handles a message from a host. `cluster` is the sender's cluster, if it has one.
     pub(super) fn handle_message(
         &mut self,
         from: NodeId,
@@ -66,15 +71,22 @@ impl Node {
         match message {
             Message::Heartbeat(heartbeat) => {
                 self.peers.handle_heartbeat(from, cluster, &heartbeat);
-                let seats = (heartbeat.stopped.iter()).filter_map(|it| self.table.seats.get(it));
-                self.waking.extend(seats.map(|seat| (*seat, None)));
+                // Wake the groups whose replica at the sender has stopped. It may have been their
+                // leader.
+                let slots = heartbeat
+                    .stopped
+                    .iter()
+                    .filter_map(|id| self.table.seats.get(id));
+                self.waking.extend(slots.map(|slot| (*slot, None)));
+
+                // If the sender has a later catalog, ask for it, unless a request is in flight.
                 let known = self.view.received.map_or(0, |(_, version)| version);
                 if heartbeat.version > known && self.now >= self.timers.pull {
                     self.timers.pull = self.now.saturating_add(self.election_max());
                     self.send(link, from, &Message::Pull(known));
                 }
             }
-            // The last answer may still be on its way.
+            // The answer to the previous pull may still be in the link's queue.
             Message::Pull(_) if link.is_busy(from) => {}
             Message::Pull(version) => {
                 if let Some(update) = self.view.since(version) {
@@ -82,11 +94,9 @@ impl Node {
                 }
             }
             Message::Update(update) => {
-                if self
-                    .view
-                    .received
-                    .is_none_or(|(own, _)| Some(own) == cluster)
-                {
+                // A host without a catalog adopts the first cluster that sends it one.
+                let received = self.view.received;
+                if received.is_none_or(|(own, _)| Some(own) == cluster) {
                     self.view.receive(update);
                     self.timers.pull = self.now;
                 }
@@ -95,10 +105,13 @@ impl Node {
                 let until = self.now.saturating_add(self.election_max());
                 self.table.pace.handle_slowdown(from, slowdown, until);
             }
+            // A sender that belongs to no cluster may neither change nor probe this one.
             Message::Request(..) | Message::Question(_) if cluster.is_none() => {}
             Message::Question(question) if self.view.catalog.is_some() => {
                 self.probes.push(self.table.pace.real(), from, &question)
             }
+            // Numbers begin again at each start, so findings and answers for an earlier start of
+            // this host are dropped.
             Message::Findings((start, number), findings) if start == self.peers.start => {
                 self.checks
                     .handle_findings(self.table.pace.real(), number, findings);
@@ -117,29 +130,37 @@ impl Node {
         }
     }
 
-    /// There is evidence that a host's process has ended. Call it after that host's last packets.
+    /// Handles evidence that a host's process has ended. Call it after that host's last packets.
     pub(crate) fn handle_peer_down(&mut self, now: clocks::Instant, host: NodeId) {
         let now = self.set_time(now);
         if !self.peers.note_down(now, host) {
             return;
         }
-        for (seat, entry) in &self.table.entries {
-            let raft = entry.replica.as_ref().and_then(|it| it.raft());
-            if raft.is_some_and(|raft| raft.leader().is_none_or(|it| it == host)) {
-                self.waking.push_back((*seat, Some(host)));
+
+        // Tell the replicas whose leader was on that host, and those that know no leader.
+        for (slot, entry) in &self.table.entries {
+            let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
+            if raft.is_some_and(|raft| raft.leader().is_none_or(|leader| leader == host)) {
+                self.waking.push_back((*slot, Some(host)));
             }
         }
     }
 
+    /// Does the host's periodic work if it is due, and reacts to changes of the other hosts.
     pub(super) fn serve_cluster(&mut self, link: &mut dyn Link) {
         if self.now >= self.timers.heartbeat {
             let interval = self.setup.settings.heartbeat_interval.into();
             self.peers.handle_timeout(self.now);
-            let (counts, pace) = (&self.table.counts, &mut self.table.pace);
-            let is_heard = |host| self.peers.heard().any(|it| it == host);
+
+            let counts = &self.table.counts;
+            let pace = &mut self.table.pace;
+            let is_heard = |host| self.peers.reachable().any(|peer| peer == host);
             pace.review(counts.running - counts.asleep, interval, is_heard);
-            let (real, slowdown) = (pace.real(), u64::from(pace.slowdown));
+            let real = pace.real();
+            let slowdown = u64::from(pace.slowdown);
+            // The timer is on the slowed clock, but the hosts' heartbeats keep their real interval.
             self.timers.heartbeat = self.now.saturating_add(interval.saturating_div(slowdown));
+
             self.bootstrap();
             self.send_heartbeats(link);
             for (number, command) in self.requests.handle_timeout(real, self.request_pause()) {
@@ -147,16 +168,20 @@ impl Node {
             }
             self.review_checks(link);
             self.review_probes(link);
+
+            // A link stops counting as slow once its transfer has made no progress for a while.
             let recent = self
                 .now
                 .saturating_sub(self.setup.settings.election_timeout_min.into());
             self.table.links.slow.retain(|_, at| *at >= recent);
+
             self.table.expire_early_calls();
             self.shed_logs(link);
             self.publish();
             self.log_summary();
         }
-        if self.checks.has_news {
+
+        if self.checks.has_new_findings {
             self.review_checks(link);
         }
         let changed = self.peers.poll_changed();
@@ -169,10 +194,13 @@ impl Node {
         }
     }
 
-    /// The lowest initial host creates the cluster once all others have said, since its own start,
-    /// that they have none. It first listens for hosts that have joined later.
+    /// Creates the cluster, if this is the initial host with the lowest id and all others have
+    /// said, since it started, that they have no cluster.
+    ///
+    /// It first waits for `listening_time`, in case a cluster exists on hosts that joined later.
     fn bootstrap(&mut self) {
-        let (setup, peers) = (&self.setup, &self.peers);
+        let setup = &self.setup;
+        let peers = &self.peers;
         if self.view.received.is_some()
             || peers.has_heard_cluster
             || setup.listed.keys().next() != Some(&setup.id)
@@ -180,30 +208,40 @@ impl Node {
         {
             return;
         }
-        let host = |(id, address): (&NodeId, &String)| {
-            let own = Some(self.view.disk).filter(|_| *id == setup.id);
-            Some((
-                id.value(),
-                (address.clone(), own.or(peers.blank_disk(*id))?),
-            ))
+
+        let describe_host = |(id, address): (&NodeId, &String)| {
+            let own_disk = Some(self.view.disk).filter(|_| *id == setup.id);
+            let disk = own_disk.or(peers.empty_disk(*id))?;
+            Some((id.value(), (address.clone(), disk)))
         };
-        if let Some(genesis) = setup.listed.iter().map(host).collect::<Option<Genesis>>() {
+        let genesis: Option<Genesis> = setup.listed.iter().map(describe_host).collect();
+        if let Some(genesis) = genesis {
+            // The cluster id is never zero, which in a packet means "no cluster".
             let catalog = Catalog::new(self.random.next_u64() | 1, genesis);
             self.view.receive(Update::Whole(Box::new(catalog)));
         }
     }
 
-    /// A host that the catalog does not list gets them while it is heard, so that it learns of that.
+    /// Sends a heartbeat to every host that this one knows of.
     fn send_heartbeats(&mut self, link: &mut dyn Link) {
-        let mut hosts: BTreeSet<NodeId> = self.peers.heard().collect();
-        let known = self.view.catalog.iter().flat_map(|it| it.hosts.keys());
+        // A host that the catalog does not list gets heartbeats too while it is reachable, so that
+        // it learns that it is not listed.
+        let mut hosts: BTreeSet<NodeId> = self.peers.reachable().collect();
+        let known = self
+            .view
+            .catalog
+            .iter()
+            .flat_map(|catalog| catalog.hosts.keys());
         hosts.extend(known.copied().map(NodeId::new));
+        // Until this host has joined, it also needs the hosts that it was started with.
         if self.view.own(self.setup.id.value()).is_none() {
             hosts.extend(self.setup.listed.keys());
         }
         hosts.remove(&self.setup.id);
+
         for to in hosts {
-            let mut heartbeat = (self.peers).heartbeat(to, self.view.disk, self.view.version());
+            let version = self.view.version();
+            let mut heartbeat = self.peers.heartbeat(to, self.view.disk, version);
             heartbeat.is_unfit = self.is_unfit();
             self.send(link, to, &Message::Heartbeat(heartbeat));
             if let Some(slowdown) = self.table.pace.announcement() {
@@ -212,62 +250,70 @@ impl Node {
         }
     }
 
-    /// A quiet follower has to notice that its leader is lost, and a quiet leader that it has lost
-    /// its majority, or has a member to catch up.
+    /// Wakes the quiet replicas that depend on `hosts`, which have failed, restarted or returned.
+    ///
+    /// A quiet follower has to notice that its leader is lost. A quiet leader has to notice that it
+    /// has lost its majority, or has a member to catch up.
     fn wake_groups_of(&mut self, hosts: &[NodeId]) {
-        for (seat, entry) in &self.table.entries {
-            let Some(raft) = entry.replica.as_ref().and_then(|it| it.raft()) else {
+        for (slot, entry) in &self.table.entries {
+            let Some(raft) = entry.replica.as_ref().and_then(|replica| replica.raft()) else {
                 continue;
             };
-            let is_concerned = match raft.is_leader() {
-                true => raft.members().any(|it| hosts.contains(&it.identity.node)),
-                false => raft.leader().is_some_and(|it| hosts.contains(&it)),
+            let is_concerned = if raft.is_leader() {
+                raft.members()
+                    .any(|member| hosts.contains(&member.identity.node))
+            } else {
+                raft.leader().is_some_and(|leader| hosts.contains(&leader))
             };
             if is_concerned && raft.is_quiet() {
-                self.waking.push_back((*seat, None));
+                self.waking.push_back((*slot, None));
             }
         }
     }
 
+    /// Wakes the next batch of the replicas in `waking`.
     fn wake_next(&mut self, link: &mut dyn Link) {
-        let (now, interval) = (
-            self.now,
-            Duration::from(self.setup.settings.heartbeat_interval),
-        );
+        let now = self.now;
+        let interval = Duration::from(self.setup.settings.heartbeat_interval);
         self.timers.waking = now.saturating_add(interval.saturating_div(16));
+
         for _ in 0..WAKINGS_MAX {
-            let Some((seat, down)) = self.waking.pop_front() else {
+            let Some((slot, down)) = self.waking.pop_front() else {
                 return;
             };
-            self.table.call(seat, (now, link), |replica, _| {
+            self.table.call(slot, (now, link), |replica, _| {
                 replica.wake(now)?;
-                (down.into_iter()).for_each(|host| replica.handle_peer_down(now, host));
+                if let Some(host) = down {
+                    replica.handle_peer_down(now, host);
+                }
                 Ok::<(), Stop>(())
             });
-            self.table.schedule(seat);
+            self.table.schedule(slot);
         }
     }
 
+    /// Queues a command for the catalog, after filling in the hosts that are down.
     pub(super) fn request(&mut self, mut command: Command, reply: Reply, timeout: Duration) {
         if let Command::Create { down, .. }
         | Command::Move { down, .. }
         | Command::Drain { down, .. } = &mut command
             && let Some(catalog) = &self.view.catalog
         {
-            let is_down = |it: &NodeId| *it != self.setup.id && !self.peers.is_up(*it);
+            let is_down = |host: &NodeId| *host != self.setup.id && !self.peers.is_up(*host);
             let hosts = catalog.hosts.keys().copied().map(NodeId::new);
             *down = hosts.filter(is_down).map(NodeId::value).collect();
         }
-        (self.requests).push(
-            command,
-            reply,
-            self.table.pace.real().saturating_add(timeout),
-        );
+
+        let deadline = self.table.pace.real().saturating_add(timeout);
+        self.requests.push(command, reply, deadline);
     }
 
-    /// What the host itself has to tell the catalog: its directory, or the progress of its groups.
+    /// The next command that the host itself has for the catalog. In order of priority, it
+    /// registers the host's directory, lets a removed replica rejoin, or reports the progress of
+    /// groups.
     fn own_command(&mut self) -> Option<Command> {
-        let (host, disk) = (self.setup.id.value(), self.view.disk);
+        let host = self.setup.id.value();
+        let disk = self.view.disk;
         let catalog = self.view.catalog.as_ref()?;
         let previous = catalog.hosts.get(&host)?.disk;
         if previous != Some(disk) {
@@ -277,23 +323,35 @@ impl Node {
                 previous,
             });
         }
-        // A seat that is leaving may yet stay.
-        (self.removed).retain(|(id, seat)| self.table.seats.get(id) == Some(seat));
-        let rejoins = |(id, seat): &&(u32, u32)| catalog.may_rejoin(*id, *seat).is_some();
-        if let Some(&(id, seat)) = self.removed.iter().find(rejoins) {
-            return Some(Command::Rejoin(id, seat));
+
+        // Remember a removed replica as long as it has its slot. A slot that is leaving cannot
+        // rejoin now, but its move may yet be undone.
+        self.removed
+            .retain(|(id, slot)| self.table.seats.get(id) == Some(slot));
+        let rejoins = |(id, slot): &&(u32, u32)| catalog.may_rejoin(*id, *slot).is_some();
+        if let Some(&(id, slot)) = self.removed.iter().find(rejoins) {
+            return Some(Command::Rejoin(id, slot));
         }
+
+        // Progress that does not fit into this report is dropped. Its group produces it again until
+        // it has settled.
         let is_news = |(id, (epoch, progress)): &(u32, (u64, Progress))| {
-            (catalog.groups.get(id)).is_some_and(|it| it.is_news(*epoch, *progress))
+            catalog
+                .groups
+                .get(id)
+                .is_some_and(|group| group.is_changed_by(*epoch, *progress))
         };
-        let most =
-            REPORTS_MAX.min(self.setup.catalog_settings().command_bytes_max / REPORT_BYTES_MAX);
+        let bytes_max = self.setup.catalog_settings().command_bytes_max;
+        let groups_max = REPORTS_MAX.min(bytes_max / REPORT_BYTES_MAX);
         let news = mem::take(&mut self.progress).into_iter().filter(is_news);
-        let news: Vec<_> = (news.take(most).map(|(id, it)| (id, it.0, it.1))).collect();
+        let news: Vec<_> = news
+            .take(groups_max)
+            .map(|(id, (epoch, progress))| (id, epoch, progress))
+            .collect();
         (!news.is_empty()).then_some(Command::Report(news))
     }
 
-    /// Passes on what the catalog's replica has applied, and sends the requests that wait.
+    /// Passes the updates and answers of the catalog's replica on, and sends the waiting requests.
     pub(super) fn answer_requests(&mut self, link: &mut dyn Link) {
         for update in mem::take(&mut *lock(&self.feed)) {
             self.view.receive(update);
@@ -301,7 +359,12 @@ impl Node {
         while let Some(((to, start, number), answer)) = self.requests.poll_answer() {
             self.deliver(link, to, Message::Answer(start, number, answer));
         }
-        if self.own_request.as_ref().is_none_or(|it| it.is_done())
+
+        // The host has at most one request of its own in flight.
+        if self
+            .own_request
+            .as_ref()
+            .is_none_or(|reply| reply.is_done())
             && let Some(command) = self.own_command()
         {
             let reply = self.own_request.insert(Slot::<()>::new(None)).clone();
@@ -312,6 +375,7 @@ impl Node {
         }
     }
 
+    /// The next request that has not been sent yet, with its number.
     fn poll_request(&mut self) -> Option<(u64, Command)> {
         let again = self.table.pace.real().saturating_add(self.request_pause());
         let reads_plans = |host| {
@@ -322,14 +386,18 @@ impl Node {
         self.requests.poll_unsent(catalog, reads_plans, again)
     }
 
-    /// To this host's replica of the catalog if that has a leader, and else to any other member.
+    /// Proposes a request at this host's replica of the catalog if that is a member and knows a
+    /// leader. Otherwise sends it to a random other member that is up, if there is one.
     fn send_request(&mut self, number: u64, command: Command, link: &mut dyn Link) {
-        let (me, start) = (self.setup.id, self.peers.start);
-        let own = (self.table.of_group(CATALOG)).and_then(|it| it.1.replica.as_ref()?.raft());
+        let me = self.setup.id;
+        let start = self.peers.start;
+        let own = self.table.of_group(CATALOG);
+        let own = own.and_then(|(_, entry)| entry.replica.as_ref()?.raft());
+
         let catalog = self.view.catalog.as_ref();
-        let group = catalog.and_then(|it| it.groups.get(&CATALOG));
-        let members = group.into_iter().flat_map(|it| it.hosts());
-        let others: Vec<NodeId> = members.filter(|it| self.peers.is_up(*it)).collect();
+        let group = catalog.and_then(|catalog| catalog.groups.get(&CATALOG));
+        let members = group.into_iter().flat_map(|group| group.hosts());
+        let others: Vec<NodeId> = members.filter(|host| self.peers.is_up(*host)).collect();
         let draw = self.random.next_u64().checked_rem(others.len() as u64);
         match draw.and_then(|at| others.get(usize::try_from(at).ok()?)) {
             Some(to) if !own.is_some_and(|raft| raft.is_seated() && raft.leader().is_some()) => {
@@ -339,27 +407,32 @@ impl Node {
         }
     }
 
+    /// Updates the status that `Host::status` returns.
     pub(super) fn publish(&self) {
-        let (me, catalog) = (self.setup.id, self.view.catalog.as_ref());
-        let members = catalog.and_then(|it| it.groups.get(&CATALOG));
-        let hosts = catalog.into_iter().flat_map(|it| &it.hosts);
+        let me = self.setup.id;
+        let catalog = self.view.catalog.as_ref();
+        let catalog_group = catalog.and_then(|catalog| catalog.groups.get(&CATALOG));
+        let hosts = catalog.into_iter().flat_map(|catalog| &catalog.hosts);
         let hosts = hosts.map(|(&id, host)| {
-            let has_catalog = members.is_some_and(|it| it.seat(id).is_some());
+            let has_catalog = catalog_group.is_some_and(|group| group.seat(id).is_some());
             Peer {
                 id,
                 address: host.address.clone(),
                 incarnation: host.disk,
-                is_up: match id == me.value() {
-                    true => !self.is_unfit(),
-                    false => self.peers.is_up(NodeId::new(id)),
+                is_up: if id == me.value() {
+                    !self.is_unfit()
+                } else {
+                    self.peers.is_up(NodeId::new(id))
                 },
                 is_drained: host.duty != Duty::Serving,
                 has_catalog,
                 replicas: (host.seats as usize).saturating_sub(has_catalog.into()),
             }
         });
+
         let counts = &self.table.counts;
-        // A host that is out of step with the catalog may lack members.
+        // A host whose directory the catalog does not list may lack replicas, so it cannot judge
+        // their health.
         let is_informed = self.view.own(me.value()).is_some() && self.board.life.stop().is_none();
         let health = is_informed.then(|| counts.health(self.table.seats.len()));
         let replica = self.table.of_group(CATALOG);
@@ -367,14 +440,14 @@ impl Node {
             id: me.value(),
             cluster: self.view.cluster().map(GroupId::new),
             has_joined: self.view.own(me.value()).is_some(),
-            is_formed: members.is_some_and(|it| it.is_formed()),
-            is_settled: members.is_some_and(|it| it.is_settled),
+            is_formed: catalog_group.is_some_and(|group| group.is_formed()),
+            is_settled: catalog_group.is_some_and(|group| group.is_settled),
             version: self.view.version(),
             catalog: replica.map(|(_, entry)| entry.shared.status()),
             stop: self.board.life.stop(),
             hosts: hosts.collect(),
-            groups: catalog.map_or(0, |it| it.groups.len().saturating_sub(1)),
-            unsettled: catalog.map_or(0, |it| it.unsettled as usize),
+            groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),
+            unsettled: catalog.map_or(0, |catalog| catalog.unsettled as usize),
             health: health.unwrap_or_default(),
             replicas: self.table.replicas(),
             running: counts.running,

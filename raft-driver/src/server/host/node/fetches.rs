@@ -1,4 +1,7 @@
-//! Lets the members that catch up from this host take turns.
+//! Rations the *fetches*: the jobs that read old entries or snapshots for a member that catches up.
+//!
+//! The limits are for each receiving host. Its members catch up in turns, and leave room on the
+//! link for the other groups.
 
 use std::collections::VecDeque;
 
@@ -10,37 +13,43 @@ use crate::server::host::table::BUSY_PAUSE;
 use crate::server::host::task::Task;
 use crate::server::job::{Job, Work};
 
-/// For one host, this many jobs read old entries or snapshots at a time, and none begins while its
-/// link has this backlog. So members catch up in turns, and leave room for the other groups.
+/// The most fetches that run at a time for one host.
 const FETCHES_MAX: usize = 2;
+/// No fetch begins while the link to its host has this backlog.
 const FETCH_BACKLOG_BYTES_MAX: usize = 512 << 10;
 
-/// The jobs that read for one other host.
+/// The fetches for one other host.
 #[derive(Default)]
 pub(super) struct Fetches {
+    /// Each job with the slot number of its replica.
     pub(super) waiting: VecDeque<(u32, Job)>,
     pub(super) running: usize,
 }
 
 impl Node {
+    /// Turns waiting fetches into tasks, as far as the limits allow.
     pub(super) fn start_fetches(&mut self, link: &dyn Link) {
         self.timers.fetches = None;
-        (self.fetches).retain(|_, it| it.running > 0 || !it.waiting.is_empty());
+        self.fetches
+            .retain(|_, fetches| fetches.running > 0 || !fetches.waiting.is_empty());
+
         for (to, fetches) in &mut self.fetches {
             while fetches.running < FETCHES_MAX && !fetches.waiting.is_empty() {
                 if link.backlog(*to) >= FETCH_BACKLOG_BYTES_MAX {
+                    // No event says when the backlog has shrunk, so poll it.
                     self.timers.fetches = Some(self.now.saturating_add(BUSY_PAUSE));
                     break;
                 }
                 fetches.running += 1;
                 let next = fetches.waiting.pop_front();
-                (self.tasks).extend(next.map(|(seat, job)| Task::Job(seat, job)));
+                self.tasks
+                    .extend(next.map(|(slot, job)| Task::Job(slot, job)));
             }
         }
     }
 }
 
-/// The host for which a job reads.
+/// The host for which a job reads, if the job is a fetch.
 pub(super) fn fetched_for(job: &Job) -> Option<NodeId> {
     match &job.work {
         Work::Fetch(fetcher) => fetcher.task.as_ref().map(|task| task.to()),

@@ -1,4 +1,5 @@
-//! Runs a host's [checks](crate::server::host::checks) and probes, and logs a summary of its groups.
+//! Runs a host's [checks](crate::server::host::checks) and probes, and logs a summary of its
+//! groups.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -6,15 +7,19 @@ use quorum::NodeId;
 use super::Node;
 use crate::network::Link;
 use crate::server::call::Reply;
-use crate::server::host::checks::{Action, Purpose, Surroundings};
+use crate::server::host::checks::{Action, Purpose, ReviewContext};
 use crate::server::host::links::Message;
 use crate::server::prelude::*;
 
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The summary that was logged last, and when the next one may be.
+/// The periodic log line about the host's groups.
 #[derive(Default)]
-pub(super) struct Summary(String, Instant);
+pub(super) struct Summary {
+    /// The last text. An unchanged one is not logged again.
+    text: String,
+    next_due: Instant,
+}
 
 impl Node {
     pub(super) fn begin_check(
@@ -30,19 +35,20 @@ impl Node {
         self.carry_out(action, link);
     }
 
+    /// Advances the checks that were called at this host.
     pub(super) fn review_checks(&mut self, link: &mut dyn Link) {
         let is_recent = |host| {
             let host = NodeId::new(host);
             host == self.setup.id || self.peers.reads_plans(host)
         };
-        let surroundings = Surroundings {
+        let context = ReviewContext {
             catalog: self.view.catalog.as_ref(),
             now: self.table.pace.real(),
             pause: self.request_pause(),
             start: self.peers.start,
             is_recent: &is_recent,
         };
-        for action in self.checks.review(&surroundings) {
+        for action in self.checks.review(&context) {
             self.carry_out(action, link);
         }
     }
@@ -50,37 +56,39 @@ impl Node {
     fn carry_out(&mut self, action: Action, link: &mut dyn Link) {
         match action {
             Action::Request(command, reply, deadline) => {
-                self.request(
-                    command,
-                    reply,
-                    deadline.saturating_since(self.table.pace.real()),
-                );
+                let timeout = deadline.saturating_since(self.table.pace.real());
+                self.request(command, reply, timeout);
             }
             Action::Ask(to, question) => self.deliver(link, to, Message::Question(question)),
         }
     }
 
+    /// Advances the probes of this host's groups, and sends their findings to the hosts that asked.
     pub(super) fn review_probes(&mut self, link: &mut dyn Link) {
         let Some(catalog) = &self.view.catalog else {
             return;
         };
         let timeout = self.request_pause().saturating_mul(3);
-        let answers = |host| self.peers.reads_plans(host);
-        for ((to, call), findings) in self.probes.review((catalog, &self.table), timeout, answers) {
+        // The releases that can decode plans also answer questions.
+        let can_answer = |host| self.peers.reads_plans(host);
+        let finished = self
+            .probes
+            .review((catalog, &self.table), timeout, can_answer);
+        for ((to, call), findings) in finished {
             self.deliver(link, to, Message::Findings(call, findings));
         }
     }
 
-    /// The groups log their ordinary events only at the level `DEBUG`, and this stands in for those.
+    /// Logs a summary of the groups. It stands in for their routine events, which are logged only
+    /// at the level `DEBUG`.
     pub(super) fn log_summary(&mut self) {
-        let Some(catalog) = self
-            .view
-            .catalog
-            .as_ref()
-            .filter(|_| self.now >= self.summary.1)
-        else {
+        let Some(catalog) = &self.view.catalog else {
             return;
         };
+        if self.now < self.summary.next_due {
+            return;
+        }
+
         let counts = &self.table.counts;
         let text = format!(
             "of {} members here {} run, {} are ready, {} lead and {} have an alarm; {} groups of \
@@ -92,9 +100,12 @@ impl Node {
             counts.alarmed,
             catalog.unsettled
         );
-        if text != self.summary.0 {
+        if text != self.summary.text {
             tracing::info!(host = self.setup.id.value(), "{text}");
         }
-        self.summary = Summary(text, self.now.saturating_add(SUMMARY_INTERVAL));
+        self.summary = Summary {
+            text,
+            next_due: self.now.saturating_add(SUMMARY_INTERVAL),
+        };
     }
 }

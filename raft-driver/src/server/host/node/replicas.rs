@@ -1,4 +1,7 @@
-//! Opens, stops and removes a host's replicas, so that they are those of its copy of the catalog.
+//! Opens, stops and removes a host's replicas, so that they match its copy of the catalog.
+//!
+//! Opening a replica and dropping its state may block and run the application's code, so tasks do
+//! both.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -26,22 +29,26 @@ use crate::server::shared::{CATALOG_NAME, Hosting, Mail, Shared};
 use crate::server::typed::Typed;
 use crate::server::{Handle, Stop};
 
-/// The calls that a group takes however full the host's queue is.
+/// The size of a group's own queue of calls, which it can use however full the host's queue is.
 const OWN_QUEUE_BYTES: usize = 16 << 10;
 const CATALOG_QUEUE_BYTES: usize = 4 << 20;
 
+/// Creates a replica's state machine, and returns it with its snapshot format.
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
 
-/// A replica knows its snapshots without the prefix that they have in the host's directory.
-fn with_paths(error: &io::Error, seat: u32) -> String {
-    (error.to_string()).replace(" snapshot-", &format!(" replica-{seat}.snapshot-"))
+/// The text of an error, with the real file names of the snapshots that it mentions. A replica
+/// knows them without the prefix that they have in the host's directory.
+fn with_paths(error: &io::Error, slot: u32) -> String {
+    error
+        .to_string()
+        .replace(" snapshot-", &format!(" replica-{slot}.snapshot-"))
 }
 
 impl Node {
-    /// Refuses the directory of another host, whose replicas this one would remove. Usually the file
-    /// `identity` does that, but it may be lost.
+    /// Refuses the directory of another host, whose replicas this one would remove. Usually the
+    /// file `identity` does that, but it may be lost.
     pub(super) fn check_owner(&self) -> Result<(), node_io::Error> {
-        let mut hosts = self.view.catalog.iter().flat_map(|it| &it.hosts);
+        let mut hosts = self.view.catalog.iter().flat_map(|catalog| &catalog.hosts);
         match hosts.find(|(_, host)| host.disk == Some(self.view.disk)) {
             Some((id, _)) if *id != self.setup.id.value() => Err(node_io::Error::Foreign {
                 found: format!("host {id}"),
@@ -51,43 +58,55 @@ impl Node {
         }
     }
 
-    /// Removes the data of replicas that the catalog does not have, and that are not in the table.
+    /// Removes the streams, files and directories of slots that are in neither the catalog nor the
+    /// table, such as those that a crash has left behind.
     fn sweep(&mut self) {
-        let streams = self.journal.iter().flat_map(|it| it.stream_ids());
-        let mut left: BTreeSet<u32> = streams.chain(self.files.seats()).collect();
+        let streams = self.journal.iter().flat_map(|journal| journal.stream_ids());
+        let mut left: BTreeSet<u32> = streams.chain(self.files.slots()).collect();
         left.extend(self.setup.seats_with_directories());
-        left.retain(|seat| *seat != view::STREAM && !self.table.entries.contains_key(seat));
-        for seat in left {
-            let (files, setup) = (self.files.clone(), Arc::clone(&self.setup));
-            self.commit.closed.push(seat);
+        left.retain(|slot| *slot != view::STREAM && !self.table.entries.contains_key(slot));
+
+        for slot in left {
+            let files = self.files.clone();
+            let setup = Arc::clone(&self.setup);
+            self.commit.closed.push(slot);
             let remove = move || {
-                files.remove(seat);
-                setup.remove_directory(seat);
+                files.remove(slot);
+                setup.remove_directory(slot);
             };
-            self.tasks.push_back(Task::Close(seat, Box::new(remove)));
+            self.tasks.push_back(Task::Close(slot, Box::new(remove)));
         }
     }
 
-    /// Acts on a durable change of these groups. The journal is not being written.
+    /// Acts on a durable change of the catalog. `changed` has the ids of the affected groups. Call
+    /// it only while the journal is not being written.
     pub(super) fn follow_catalog(&mut self, changed: Vec<u32>) {
-        let (me, catalog) = (self.setup.id.value(), self.view.catalog.as_ref());
-        // Until the catalog knows this directory, its seats are another one's. It may also return
-        // the seats of this one, so nothing is opened or removed.
-        let is_unlisted = catalog.is_some_and(|it| !it.hosts.contains_key(&me));
+        let me = self.setup.id.value();
+        let catalog = self.view.catalog.as_ref();
+        // Until the catalog knows this directory, the host's slots belong to another directory. The
+        // catalog may also give this one its old slots back, so nothing is opened or removed. A
+        // host that is not listed at all has no slots, and removes its replicas.
+        let is_unlisted = catalog.is_some_and(|catalog| !catalog.hosts.contains_key(&me));
         let is_in_step = is_unlisted || self.view.own(me).is_some();
-        match (mem::replace(&mut self.is_in_step, is_in_step), is_in_step) {
+        let was_in_step = mem::replace(&mut self.is_in_step, is_in_step);
+        match (was_in_step, is_in_step) {
             (_, false) => {}
             (true, true) => self.reconcile(changed),
             (false, true) => {
-                let mut all: Vec<u32> = lock(&self.board.groups).values().map(|it| it.id).collect();
-                all.extend(catalog.iter().flat_map(|it| it.groups.keys()));
+                // Earlier changes were skipped, so go through all groups, old and new.
+                let mut all: Vec<u32> = lock(&self.board.groups)
+                    .values()
+                    .map(|listing| listing.id)
+                    .collect();
+                all.extend(catalog.iter().flat_map(|catalog| catalog.groups.keys()));
                 self.reconcile(all);
                 self.sweep();
             }
         }
+
         self.table.links.cluster = self.view.cluster();
         self.has_new_hosts = true;
-        // The others learn from the heartbeat that there is a later version.
+        // The other hosts learn of the new version from a heartbeat, so send one soon.
         let soon = self.now.saturating_add(clocks::Duration::from_millis(5));
         self.timers.heartbeat = self.timers.heartbeat.min(soon);
         self.publish();
@@ -96,31 +115,42 @@ impl Node {
         }
     }
 
+    /// Opens and removes the replicas of the `changed` groups as the catalog says, and updates
+    /// their listings.
     fn reconcile(&mut self, mut changed: Vec<u32>) {
         let me = self.setup.id.value();
         changed.sort_unstable();
         changed.dedup();
+
         let mut unlisted = BTreeSet::new();
         for id in changed {
-            let group = self.view.catalog.as_ref().and_then(|it| it.groups.get(&id));
-            let group = group.cloned();
-            let seat = group.as_ref().and_then(|it| it.seat(me));
-            let seat = seat.map(|it| it.number);
-            match (self.table.seats.get(&id).copied(), seat.zip(group.as_ref())) {
+            let catalog = self.view.catalog.as_ref();
+            let group = catalog.and_then(|catalog| catalog.groups.get(&id)).cloned();
+            let slot = group.as_ref().and_then(|group| group.seat(me));
+            let slot = slot.map(|slot| slot.number);
+            match (self.table.seats.get(&id).copied(), slot.zip(group.as_ref())) {
                 (Some(old), Some((new, _))) if old == new => {
-                    // It may be of a second group, and then must not take another call.
-                    (self.table.entries.entry(old)).and_modify(|it| it.next_steering = self.now);
+                    // The replica keeps its slot. Steer it at once: the catalog may now show that
+                    // it belongs to a second Raft group, and then it must not take another call.
+                    if let Some(entry) = self.table.entries.get_mut(&old) {
+                        entry.next_steering = self.now;
+                    }
                     self.waking.push_back((old, None));
                 }
                 (old, new) => {
-                    old.into_iter().for_each(|old| self.remove(id, old));
-                    new.into_iter()
-                        .for_each(|(seat, it)| self.open_replica(id, seat, it));
+                    if let Some(old) = old {
+                        self.remove(id, old);
+                    }
+                    if let Some((slot, group)) = new {
+                        self.open_replica(id, slot, group);
+                    }
                 }
             }
-            match group {
-                Some(group) => self.list(id, group),
-                None => drop(unlisted.insert(id)),
+
+            if let Some(group) = group {
+                self.list(id, group);
+            } else {
+                unlisted.insert(id);
             }
         }
         if !unlisted.is_empty() {
@@ -128,13 +158,17 @@ impl Node {
         }
     }
 
+    /// Publishes a group for `Host::group` and `Host::groups`. The catalog's own is not listed.
     fn list(&self, id: u32, group: Group) {
         let listing = Listing {
             id,
-            hosts: group.hosts().map(|it| it.value()).collect(),
+            hosts: group.hosts().map(|host| host.value()).collect(),
             is_formed: group.is_formed(),
             is_settled: group.is_settled,
-            shared: (self.table.of_group(id)).map(|(_, entry)| Arc::clone(&entry.shared)),
+            shared: self
+                .table
+                .of_group(id)
+                .map(|(_, entry)| Arc::clone(&entry.shared)),
             kind: group.kind,
         };
         if id != CATALOG {
@@ -142,21 +176,25 @@ impl Node {
         }
     }
 
-    fn state_of(&self, id: u32, seat: u32, group: &Group) -> MakeState {
+    /// The constructor of a replica's state machine: the initial catalog, or a state of the group's
+    /// kind.
+    fn state_of(&self, id: u32, slot: u32, group: &Group) -> MakeState {
         if let Some(catalog) = self.view.catalog.as_ref().filter(|_| id == CATALOG) {
             let initial = Catalog::new(catalog.cluster, catalog.genesis.clone());
             let state = Typed::new(State(initial, Arc::clone(&self.feed)));
             return Box::new(|| Ok((Box::new(state), Typed::<State>::FORMAT)));
         }
-        let (setup, kind) = (Arc::clone(&self.setup), group.kind.clone());
+
+        let setup = Arc::clone(&self.setup);
+        let kind = group.kind.clone();
         let replica = Replica {
             group: group.name.clone(),
             host: setup.id.value(),
-            number: seat,
-            directory: setup.directory_of(seat),
+            number: slot,
+            directory: setup.directory_of(slot),
         };
         Box::new(move || {
-            let Some(known) = setup.kinds.iter().find(|it| it.name == kind) else {
+            let Some(known) = setup.kinds.iter().find(|known| known.name == kind) else {
                 let why = format!("this program has no kind {kind:?}; start the host with it");
                 return Err(Stop::State(why).into());
             };
@@ -165,47 +203,56 @@ impl Node {
         })
     }
 
-    fn open_replica(&mut self, id: u32, seat: u32, group: &Group) {
-        let Some(stream) = self.journal.as_mut().map(|it| it.stream(seat)) else {
+    /// Adds a replica to the table, so that calls can queue for it, and starts the task that opens
+    /// it.
+    fn open_replica(&mut self, id: u32, slot: u32, group: &Group) {
+        let Some(stream) = self.journal.as_mut().map(|journal| journal.stream(slot)) else {
             return;
         };
+
         let (settings, queue_bytes) = match id {
             CATALOG => (self.setup.catalog_settings(), CATALOG_QUEUE_BYTES),
             _ => (self.setup.settings.clone(), OWN_QUEUE_BYTES),
         };
         let me = self.setup.id;
         let mut shared = Shared::new(me, queue_bytes);
+        let name = if id == CATALOG {
+            CATALOG_NAME
+        } else {
+            group.name.as_str()
+        };
         shared.hosting = Some(Hosting {
-            group: if id == CATALOG {
-                CATALOG_NAME
-            } else {
-                &group.name
-            }
-            .into(),
+            group: name.into(),
             queue: (Arc::clone(&self.queued_bytes), settings.queue_bytes_max),
         });
-        shared.set_waker(self.board.waker_for(Some(seat)));
+        shared.set_waker(self.board.waker_for(Some(slot)));
         let shared = Arc::new(shared);
-        self.table.insert(seat, id, Arc::clone(&shared));
+        self.table.insert(slot, id, Arc::clone(&shared));
         if id == CATALOG {
             let running = Running::hosted(Arc::clone(&shared), Arc::new(()));
             self.requests.catalog = Some(Handle::new(running, &settings));
         }
-        // A replica founds its group only if it is its own only seed.
-        let is_founder = group.founder == Some(seat) && !self.setup.is_offline;
-        let founds = is_founder && stream.numbers().is_empty();
-        let seeds = group.hosts().filter(|host| (*host == me) == founds);
+
+        // A replica bootstraps its group only if its sole seed node is itself. So a founder without
+        // records lists itself, and every other replica lists the other hosts.
+        let is_founder = group.founder == Some(slot) && !self.setup.is_offline;
+        let bootstraps = is_founder && stream.numbers().is_empty();
+        let seeds = group.hosts().filter(|host| (*host == me) == bootstraps);
         let listed = seeds.map(|host| (host, String::new())).collect();
-        let backup = group.backup.as_deref().filter(|_| founds).map(path_of);
+        let backup = group.backup.as_deref().filter(|_| bootstraps).map(path_of);
         let begin = match backup {
             _ if self.setup.is_offline => Begin::Salvage,
             Some(backup) => Begin::Restore(backup),
             None => Begin::Seeds,
         };
-        let (state, storage) = (self.state_of(id, seat, group), self.files.of(seat));
-        let (frame_bytes, seed) = (Self::frame_bytes(&self.setup), self.random.next_u64());
+
+        let state = self.state_of(id, slot, group);
+        let storage = self.files.of(slot);
+        let frame_bytes = Self::frame_bytes(&self.setup);
+        let seed = self.random.next_u64();
+        // Only a simulated host has no directory.
         let is_real_time = self.setup.directory.is_some();
-        let first = group.staying().next().filter(|_| group.is_settled);
+        let preferred_leader = group.staying().next().filter(|_| group.is_settled);
         let open = move || {
             let open = || {
                 let (app, format) = state()?;
@@ -218,43 +265,55 @@ impl Node {
                     app,
                     format,
                 };
-                Hosted::open(parts, (stream.clone(), &storage), shared, (seat, seed))
+                Hosted::open(parts, (stream.clone(), &storage), shared, (slot, seed))
             };
             let mut opened = open().map_err(|error| match error.kind() {
                 kind @ (ErrorKind::InvalidData | ErrorKind::Unsupported) => {
-                    io::Error::new(kind, with_paths(&error, seat))
+                    io::Error::new(kind, with_paths(&error, slot))
                 }
                 _ => error,
             });
+            // The records that the host has cached at its start are no longer needed.
             stream.table().cached = Default::default();
-            (opened.iter_mut().filter(|_| is_real_time)).for_each(|it| it.limit_run_time());
-            opened.iter_mut().for_each(|it| it.prefer(first));
+            if let Ok(replica) = &mut opened {
+                if is_real_time {
+                    replica.limit_run_time();
+                }
+                replica.prefer(preferred_leader);
+            }
             opened
         };
-        self.tasks.push_back(Task::Open(seat, Box::new(open)));
+        self.tasks.push_back(Task::Open(slot, Box::new(open)));
     }
 
-    /// The durable catalog no longer has this seat, so no start will look for its data.
-    fn remove(&mut self, id: u32, seat: u32) {
+    /// Stops a replica and deletes its data. That is safe because the durable catalog no longer has
+    /// the slot, so no restart will look for the data.
+    fn remove(&mut self, id: u32, slot: u32) {
         self.table.seats.remove(&id);
-        self.table.stop(seat, Stop::Gone);
-        (self.table.entries.entry(seat)).and_modify(|entry| entry.is_gone = true);
-        self.commit.closed.push(seat);
+        self.table.stop(slot, Stop::Gone);
+        self.table
+            .entries
+            .entry(slot)
+            .and_modify(|entry| entry.is_gone = true);
+        self.commit.closed.push(slot);
         self.requests.catalog.take_if(|_| id == CATALOG);
-        self.clean_up(seat);
+        self.clean_up(slot);
     }
 
-    /// Passes a job that has run to its replica.
-    pub(super) fn give_back(&mut self, seat: u32, job: Job, link: &mut dyn Link) {
-        match self.table.entries.get_mut(&seat) {
+    /// Returns a finished job to its replica. If the replica has stopped, the job is kept until its
+    /// state is dropped.
+    pub(super) fn give_back(&mut self, slot: u32, job: Job, link: &mut dyn Link) {
+        match self.table.entries.get_mut(&slot) {
             Some(entry) if entry.replica.is_some() => {
-                let (now, has_only_applied) = (self.now, job.has_only_applied());
-                let needs_turn = self.table.call(seat, (now, link), |replica, _| {
+                let now = self.now;
+                let has_only_applied = job.has_only_applied();
+                let needs_turn = self.table.call(slot, (now, link), |replica, _| {
                     replica.handle_mail(now, Mail::Done(job))?;
+                    // Save a turn if the job has only applied commands, and none are left.
                     Ok(!has_only_applied || !replica.has_applied_all())
                 });
                 if let Some((true, _)) = needs_turn {
-                    self.table.schedule(seat);
+                    self.table.schedule(slot);
                 }
             }
             Some(entry) => entry.remains.push(Box::new(job)),
@@ -262,111 +321,138 @@ impl Node {
         }
     }
 
+    /// Handles a finished task of a replica.
     pub(super) fn handle_done(&mut self, task: Task, link: &mut dyn Link) {
-        let Some(seat) = task.seat() else {
+        let Some(slot) = task.seat() else {
             return;
         };
-        let Some(entry) = self.table.entries.get_mut(&seat) else {
+        let Some(entry) = self.table.entries.get_mut(&slot) else {
             return;
         };
         entry.away -= 1;
         if let Task::Opened(..) = task {
-            self.table.opening.remove(&seat);
+            self.table.opening.remove(&slot);
         }
+
         match task {
             Task::Job(_, job) => {
                 if let Some(fetches) = fetched_for(&job).and_then(|to| self.fetches.get_mut(&to)) {
                     fetches.running -= 1;
                 }
-                self.give_back(seat, job, link);
+                self.give_back(slot, job, link);
             }
+            // The replica was stopped while it was being opened.
             Task::Opened(_, Ok(replica)) if entry.stop.is_some() => entry.remains.push(replica),
             Task::Opened(_, Ok(mut replica)) => {
                 replica.begin(self.now, self.table.pace.lag(), &mut self.table.budget);
                 entry.replica = Some(replica);
-                self.table.schedule(seat);
+                self.table.schedule(slot);
             }
-            Task::Opened(_, Err(stop)) => self.table.stop(seat, stop),
+            Task::Opened(_, Err(stop)) => self.table.stop(slot, stop),
             Task::Journal(..) | Task::Open(..) | Task::Close(..) | Task::Closed(_) => {}
         }
-        self.clean_up(seat);
+        self.clean_up(slot);
     }
 
-    /// Tells the other hosts, whose quiet members would go on trusting a stopped leader.
-    pub(super) fn handle_stopped(&mut self, seat: u32) -> Result<(), Stop> {
-        let Some(entry) = self.table.entries.get(&seat) else {
+    /// Handles a replica that has stopped. Fails if the whole host has to stop with it.
+    pub(super) fn handle_stopped(&mut self, slot: u32) -> Result<(), Stop> {
+        let Some(entry) = self.table.entries.get(&slot) else {
             return Ok(());
         };
-        // The lost writes had the votes and entries of other groups too, which may never notice.
+
+        // The journal is shared, so the lost writes also had votes and entries of other groups,
+        // which may never notice.
         if entry.stop == Some(Stop::Amnesia) {
             self.files.note_amnesia();
             return Err(Stop::Amnesia);
         }
-        if let Some(stop) = entry.stop.as_ref().filter(|it| **it != Stop::Gone) {
+
+        if let Some(stop) = entry.stop.as_ref().filter(|stop| **stop != Stop::Gone) {
+            // Tell the other hosts, whose quiet members would go on trusting a stopped leader.
             self.peers.note_stopped(self.now, entry.group);
-            (self.removed).extend((*stop == Stop::Removed).then_some((entry.group, seat)));
-            let group = self.view.catalog.as_ref();
-            let group = group.and_then(|it| it.groups.get(&entry.group));
-            if let Some(group) = group.filter(|it| !it.is_formed() && self.closing.is_none()) {
+            if *stop == Stop::Removed {
+                self.removed.push((entry.group, slot));
+            }
+
+            // Fail the calls that wait for this group to form.
+            let catalog = self.view.catalog.as_ref();
+            let group = catalog.and_then(|catalog| catalog.groups.get(&entry.group));
+            if let Some(group) = group
+                && !group.is_formed()
+                && self.closing.is_none()
+            {
                 self.requests.fail(Some(&group.name), stop);
             }
         }
-        self.clean_up(seat);
+        self.clean_up(slot);
         Ok(())
     }
 
-    /// Drops the state of a stopped replica when no task has it, and removes its data if it is gone.
-    fn clean_up(&mut self, seat: u32) {
-        let is_due = |it: &&mut Entry| it.stop.is_some() && it.away == 0;
-        let Some(entry) = self.table.entries.get_mut(&seat).filter(is_due) else {
+    /// Once all tasks of a stopped replica are back, starts a task that drops its state. If the
+    /// catalog no longer has its slot, that task also removes its files.
+    fn clean_up(&mut self, slot: u32) {
+        let is_due = |entry: &&mut Entry| entry.stop.is_some() && entry.away == 0;
+        let Some(entry) = self.table.entries.get_mut(&slot).filter(is_due) else {
             return;
         };
+        // The state has been dropped before, and the files have to stay.
         if entry.remains.is_empty() && !entry.is_gone {
             return;
         }
-        let (remains, shared) = (mem::take(&mut entry.remains), Arc::clone(&entry.shared));
-        let (files, setup) = (self.files.clone(), Arc::clone(&self.setup));
+
+        let remains = mem::take(&mut entry.remains);
+        let shared = Arc::clone(&entry.shared);
+        let files = self.files.clone();
+        let setup = Arc::clone(&self.setup);
         let is_gone = entry.is_gone;
         entry.away += 1;
         if is_gone {
-            self.table.entries.remove(&seat);
+            self.table.entries.remove(&slot);
         }
+
         let close = move || {
+            // Drop the state first, since it may have files open in its directory.
             Task::discard(remains);
             if is_gone {
-                files.remove(seat);
-                setup.remove_directory(seat);
+                files.remove(slot);
+                setup.remove_directory(slot);
             }
             shared.finish();
         };
-        self.tasks.push_back(Task::Close(seat, Box::new(close)));
+        self.tasks.push_back(Task::Close(slot, Box::new(close)));
     }
 
-    /// Makes the replicas with the longest logs drop them, while all logs together are too long.
-    /// Logs that cannot be dropped do not count, or the other groups would save snapshots in vain.
+    /// Makes the replicas with the longest logs replace them with snapshots, while all logs
+    /// together are too long. Logs that cannot be dropped do not count, or the other groups would
+    /// save snapshots in vain.
     pub(super) fn shed_logs(&mut self, link: &mut dyn Link) {
-        let (bytes_max, entries) = (self.setup.log_bytes_max, &self.table.entries);
+        let bytes_max = self.setup.log_bytes_max;
+        let entries = &self.table.entries;
         if self.usage.needed_bytes <= bytes_max || self.now < self.timers.shedding {
             return;
         }
         let pause = self.setup.settings.election_timeout_min.into();
         self.timers.shedding = Instant::saturating_add(self.now, pause);
-        let bytes =
-            |(seat, it): (&u32, &Entry)| Some((it.replica.as_ref()?.sheddable_bytes(), *seat));
-        let mut logs: Vec<(u64, u32)> = entries.iter().filter_map(bytes).collect();
+
+        let sheddable = |(slot, entry): (&u32, &Entry)| {
+            Some((entry.replica.as_ref()?.sheddable_bytes(), *slot))
+        };
+        let mut logs: Vec<(u64, u32)> = entries.iter().filter_map(sheddable).collect();
         let total: u64 = logs.iter().map(|(bytes, _)| bytes).sum();
         // A snapshot costs several syncs and a block, which a shorter log is not worth.
         let bytes_min = (bytes_max / 2 / (entries.len() as u64 + 1)).max(4 << 10);
         logs.retain(|(bytes, _)| *bytes >= bytes_min);
         logs.sort_unstable();
+
+        // Shed the longest logs first, down to three quarters of the limit.
         let mut excess = total.saturating_sub(bytes_max / 4 * 3);
-        while let Some((bytes, seat)) = logs.pop().filter(|_| excess > 0) {
+        while let Some((bytes, slot)) = logs.pop().filter(|_| excess > 0) {
             excess = excess.saturating_sub(bytes);
-            self.table.call(seat, (self.now, link), |replica, _| {
+            self.table.call(slot, (self.now, link), |replica, _| {
                 replica.shed_log();
                 Ok(())
             });
-            self.table.schedule(seat);
+            self.table.schedule(slot);
         }
     }
 }

@@ -1,0 +1,88 @@
+//! Stops a host: first its replicas, if the shutdown is graceful, then its calls, and last its
+//! journal and its states.
+
+use std::mem;
+
+use clocks::Duration;
+
+use super::Node;
+use crate::server::host::catalog::CATALOG;
+use crate::server::host::task::Task;
+use crate::server::prelude::*;
+use crate::server::{Stop, shared};
+
+impl Node {
+    /// Advances a graceful shutdown, if one was requested. Each replica shuts down as a standalone
+    /// node would. Returns [`Stop::Shutdown`] once all have stopped, or the time is up.
+    pub(super) fn advance_shutdown(&mut self) -> Result<(), Stop> {
+        let real = self.table.pace.real();
+        match self.closing {
+            None if self.board.life.is_closed() => {
+                for entry in self.table.entries.values() {
+                    entry.shared.post(shared::Mail::Shutdown);
+                }
+                let time = Duration::from(self.setup.settings.election_timeout_min);
+                self.closing = Some(real.saturating_add(time.saturating_mul(3)));
+                // Tell the other hosts at once that this one is unfit to lead.
+                self.timers.heartbeat = self.now;
+                Ok(())
+            }
+            Some(until) if real >= until => Err(Stop::Shutdown),
+            // `running` does not count the catalog's replica.
+            Some(_) if self.table.counts.running == 0 => match self.table.of_group(CATALOG) {
+                Some((_, entry)) if entry.replica.is_some() => Ok(()),
+                Some(_) | None => Err(Stop::Shutdown),
+            },
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Publishes why the host has stopped, ends all calls, and cancels long tasks. Do not call
+    /// `serve` afterwards.
+    pub(crate) fn halt(&mut self, stop: &Stop) {
+        self.board.life.close(stop);
+        self.board.fail_calls();
+        for (_, reply, _) in self.mail.calls.drain(..) {
+            reply.fail(crate::server::Error::Stopped(stop.clone()));
+        }
+        self.requests.fail(None, stop);
+        self.checks.fail(stop);
+
+        for slot in self.table.entries.keys().copied().collect::<Vec<_>>() {
+            self.table.stop(slot, stop.clone());
+        }
+        self.publish();
+    }
+
+    /// Closes the journal and drops the states. Call it after [`halt`](Self::halt), when no task
+    /// runs.
+    pub(crate) fn finish(mut self) {
+        // Recover the journal from its task, and run the pending cleanups. Drop all other tasks.
+        let mut done = mem::take(&mut self.mail.done);
+        self.collect();
+        done.extend(self.mail.done.drain(..).chain(self.tasks.drain(..)));
+        for task in done {
+            match task {
+                Task::Journal(journal, Ok(())) => self.journal = Some(journal),
+                close @ Task::Close(..) => drop(close.run()),
+                other => Task::discard(other),
+            }
+        }
+
+        if let (Some(mut journal), Some(Stop::Shutdown)) =
+            (self.journal.take(), self.board.life.stop())
+            && let Err(error) = journal.close()
+        {
+            tracing::warn!("the journal was not closed: {error}");
+        }
+
+        // A handle may learn that its replica has finished only after the host has released the
+        // journal and the replica's state.
+        let entries = mem::take(&mut self.table.entries);
+        drop(self);
+        for entry in entries.into_values() {
+            Task::discard(entry.remains);
+            entry.shared.finish();
+        }
+    }
+}
