@@ -1,8 +1,12 @@
 //! `kv cluster`: administers a cluster of shards through the `SHARD` commands of its nodes.
 //!
-//! No node holds the map of the cluster, so each command asks the leaders of all shards, decides
-//! from their answers, and puts its decision into their logs. It keeps no state of its own. That is
-//! why it may be killed at any point and repeated.
+//! A shard is a replicated group that owns some of the hash slots. To move slots, a command commits
+//! a *plan* to the log of the source shard, whose leader then sends the slots to the target in
+//! *batches*, one at a time.
+//!
+//! No node holds the map of the cluster, so each command asks the leaders of all shards (a
+//! [`Survey`]), decides from their answers, and puts its decision into their logs. It keeps no
+//! state of its own. That is why it may be killed at any point and repeated.
 
 pub mod backup;
 mod leaders;
@@ -28,10 +32,10 @@ pub use membership::create;
 use shard::Shard;
 use status::{Number, State, Status};
 
-/// How long a command waits for a leader, or for news to reach all shards.
+/// How long a command waits for a leader, or for a change to reach all shards.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A command that waits says so this often.
+/// How long a command waits silently before it reports progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Receives a line of progress.
@@ -40,22 +44,24 @@ pub type Report<'a> = &'a dyn Fn(&str);
 /// A client of all shards.
 pub struct Cluster<'a> {
     access: Access,
+    /// The cluster's id.
     id: u64,
     shards: BTreeMap<Number, Shard>,
     report: Report<'a>,
 }
 
-/// What the leaders answered. Each answer is linearizable, but together they are no single instant.
+/// The statuses of all shards' leaders. Each is linearizable, but they are taken at different
+/// times.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
     /// The shards whose leader answered.
     pub up: BTreeMap<Number, Status>,
-    /// The others, each with the reason.
+    /// The other shards, each with the reason why it has no status.
     pub down: BTreeMap<Number, String>,
 }
 
 impl<'a> Cluster<'a> {
-    /// Learns the shards from any member of any of them.
+    /// Discovers the shards by asking `member`, which may belong to any of them.
     ///
     /// # Errors
     /// The member does not answer, or its group is not a shard.
@@ -72,6 +78,7 @@ impl<'a> Cluster<'a> {
         let (id, number) = status.identity.with_context(|| {
             format!("{member} is not in a cluster: `kv cluster create --member {member}` makes its group the first shard")
         })?;
+
         let mut cluster = Self {
             access: access.clone(),
             id,
@@ -86,6 +93,7 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
+    /// Adds the shards and member addresses that `status` lists.
     fn learn(&mut self, status: &Status) {
         for (number, hint) in &status.shards {
             let new = || Shard::new((self.id, *number), &self.access);
@@ -99,7 +107,7 @@ impl<'a> Cluster<'a> {
     /// The shard with this number.
     ///
     /// # Errors
-    /// There is none.
+    /// The cluster has no such shard.
     pub fn shard(&self, number: Number) -> anyhow::Result<&Shard> {
         self.shards.get(&number).with_context(|| {
             format!(
@@ -109,33 +117,41 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Asks the leader of each shard once, including shards that only those answers name.
+    /// Asks the leader of each shard once, including the shards that their answers reveal. Forgets
+    /// the shards that have left the cluster.
     pub async fn survey(&mut self) -> Survey {
         let mut survey = Survey::default();
+        // An answer may name shards that were unknown, so repeat until all have been asked.
         loop {
-            let mut asking = JoinSet::new();
+            let mut queries = JoinSet::new();
             for (number, shard) in self.shards.clone() {
                 if !survey.up.contains_key(&number) && !survey.down.contains_key(&number) {
-                    asking.spawn(async move { (number, shard.find_leader().await) });
+                    queries.spawn(async move { (number, shard.find_leader().await) });
                 }
             }
-            if asking.is_empty() {
+            if queries.is_empty() {
                 break;
             }
-            for (number, answer) in asking.join_all().await {
+
+            for (number, answer) in queries.join_all().await {
                 match answer {
                     Ok((_, status)) => {
                         self.learn(&status);
                         survey.up.insert(number, status);
                     }
-                    Err(error) => drop(survey.down.insert(number, format!("{error:#}"))),
+                    Err(error) => {
+                        survey.down.insert(number, format!("{error:#}"));
+                    }
                 }
             }
         }
+
+        // A removed shard answers until its nodes are stopped. After that it looks unavailable, so
+        // keep an unavailable shard only if some leader still lists it, or if no leader answered.
         let Survey { up, down } = &mut survey;
         up.retain(|_, status| status.state != State::Removed);
         down.retain(|number, _| {
-            up.is_empty() || up.values().any(|it| it.shards.contains_key(number))
+            up.is_empty() || up.values().any(|status| status.shards.contains_key(number))
         });
         self.shards
             .retain(|number, _| up.contains_key(number) || down.contains_key(number));
@@ -147,7 +163,8 @@ impl<'a> Cluster<'a> {
         &mut self,
         check: impl Fn(&Survey) -> anyhow::Result<()>,
     ) -> anyhow::Result<Survey> {
-        let (start, mut reported) = (Instant::now(), String::new());
+        let start = Instant::now();
+        let mut reported = String::new();
         loop {
             let survey = self.survey().await;
             let Err(error) = check(&survey) else {
@@ -156,6 +173,7 @@ impl<'a> Cluster<'a> {
             if start.elapsed() > TIMEOUT {
                 return Err(error);
             }
+
             let line = format!("waiting up to {} s: {error:#}", TIMEOUT.as_secs());
             if start.elapsed() > REPORT_INTERVAL && line != reported {
                 (self.report)(&line);
@@ -165,9 +183,10 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    async fn order_all(&self, words: &[&str]) -> anyhow::Result<()> {
+    /// Submits a command to one shard after the other, and stops at the first failure.
+    async fn submit_to_all(&self, words: &[&str]) -> anyhow::Result<()> {
         for shard in self.shards.values() {
-            shard.order(words).await?;
+            shard.submit(words).await?;
         }
         Ok(())
     }
@@ -175,13 +194,14 @@ impl<'a> Cluster<'a> {
     /// Waits for the batches in flight, after plans have been stopped or paused.
     async fn settle(&mut self) -> anyhow::Result<Survey> {
         self.wait(Survey::check_settled).await?;
-        // A target may have answered before it took the last batch, and its source afterwards.
+        // A survey is not atomic: a target may have answered before it took the last batch, and its
+        // source afterwards. The second survey shows the final owners.
         self.wait(Survey::check_settled).await
     }
 }
 
 impl Survey {
-    /// The status of a shard that serves.
+    /// The status of a shard, or an error that says why the shard does not serve.
     fn serving(&self, number: Number) -> anyhow::Result<&Status> {
         if let Some(reason) = self.down.get(&number) {
             bail!("shard {number} is unavailable: {reason}");
@@ -205,7 +225,7 @@ impl Survey {
     /// Checks that all shards serve, and that no batch is in flight.
     ///
     /// # Errors
-    /// Names the first shard of which that is not true.
+    /// Names the first shard that does not serve, or that has a batch in flight.
     pub fn check_settled(&self) -> anyhow::Result<()> {
         self.check_serving()?;
         for (number, status) in &self.up {
@@ -219,6 +239,7 @@ impl Survey {
     }
 }
 
+/// Joins the items with commas.
 fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }

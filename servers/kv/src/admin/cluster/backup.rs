@@ -1,7 +1,10 @@
 //! `kv cluster backup` and `restore`: a directory with one backup for each shard, and a manifest.
 //!
-//! The manifest's first line is `kv-cluster-backup 1 CLUSTER`. Each further line has the number of a
-//! shard and the [`Origin`] of its file, so that files of different backups cannot be mixed.
+//! The shards are saved one after the other. Moves of slots are paused meanwhile, and the files are
+//! checked afterwards, so that each slot is in exactly one file.
+//!
+//! The manifest's first line is `kv-cluster-backup 1 CLUSTER`. Each further line has the number of
+//! a shard and the [`Origin`] of its file, so that files of different backups cannot be mixed.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -24,11 +27,12 @@ use crate::state::archive::{self, Origin};
 
 const MANIFEST: &str = "manifest";
 const MAGIC: &str = "kv-cluster-backup 1 ";
-/// Plans resume 30 seconds after a backup is killed.
+/// Pauses a shard's plans for 30 seconds, so that they resume by themselves if a backup is killed.
 const PAUSE: [&str; 3] = ["SHARD", "PAUSE", "30000"];
+/// How often a running backup renews the pause.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
-fn file(directory: &Path, number: Number) -> PathBuf {
+fn shard_file(directory: &Path, number: Number) -> PathBuf {
     directory.join(format!("shard-{number}.kv"))
 }
 
@@ -40,23 +44,29 @@ impl Cluster<'_> {
     pub async fn backup(&mut self, directory: &Path) -> anyhow::Result<String> {
         let shown = directory.display();
         ensure!(!directory.exists(), "{shown} already exists");
+
+        // The files go to a sibling directory first. Collecting the components removes a trailing
+        // slash, with which the suffix would name a child.
         let mut part = std::path::absolute(directory)?
             .components()
             .collect::<PathBuf>()
             .into_os_string();
         part.push(".part");
         let part = Path::new(&part);
+
         self.wait(Survey::check_serving).await?;
         discard(part);
         fs::create_dir(part).with_context(|| format!("cannot create {}", part.display()))?;
 
         let saved = self.save_paused(part).await;
         for shard in self.shards.values() {
-            // A shard that made the backup fail is not waited for again. Its pause expires.
+            // End the pause. A shard that made the backup fail is not waited for again, since its
+            // pause expires anyway.
             if saved.is_ok() || shard.find_leader().await.is_ok() {
-                let _ = shard.order(&["SHARD", "PAUSE", "0"]).await;
+                let _ = shard.submit(&["SHARD", "PAUSE", "0"]).await;
             }
         }
+
         let keys = saved.inspect_err(|_| discard(part));
         let keys = keys.with_context(|| format!("there is no backup in {shown}"))?;
         fs::rename(part, directory).with_context(|| format!("cannot create {shown}"))?;
@@ -68,24 +78,27 @@ impl Cluster<'_> {
         ))
     }
 
-    /// Returns the number of keys.
+    /// Pauses all moves, and writes the shards' files and the manifest. Returns the number of keys.
     async fn save_paused(&mut self, directory: &Path) -> anyhow::Result<usize> {
-        self.order_all(&PAUSE).await?;
+        self.submit_to_all(&PAUSE).await?;
+        // These tasks are aborted when the set is dropped at the end of this function.
         let mut renewals = JoinSet::<()>::new();
         for shard in self.shards.clone().into_values() {
             renewals.spawn(async move {
                 loop {
                     sleep(RENEWAL_INTERVAL).await;
-                    // If a slot moves because this fails, the check of the files notices.
-                    let _ = shard.order(&PAUSE).await;
+                    // If a slot moves because this fails, `check_files` notices.
+                    let _ = shard.submit(&PAUSE).await;
                 }
             });
         }
         self.settle().await?.check_owned(0..SLOTS)?;
-        let (mut manifest, mut files) = (format!("{MAGIC}{:016x}\n", self.id), Vec::new());
+
+        let mut manifest = format!("{MAGIC}{:016x}\n", self.id);
+        let mut files = Vec::new();
         for (number, shard) in &self.shards {
             (self.report)(&format!("saving shard {number}"));
-            let path = file(directory, *number);
+            let path = shard_file(directory, *number);
             backup::save_from(shard.leader().await?.0, &path).await?;
             let (origin, contents) = spawn_blocking(move || inspect(&path)).await??;
             manifest += &format!("{number} {origin}\n");
@@ -93,6 +106,7 @@ impl Cluster<'_> {
         }
         check_files(&files, &self.shards.keys().copied().collect())
             .context("the cluster changed during the backup, so repeat it")?;
+
         let mut out = File::create(directory.join(MANIFEST))?;
         out.write_all(manifest.as_bytes())?;
         out.sync_all()?;
@@ -116,12 +130,13 @@ fn discard(directory: &Path) {
 struct Contents {
     keys: usize,
     slots: SlotSet,
-    /// The latest generation of each slot that the shard knew.
+    /// For each slot, the latest generation that the shard knew of. A move raises the generation.
     generations: Vec<u32>,
-    /// The shards that it knew as live, including itself.
+    /// The shards that it knew to be in the cluster, including itself.
     shards: BTreeSet<Number>,
 }
 
+/// Loads a shard's file, which needs as much memory as the shard itself.
 fn inspect(path: &Path) -> anyhow::Result<(Origin, Contents)> {
     let (origin, store) = archive::read(path)?;
     let shard = store.shard().context("a group is not a shard")?;
@@ -137,8 +152,10 @@ fn inspect(path: &Path) -> anyhow::Result<(Origin, Contents)> {
     Ok((origin, contents))
 }
 
-/// A restored shard would wait for a shard without a file, and would give up a slot of which
-/// another file knows a later move.
+/// Checks that the files agree on the set of shards and on the owner of each slot.
+///
+/// Otherwise a restored shard would wait for a shard that has no file, or would give up a slot of
+/// which another file knows a later move.
 fn check_files(files: &[Contents], shards: &BTreeSet<Number>) -> anyhow::Result<()> {
     for file in files {
         ensure!(file.shards == *shards, "a shard was added or removed");
@@ -155,7 +172,7 @@ fn check_files(files: &[Contents], shards: &BTreeSet<Number>) -> anyhow::Result<
 /// Checks that each slot is in exactly one of the sets.
 ///
 /// # Errors
-/// Names the first slot that is not.
+/// Names the first slot that is in no set, or in several.
 pub fn check_partition(owned: &[SlotSet]) -> anyhow::Result<()> {
     for slot in 0..SLOTS {
         let owners = owned.iter().filter(|slots| slots.contains(slot)).count();
@@ -185,7 +202,8 @@ pub struct Source {
 /// The backup is incomplete or corrupt, the node has an address of a shard that still runs, or the
 /// directory cannot be created. Nothing was changed.
 pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<String> {
-    let (path, number) = (source.from.join(MANIFEST), source.shard);
+    let path = source.from.join(MANIFEST);
+    let number = source.shard;
     let manifest = fs::read_to_string(&path)
         .map_err(Into::into)
         .and_then(|text| parse(&text));
@@ -195,17 +213,20 @@ pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<Str
             path.display()
         )
     })?;
+
     let numbers = list(manifest.iter().map(|(number, _)| number));
     let Some((_, expected)) = manifest.iter().find(|(listed, _)| *listed == number) else {
         bail!("the backup has no shard {number}; it has {numbers}");
     };
-    let path = file(&source.from, number);
+
+    let path = shard_file(&source.from, number);
     let (origin, mut store) = archive::read(&path)?;
     ensure!(
         origin == *expected,
         "{} is not the file that the manifest lists",
         path.display()
     );
+
     let cluster = cluster_id(&manifest, &source.name);
     store.reshard(cluster);
     restore::bootstrap(target, &origin, &source.name, &mut store).await?;
@@ -218,6 +239,8 @@ pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<Str
     ))
 }
 
+/// Reads the shards' numbers and origins. Ignores a byte order mark, blank lines and line endings,
+/// which an editor may have changed.
 fn parse(manifest: &str) -> anyhow::Result<Vec<(Number, Origin)>> {
     let lines = manifest.trim_start_matches('\u{feff}').lines();
     let mut lines = lines.map(str::trim).filter(|line| !line.is_empty());
@@ -225,6 +248,7 @@ fn parse(manifest: &str) -> anyhow::Result<Vec<(Number, Origin)>> {
         lines.next().is_some_and(|line| line.starts_with(MAGIC)),
         "it does not begin with {MAGIC:?}"
     );
+
     let entry = |line: &str| {
         let (number, origin) = line.split_once(' ')?;
         Some((number.parse().ok()?, origin.parse().ok()?))
@@ -234,7 +258,8 @@ fn parse(manifest: &str) -> anyhow::Result<Vec<(Number, Origin)>> {
         .collect()
 }
 
-/// Machines that restore the same backup under the same name agree on it without talking.
+/// The id of the restored cluster. Machines that restore the same backup under the same name derive
+/// the same id without communicating.
 fn cluster_id(manifest: &[(Number, Origin)], name: &str) -> u64 {
     let origins = list(manifest.iter().map(|(_, origin)| origin));
     Key::of(format!("{origins} {name}").as_bytes()).hash()

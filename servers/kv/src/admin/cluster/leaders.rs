@@ -9,43 +9,52 @@ use super::{Cluster, Survey, list};
 use crate::admin::overview;
 
 impl Cluster<'_> {
-    /// Transfers leadership until no shard has a reachable voter on a host with two leaders fewer.
+    /// Transfers leadership until no shard has a reachable voter on a host that has at least two
+    /// leaders fewer than the host of its own leader.
     ///
     /// # Errors
     /// A shard is unavailable, or a transfer fails.
     pub async fn balance_leaders(&mut self) -> anyhow::Result<String> {
         let survey = self.wait(Survey::check_serving).await?;
-        let (mut shards, mut seats) = (Vec::new(), Vec::new());
+
+        // Find each shard's leader, and the reachable voters that could succeed it.
+        let mut shards = Vec::new();
+        let mut placements = Vec::new();
         for (number, status) in &survey.up {
             let leader = status
                 .shards
                 .get(number)
                 .and_then(|hint| hint.leader.clone());
             let leader = leader.with_context(|| format!("shard {number} has no leader"))?;
+
             let mut voters = Vec::new();
             for (id, address) in overview::Status::of(&leader, &self.access).await?.voters() {
                 if self.access.open(&address).await.is_ok() {
                     voters.push((id.to_owned(), address));
                 }
             }
+
             let hosts = voters
                 .iter()
                 .map(|(_, address)| address.host().to_owned())
                 .collect();
-            seats.push(Seat {
+            placements.push(Placement {
                 host: leader.host().into(),
                 hosts,
             });
             shards.push((*number, leader, voters));
         }
-        let counts = spread(&mut seats);
-        for ((number, leader, voters), seat) in shards.iter().zip(&seats) {
+
+        // Choose the hosts first, so that each shard needs at most one transfer.
+        let counts = spread(&mut placements);
+        for ((number, leader, voters), placement) in shards.iter().zip(&placements) {
             let successor = voters
                 .iter()
-                .find(|(_, address)| address.host() == seat.host);
-            let Some((id, address)) = successor.filter(|_| leader.host() != seat.host) else {
+                .find(|(_, address)| address.host() == placement.host);
+            let Some((id, address)) = successor.filter(|_| leader.host() != placement.host) else {
                 continue;
             };
+
             (self.report)(&format!(
                 "shard {number}: transferring leadership from {leader} to {address}"
             ));
@@ -56,6 +65,7 @@ impl Cluster<'_> {
                 "shard {number} answers {reply}: repeat the command"
             );
         }
+
         let counts = counts
             .iter()
             .map(|(host, count)| format!("{count} on {host}"));
@@ -65,25 +75,34 @@ impl Cluster<'_> {
 
 /// Where the leader of a shard is, and where it could be.
 #[derive(Clone)]
-struct Seat {
+struct Placement {
+    /// The leader's host. `spread` changes it to the host that should have the leader.
     host: String,
+    /// The hosts of the reachable voters.
     hosts: Vec<String>,
 }
 
-/// Returns the number of leaders on each host. Each step lowers the sum of their squares, so it ends.
-fn spread(seats: &mut [Seat]) -> BTreeMap<String, usize> {
+/// Moves leaders to less loaded hosts, and returns the resulting number of leaders on each host.
+///
+/// Each step lowers the sum of the squares of these numbers, so the loop ends.
+fn spread(placements: &mut [Placement]) -> BTreeMap<String, usize> {
     loop {
         let mut counts = BTreeMap::new();
-        for seat in &*seats {
-            *counts.entry(seat.host.clone()).or_default() += 1;
+        for placement in &*placements {
+            *counts.entry(placement.host.clone()).or_default() += 1;
         }
+
         let count = |host: &String| counts.get(host).copied().unwrap_or(0);
-        let step = seats.iter_mut().find_map(|seat| {
-            let best = seat.hosts.iter().min_by_key(|host| count(host))?.clone();
-            (count(&best) + 1 < count(&seat.host)).then_some((seat, best))
+        let step = placements.iter_mut().find_map(|placement| {
+            let best = placement
+                .hosts
+                .iter()
+                .min_by_key(|host| count(host))?
+                .clone();
+            (count(&best) + 1 < count(&placement.host)).then_some((placement, best))
         });
         match step {
-            Some((seat, best)) => seat.host = best,
+            Some((placement, best)) => placement.host = best,
             None => return counts,
         }
     }
@@ -91,12 +110,12 @@ fn spread(seats: &mut [Seat]) -> BTreeMap<String, usize> {
 
 #[test]
 fn twelve_leaders_on_one_of_three_hosts_become_four_on_each() {
-    let seat = Seat {
+    let placement = Placement {
         host: "a".into(),
         hosts: ["a", "b", "c"].map(String::from).into(),
     };
     assert_eq!(
-        Vec::from_iter(spread(&mut vec![seat; 12]).into_values()),
+        Vec::from_iter(spread(&mut vec![placement; 12]).into_values()),
         [4; 3]
     );
 }

@@ -1,4 +1,4 @@
-//! `kv cluster create`, `add`, `remove` and `adopt`: changes which shards there are.
+//! `kv cluster create`, `add`, `remove` and `adopt`: change the set of shards in a cluster.
 
 use anyhow::{Context, bail, ensure};
 use hashring::interop::redis::SLOTS;
@@ -16,7 +16,8 @@ use crate::io::client::Connection;
 /// Makes a running group the first shard of a new cluster.
 ///
 /// # Errors
-/// The group is unavailable, or a recent request crossed slots and `force` is withheld.
+/// The group is unavailable, or a recent request used keys of several slots and `force` is
+/// withheld.
 pub async fn create(
     member: &Endpoint,
     access: &Access,
@@ -31,23 +32,26 @@ pub async fn create(
             "the group already is shard {number} of cluster {cluster:016x}"
         ));
     }
+
     let mut words = vec!["SHARD", "CREATE"];
     match force {
         Consent::Given => words.push("FORCE"),
         Consent::Withheld => check_no_request_crossed(&group, access).await?,
     }
+
     report(&format!(
         "sorting {} keys by slot; the group pauses meanwhile",
         status.keys
     ));
-    group.order(&words).await?;
+    group.submit(&words).await?;
     let (cluster, number) = identity(&group).await?;
     Ok(format!(
         "the group is shard {number} of cluster {cluster:016x}, and owns all slots"
     ))
 }
 
-/// Each member knows only of the requests that it has served.
+/// Fails if a recent request used keys of several slots, which a shard would refuse. All members
+/// are asked, because each knows only of the requests that it has served.
 async fn check_no_request_crossed(group: &Shard, access: &Access) -> anyhow::Result<()> {
     for member in &group.members {
         if let Ok(Status {
@@ -72,6 +76,7 @@ fn check_not_removed(member: &Endpoint, status: &Status) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The cluster id and shard number of a group that should have become a shard by now.
 async fn identity(group: &Shard) -> anyhow::Result<(u64, Number)> {
     let (_, status) = group.leader().await?;
     status
@@ -101,6 +106,7 @@ impl Cluster<'_> {
                 before.keys
             ),
         }
+
         let has_leader = |survey: &Survey| {
             if survey.up.is_empty() {
                 survey.check_serving()
@@ -109,19 +115,23 @@ impl Cluster<'_> {
             }
         };
         let survey = self.wait(has_leader).await?;
+
+        // The new group joins through any available shard, and is assigned its number.
         if before.identity.is_none() {
             let contact = survey
                 .up
                 .values()
                 .next()
                 .context("the cluster has no shards")?;
-            group.order(&["SHARD", "JOIN", &id, &contact.node]).await?;
+            group.submit(&["SHARD", "JOIN", &id, &contact.node]).await?;
         }
         let (_, number) = identity(&group).await?;
         let (_, status) = group.leader().await?;
+
+        // Give the other shards the group's address, and wait until they all know its members.
         for other in survey.up.keys().filter(|other| **other != number) {
             self.shard(*other)?
-                .order(&["SHARD", "MEET", &status.node])
+                .submit(&["SHARD", "MEET", &status.node])
                 .await?;
         }
         let is_known = |survey: &Survey| {
@@ -138,6 +148,7 @@ impl Cluster<'_> {
             Ok(())
         };
         self.wait(is_known).await?;
+
         let next = if status.slots.is_empty() {
             "; `kv cluster balance` gives it slots"
         } else {
@@ -149,7 +160,8 @@ impl Cluster<'_> {
     /// Moves all slots of a shard to the others, and takes it out of the cluster.
     ///
     /// # Errors
-    /// It is the last shard, a shard is unavailable, the plan was stopped, or a slot is too large.
+    /// The shard is the last one, a shard is unavailable, the plan was stopped, or a slot is too
+    /// large.
     pub async fn remove(&mut self, number: Number, limits: Limits) -> anyhow::Result<String> {
         let survey = self.survey().await;
         let Ok(shard) = self.shard(number).cloned() else {
@@ -164,12 +176,14 @@ impl Cluster<'_> {
             self.shards.len() > 1,
             "shard {number} is the only shard, so its slots have nowhere to go"
         );
-        // For example, a group that failed while it was being added.
+
+        // A dead shard cannot leave by itself. The others may forget it if they own all slots and
+        // no move is in flight. An example is a group that failed while it was being added.
         let is_dead_and_empty = survey.down.keys().eq([&number])
             && survey
                 .up
                 .values()
-                .all(|it| it.is_idle() && it.state == State::Serving)
+                .all(|status| status.is_idle() && status.state == State::Serving)
             && survey.unowned(0..SLOTS).is_empty()
             && self.check_gone(number).await.is_ok();
         if is_dead_and_empty {
@@ -178,20 +192,23 @@ impl Cluster<'_> {
                 "shard {number}, which is down and has no slots, is removed"
             ));
         }
-        let owners = self.take_over().await?;
+
+        let owners = self.end_plans().await?;
         let skipped = self
-            .carry_out(&plan::drain(&owners, number), limits)
+            .run_transfers(&plan::drain(&owners, number), limits)
             .await?;
         ensure!(skipped.is_empty(), too_large(&skipped));
-        shard.order(&["SHARD", "LEAVE"]).await?;
+
+        shard.submit(&["SHARD", "LEAVE"]).await?;
         self.wait(|survey| check_forgotten(survey, number)).await?;
         Ok(format!(
             "shard {number} is removed; its nodes redirect clients until you stop them"
         ))
     }
 
-    /// Forgets the `lost` shards, and gives all slots without an owner to `target`, empty.
-    /// It first reports what that loses. Without consent it only says what it would do.
+    /// Forgets the `lost` shards, and gives all slots without an owner to `target`, without their
+    /// keys. It first reports which data that loses. Without consent it changes nothing, and only
+    /// says what it would do.
     ///
     /// # Errors
     /// A node of a lost shard runs, or another shard is unavailable.
@@ -205,11 +222,15 @@ impl Cluster<'_> {
             !lost.contains(&target),
             "shard {target} cannot be both --to and --lost"
         );
+
+        // Discover all shards, so that an unknown target is refused at once.
         self.survey().await;
         self.shard(target)?;
         for number in lost {
             self.check_gone(*number).await?;
         }
+
+        // Any other unavailable shard might own the slots that seem to have no owner.
         let others_answer = |survey: &Survey| match survey
             .down
             .keys()
@@ -224,28 +245,33 @@ impl Cluster<'_> {
         if let Some(number) = lost.iter().find(|number| survey.up.contains_key(number)) {
             bail!("shard {number} is not lost, because its leader answers");
         }
+
         let slots = self.report_losses(&survey, target);
         if consent == Consent::Withheld {
             let forget = survey
                 .down
                 .keys()
                 .map(|number| format!("shard {number} would be forgotten\n"));
-            let adopt = match slots.is_empty() {
-                true => "every slot has an owner".into(),
-                false => format!("shard {target} would own {slots}, without their keys"),
+            let adopt = if slots.is_empty() {
+                "every slot has an owner".into()
+            } else {
+                format!("shard {target} would own {slots}, without their keys")
             };
             return Ok(format!(
                 "{}{adopt}\nnothing was changed, because --accept-data-loss was not given",
                 String::from_iter(forget)
             ));
         }
+
+        // Forgetting a shard decides its batches in flight, which can give slots an owner. So the
+        // slots without one are determined again.
         self.forget(&survey, lost).await?;
         let slots = self.settle().await?.unowned(0..SLOTS);
         if slots.is_empty() {
             return Ok("every slot has an owner".into());
         }
         self.shard(target)?
-            .order(&["SHARD", "ADOPT", &slots.to_string()])
+            .submit(&["SHARD", "ADOPT", &slots.to_string()])
             .await?;
         Ok(format!("shard {target} owns {slots}, without their keys"))
     }
@@ -254,15 +280,22 @@ impl Cluster<'_> {
     fn report_losses(&self, survey: &Survey, target: Number) -> SlotSet {
         let mut slots = survey.unowned(0..SLOTS);
         for lost in survey.down.keys() {
-            let members = list(self.shards.get(lost).iter().flat_map(|it| &it.members));
+            let members = list(
+                self.shards
+                    .get(lost)
+                    .iter()
+                    .flat_map(|shard| &shard.members),
+            );
             (self.report)(&format!(
                 "if a node of shard {lost} runs again, it serves its old slots until it reaches \
                  another shard, and those writes are lost: wipe or fence {members}"
             ));
+
+            // A shard that has received a complete batch from the lost one keeps those keys.
             for (number, status) in &survey.up {
                 let copied = match status.copies.get(lost) {
                     Some(copy) => format!("takes its copy of {copy} from shard {lost}"),
-                    // An earlier release does not say which.
+                    // An earlier release reports only how many batches are arriving.
                     None if status.arriving > status.copies.len() => {
                         format!("takes any complete copy of slots from shard {lost}")
                     }
@@ -271,11 +304,16 @@ impl Cluster<'_> {
                 (self.report)(&format!(
                     "shard {number} {copied}, which may lack later writes"
                 ));
-                let is_copied =
-                    |slot: &u16| status.copies.get(lost).is_some_and(|it| it.contains(*slot));
+                let is_copied = |slot: &u16| {
+                    status
+                        .copies
+                        .get(lost)
+                        .is_some_and(|copy| copy.contains(*slot))
+                };
                 slots = slots.iter().filter(|slot| !is_copied(slot)).collect();
             }
         }
+
         if !slots.is_empty() {
             (self.report)(&format!(
                 "all keys of the slots {slots} are lost\n\
@@ -290,14 +328,17 @@ impl Cluster<'_> {
     async fn forget(&self, survey: &Survey, lost: &[Number]) -> anyhow::Result<()> {
         for (number, status) in &survey.up {
             let shard = self.shard(*number)?;
-            shard.order(&["SHARD", "STOP"]).await?;
+            shard.submit(&["SHARD", "STOP"]).await?;
             for lost in lost.iter().filter(|lost| status.shards.contains_key(lost)) {
-                shard.order(&["SHARD", "FORGET", &lost.to_string()]).await?;
+                shard
+                    .submit(&["SHARD", "FORGET", &lost.to_string()])
+                    .await?;
             }
         }
         Ok(())
     }
 
+    /// Fails if a node of this shard may still be running at one of its known addresses.
     async fn check_gone(&self, number: Number) -> anyhow::Result<()> {
         for member in self
             .shards
@@ -305,7 +346,9 @@ impl Cluster<'_> {
             .iter()
             .flat_map(|shard| &shard.members)
         {
-            // A refused password, a wrong certificate or an error reply proves that something runs.
+            // A node is gone only if its address accepts no connection, or now belongs to another
+            // group. A refused password, a wrong certificate or an error reply proves that
+            // something runs there.
             let is_other = |status: Status| status.identity != Some((self.id, number));
             let is_gone = Connection::open_with(member, None).await.is_err()
                 || Status::of(member, &self.access).await.is_ok_and(is_other);
@@ -319,6 +362,7 @@ impl Cluster<'_> {
     }
 }
 
+/// Checks that all shards serve, and that none of them still lists the shard `gone`.
 fn check_forgotten(survey: &Survey, gone: Number) -> anyhow::Result<()> {
     survey.check_serving()?;
     for (number, status) in &survey.up {

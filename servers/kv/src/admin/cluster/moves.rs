@@ -1,5 +1,7 @@
-//! `kv cluster move`, `balance` and `stop`: submits plans to the source shards, and follows their
+//! `kv cluster move`, `balance` and `stop`: submit plans to the source shards, and follow their
 //! progress.
+//!
+//! The sources' leaders carry out the plans, so a move goes on if the command is interrupted.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -36,17 +38,20 @@ impl Cluster<'_> {
         target: Number,
         limits: Limits,
     ) -> anyhow::Result<String> {
+        // Discover all shards, so that an unknown target is refused at once.
         self.survey().await;
         self.shard(target)?;
+
         let is_ready = |survey: &Survey| {
-            let own = survey.serving(target)?;
+            let target_status = survey.serving(target)?;
             ensure!(
-                !slots.iter().any(|slot| own.is_leaving(slot)),
+                !slots.iter().any(|slot| target_status.is_leaving(slot)),
                 "shard {target} is moving some of these slots away: `kv cluster stop` ends that"
             );
             survey.check_owned(slots.iter())
         };
         let survey = self.wait(is_ready).await?;
+
         let mut transfers = Vec::new();
         for (&source, status) in &survey.up {
             let slots: SlotSet = slots.iter().filter(|slot| status.has(*slot)).collect();
@@ -58,7 +63,8 @@ impl Cluster<'_> {
                 });
             }
         }
-        let skipped = self.carry_out(&transfers, limits).await?;
+
+        let skipped = self.run_transfers(&transfers, limits).await?;
         ensure!(skipped.is_empty(), too_large(&skipped));
         Ok(format!("shard {target} owns {slots}"))
     }
@@ -68,14 +74,15 @@ impl Cluster<'_> {
     /// # Errors
     /// A shard is unavailable, or the plan was stopped or refused.
     pub async fn balance(&mut self, limits: Limits) -> anyhow::Result<String> {
-        let owners = self.take_over().await?;
-        let skipped = self.carry_out(&plan::balance(&owners), limits).await?;
-        Ok(match skipped.is_empty() {
-            true => "the slots are balanced".into(),
-            false => format!(
+        let owners = self.end_plans().await?;
+        let skipped = self.run_transfers(&plan::balance(&owners), limits).await?;
+        Ok(if skipped.is_empty() {
+            "the slots are balanced".into()
+        } else {
+            format!(
                 "the slots are balanced, except that {}",
                 too_large(&skipped)
-            ),
+            )
         })
     }
 
@@ -98,35 +105,39 @@ impl Cluster<'_> {
     /// A shard is unavailable. The plans of the others have ended.
     pub async fn stop(&mut self) -> anyhow::Result<String> {
         let Survey { up, down } = self.survey().await;
+        // The available shards come first, so that they stop even if another one never answers.
         for number in up.keys().chain(down.keys()) {
             if down.contains_key(number) {
                 (self.report)(&format!(
                     "the available shards have stopped; waiting for shard {number}"
                 ));
             }
-            self.shard(*number)?.order(&["SHARD", "STOP"]).await?;
+            self.shard(*number)?.submit(&["SHARD", "STOP"]).await?;
         }
         self.wait(Survey::check_settled).await?;
         Ok("all planned moves are cancelled; slots that have moved stay".into())
     }
 
-    /// Ends earlier plans, and returns the slots that each shard owns then.
-    pub(super) async fn take_over(&mut self) -> anyhow::Result<Owners> {
+    /// Ends earlier plans, waits for their batches, and returns the slots that each shard then
+    /// owns.
+    pub(super) async fn end_plans(&mut self) -> anyhow::Result<Owners> {
         let survey = self.wait(Survey::check_serving).await?;
         let is_idle = survey.up.values().all(Status::is_idle);
         if !is_idle {
             (self.report)("replacing the plan that is running");
         }
+        // `SHARD STOP` also clears the refusals that earlier plans have left.
         if !is_idle || survey.check_moving().is_err() {
-            self.order_all(&["SHARD", "STOP"]).await?;
+            self.submit_to_all(&["SHARD", "STOP"]).await?;
         }
+
         let survey = self.settle().await?;
         survey.check_owned(0..SLOTS)?;
         Ok(survey.owners())
     }
 
     /// Starts transfers and waits for them. Returns the slots that were too large.
-    pub(super) async fn carry_out(
+    pub(super) async fn run_transfers(
         &mut self,
         transfers: &[Transfer],
         limits: Limits,
@@ -134,19 +145,20 @@ impl Cluster<'_> {
         if transfers.is_empty() {
             return Ok(SlotSet::default());
         }
+
         for transfer in transfers {
-            let (target, slots, rate) = (
-                transfer.target.to_string(),
-                transfer.slots.to_string(),
-                limits.rate.to_string(),
-            );
+            let target = transfer.target.to_string();
+            let slots = transfer.slots.to_string();
+            let rate = limits.rate.to_string();
             let mut words = vec!["SHARD", "MOVE", &target, &slots, &rate];
             words.extend(limits.large.then_some("LARGE"));
-            self.shard(transfer.source)?.order(&words).await?;
+            self.shard(transfer.source)?.submit(&words).await?;
             (self.report)(&describe(transfer));
         }
         self.watch(transfers).await;
 
+        // The sources are done, but a plan also ends when it is stopped, replaced or refused. So
+        // check which slots have arrived at their targets.
         let ends = || {
             transfers
                 .iter()
@@ -155,26 +167,26 @@ impl Cluster<'_> {
         let survey = self
             .wait(|survey| ends().try_for_each(|end| survey.serving(end).map(drop)))
             .await?;
-        let (mut skipped, mut missing, mut refusals) = (Vec::new(), 0, BTreeSet::new());
+        let mut skipped = Vec::new();
+        let mut missing = 0;
+        let mut refusals = BTreeSet::new();
         for transfer in transfers {
-            let (source, target) = (
-                survey.serving(transfer.source)?,
-                survey.serving(transfer.target)?,
-            );
+            let source = survey.serving(transfer.source)?;
+            let target = survey.serving(transfer.target)?;
             for slot in transfer
                 .slots
                 .iter()
                 .filter(|slot| !target.slots.contains(*slot))
             {
-                match source.skipped.contains(slot) {
-                    true => skipped.push(slot),
-                    false => {
-                        missing += 1;
-                        refusals.extend(Some(&*source.refused).filter(|why| !why.is_empty()));
-                    }
+                if source.skipped.contains(slot) {
+                    skipped.push(slot);
+                } else {
+                    missing += 1;
+                    refusals.extend(Some(&*source.refused).filter(|why| !why.is_empty()));
                 }
             }
         }
+
         let total = count(transfers);
         ensure!(
             refusals.is_empty(),
@@ -189,10 +201,13 @@ impl Cluster<'_> {
         Ok(skipped.into_iter().collect())
     }
 
-    /// Reports progress until the sources are done. It has no timeout, because they have none.
+    /// Reports progress until the sources are done. There is no timeout, because the sources retry
+    /// without a limit.
     async fn watch(&mut self, transfers: &[Transfer]) {
+        // For each transfer, the number of slots that have yet to leave its source.
         let mut left = Vec::from_iter(transfers.iter().map(|transfer| transfer.slots.len()));
-        let (total, mut reported) = (count(transfers), Instant::now());
+        let total = count(transfers);
+        let mut reported = Instant::now();
         loop {
             let survey = self.survey().await;
             for (Transfer { source, slots, .. }, left) in transfers.iter().zip(&mut left) {
@@ -200,10 +215,13 @@ impl Cluster<'_> {
                     Some(status) => {
                         *left = slots.iter().filter(|slot| status.is_leaving(*slot)).count()
                     }
+                    // An unavailable source goes on when it is back, so its last count stays.
                     None if survey.down.contains_key(source) => {}
+                    // The source has left the cluster.
                     None => *left = 0,
                 }
             }
+
             let done = total - left.iter().sum::<usize>();
             if done == total {
                 return;
@@ -221,10 +239,12 @@ impl Cluster<'_> {
 }
 
 impl Status {
+    /// Whether the shard owns the slot, or has it in an outgoing batch.
     fn has(&self, slot: u16) -> bool {
         self.slots.contains(slot) || self.is_sending(slot)
     }
 
+    /// Whether the slot is planned to move away, or is in an outgoing batch.
     fn is_leaving(&self, slot: u16) -> bool {
         self.planned.contains(slot) || self.is_sending(slot)
     }
@@ -238,18 +258,20 @@ impl Survey {
             .collect()
     }
 
-    /// Those of the slots that no available shard owns or is sending.
+    /// The subset of `slots` that no available shard owns or is sending.
     pub(super) fn unowned(&self, slots: impl Iterator<Item = u16>) -> SlotSet {
         slots
             .filter(|slot| !self.up.values().any(|status| status.has(*slot)))
             .collect()
     }
 
+    /// Checks that an available shard owns or is sending each of the slots.
     pub(super) fn check_owned(&self, slots: impl Iterator<Item = u16>) -> anyhow::Result<()> {
         let unowned = self.unowned(slots);
         if unowned.is_empty() {
             return Ok(());
         }
+        // A shard that does not serve may be the owner, so report that before suggesting `adopt`.
         self.check_serving()?;
         bail!("no shard owns {unowned}: see `kv cluster adopt --help`")
     }
@@ -271,19 +293,22 @@ impl Survey {
         Ok(())
     }
 
+    /// The reasons why moves may be delayed, as a suffix for a line of progress.
     fn obstacles(&self) -> String {
         let down = self
             .down
             .keys()
             .map(|number| format!("; shard {number} is unavailable"));
-        let held = self.up.iter().filter(|(_, status)| {
+        let delayed = self.up.iter().filter(|(_, status)| {
             status.is_paused || status.state != State::Serving || !status.trouble.is_empty()
         });
-        let held = held.map(|(number, status)| format!("; shard {number}: {}", status.activity()));
-        down.chain(held).collect()
+        let delayed =
+            delayed.map(|(number, status)| format!("; shard {number}: {}", status.activity()));
+        down.chain(delayed).collect()
     }
 }
 
+/// The total number of slots in the transfers.
 fn count(transfers: &[Transfer]) -> usize {
     transfers.iter().map(|transfer| transfer.slots.len()).sum()
 }
@@ -298,6 +323,7 @@ fn describe(
     format!("from shard {source} to shard {target}: {slots}")
 }
 
+/// The message for slots that were skipped because of their size.
 pub(super) fn too_large(slots: &SlotSet) -> String {
     format!("these slots hold more than 64 MiB each, and move only with --large: {slots}")
 }

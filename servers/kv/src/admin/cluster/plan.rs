@@ -24,6 +24,9 @@ pub(super) type Owners = BTreeMap<Number, SlotSet>;
 /// Gives all shards the same number of slots, to within one.
 pub(super) fn balance(owners: &Owners) -> Vec<Transfer> {
     let total: usize = owners.values().map(SlotSet::len).sum();
+
+    // The shares that are rounded up go to the shards with the most slots, so that fewer slots
+    // move.
     let mut order = Vec::from_iter(owners);
     order.sort_by_key(|(_, slots)| Reverse(slots.len()));
     let share = |rank| total / owners.len() + usize::from(rank < total % owners.len());
@@ -31,10 +34,10 @@ pub(super) fn balance(owners: &Owners) -> Vec<Transfer> {
         .iter()
         .enumerate()
         .map(|(rank, (number, _))| (**number, share(rank)));
-    reach(owners, &shares.collect())
+    transfers_for(owners, &shares.collect())
 }
 
-/// Gives the slots of one shard to those with the fewest.
+/// Gives away all slots of the shard `leaving`, each to the shard that then has the fewest.
 pub(super) fn drain(owners: &Owners, leaving: Number) -> Vec<Transfer> {
     let mut shares =
         BTreeMap::from_iter(owners.iter().map(|(number, slots)| (*number, slots.len())));
@@ -43,11 +46,15 @@ pub(super) fn drain(owners: &Owners, leaving: Number) -> Vec<Transfer> {
             *fewest += 1;
         }
     }
-    reach(owners, &shares)
+    transfers_for(owners, &shares)
 }
 
-fn reach(owners: &Owners, shares: &BTreeMap<Number, usize>) -> Vec<Transfer> {
+/// The transfers after which each shard has the number of slots in `shares`, or none if it is not
+/// listed there.
+fn transfers_for(owners: &Owners, shares: &BTreeMap<Number, usize>) -> Vec<Transfer> {
     let share = |number| shares.get(number).copied().unwrap_or(0);
+
+    // Each shard keeps its share from its longest ranges, and gives up the other slots.
     let mut spare = Vec::new();
     for (number, slots) in owners {
         let slots = Vec::from_iter(slots.iter());
@@ -61,7 +68,10 @@ fn reach(owners: &Owners, shares: &BTreeMap<Number, usize>) -> Vec<Transfer> {
                 .map(|slot| (*number, *slot)),
         );
     }
-    let (mut spare, mut transfers) = (spare.into_iter(), Vec::new());
+
+    // Each shard below its share takes spare slots, in one transfer for each source.
+    let mut spare = spare.into_iter();
+    let mut transfers = Vec::new();
     for (number, slots) in owners {
         let taken = Vec::from_iter(
             spare
@@ -85,11 +95,11 @@ mod tests {
 
     use super::*;
 
-    /// The owner of each slot, for the shards from 1 to the second field.
+    /// The owner of each slot, and the number of shards, which are numbered from 1.
     #[derive(Clone)]
     struct Map(Vec<Number>, Number);
 
-    /// A slot stands for 2^18 positions.
+    /// A slot covers 2^18 positions of the ring.
     const SHIFT: u32 = 18;
 
     impl Placement for Map {
@@ -151,11 +161,13 @@ mod tests {
             map.1 = shards;
             map.apply(&balance(&map.owners()));
             assert!(map.is_even() && balance(&map.owners()).is_empty());
-            let (mut less, plan) = (map.clone(), drain(&map.owners(), shards));
+
+            let mut drained = map.clone();
+            let plan = drain(&map.owners(), shards);
             assert!(plan.iter().all(|transfer| transfer.source == shards));
-            less.apply(&plan);
-            less.1 -= 1;
-            assert!(less.is_even() && !less.0.contains(&shards));
+            drained.apply(&plan);
+            drained.1 -= 1;
+            assert!(drained.is_even() && !drained.0.contains(&shards));
         }
     }
 }

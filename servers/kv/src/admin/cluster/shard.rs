@@ -1,4 +1,6 @@
-//! A client of one shard, or of a group that is to become one, which follows its leader.
+//! A client of one shard, or of a group that is about to become one.
+//!
+//! It keeps no connection. For each command it probes all members to find the current leader.
 
 use core::time::Duration;
 use std::time::Instant;
@@ -22,8 +24,10 @@ const TRANSIENT: [&str; 5] = ["MOVED", "CLUSTERDOWN", "TRYAGAIN", "UNCERTAIN", "
 /// The members of one group.
 #[derive(Clone)]
 pub struct Shard {
-    /// The cluster and number that members must have, because addresses get reused.
+    /// The cluster id and shard number that a leader must report, because another group may have
+    /// taken over an address. `None` for a group that is not a shard yet.
     identity: Option<(u64, Number)>,
+    /// The known client addresses.
     pub(super) members: Vec<Endpoint>,
     access: Access,
 }
@@ -53,6 +57,7 @@ impl Shard {
         Ok(shard)
     }
 
+    /// Adds the addresses that are not known yet.
     pub(super) fn learn(&mut self, members: &[Endpoint]) {
         for member in members {
             if !self.members.contains(member) {
@@ -61,6 +66,7 @@ impl Shard {
         }
     }
 
+    /// How messages refer to the group.
     fn name(&self) -> String {
         match self.identity {
             Some((_, number)) => format!("shard {number}"),
@@ -71,12 +77,13 @@ impl Shard {
     /// Asks all members once. Returns a connection to the leader, and its linearizable status.
     ///
     /// # Errors
-    /// What each member answered instead.
+    /// No member is the leader. The error lists each member's answer.
     pub async fn find_leader(&self) -> anyhow::Result<(Connection, Status)> {
         ensure!(
             !self.members.is_empty(),
             "its address is unknown: give it with `kv cluster add`, or undo a failed `add` with `kv cluster remove`"
         );
+
         let mut probes = JoinSet::new();
         for member in self.members.clone() {
             let shard = self.clone();
@@ -85,6 +92,8 @@ impl Shard {
                 answer.map_err(|_| anyhow!("{member} does not answer"))?
             });
         }
+
+        // Return at the first success, so that a hung member does not delay the command.
         let mut reasons = Vec::new();
         while let Some(answer) = probes.join_next().await {
             match answer? {
@@ -92,15 +101,18 @@ impl Shard {
                 Err(error) => reasons.push(format!("{error:#}")),
             }
         }
+        // The answers arrive in any order, but the message should not vary.
         reasons.sort();
         bail!("{}", reasons.join("; "))
     }
 
+    /// Returns a connection to `member` and its status, if it is the leader.
     async fn probe(&self, member: &Endpoint) -> anyhow::Result<(Connection, Status)> {
         let mut connection = self.access.open(member).await?;
         let mut status = self.leader_status(member, &mut connection).await?;
         if status.state == State::Serving {
-            // A leader answers a read only after a majority has confirmed its leadership.
+            // A deposed leader may not know it yet. It answers a read only after a majority has
+            // confirmed its leadership, so the status after the read is up to date.
             let reply = call(&mut connection, &["DBSIZE"]).await?;
             ensure!(reply.starts_with(':'), "{member} answers {reply}");
             status = self.leader_status(member, &mut connection).await?;
@@ -108,6 +120,7 @@ impl Shard {
         Ok((connection, status))
     }
 
+    /// The local status of `member`, if it considers itself the leader of the expected group.
     async fn leader_status(
         &self,
         member: &Endpoint,
@@ -137,11 +150,12 @@ impl Shard {
         }
     }
 
-    /// Sends an idempotent command to the leader until it is answered.
+    /// Sends a command to the leader until it is answered. The command must be idempotent, because
+    /// it is repeated when its outcome is unknown.
     ///
     /// # Errors
-    /// The leader refuses it, or no leader answered in time.
-    pub async fn order(&self, words: &[&str]) -> anyhow::Result<()> {
+    /// The leader refuses the command, or no leader answered in time.
+    pub async fn submit(&self, words: &[&str]) -> anyhow::Result<()> {
         let start = Instant::now();
         loop {
             let (mut leader, _) = self.leader().await?;
@@ -157,7 +171,7 @@ impl Shard {
                         error.trim_start_matches("ERR ")
                     ),
                 },
-                Err(lost) => lost.to_string(),
+                Err(error) => error.to_string(),
             };
             ensure!(
                 start.elapsed() < TIMEOUT,

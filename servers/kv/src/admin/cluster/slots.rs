@@ -6,13 +6,15 @@ use core::str::FromStr;
 
 use hashring::interop::redis::SLOTS;
 
-/// Ascending ranges that neither overlap nor touch.
+/// A set of hash slots, stored as ascending ranges that neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlotSet(Vec<RangeInclusive<u16>>);
 
 impl SlotSet {
+    /// Sorts the ranges, and merges those that overlap or touch.
     fn merged(mut ranges: Vec<RangeInclusive<u16>>) -> Self {
         ranges.sort_unstable_by_key(|range| *range.start());
+        // `dedup_by` passes the later element first, and removes it if the closure returns true.
         ranges.dedup_by(|next, range| {
             let touches = *next.start() <= range.end().saturating_add(1);
             if touches {
@@ -33,12 +35,12 @@ impl SlotSet {
         self.0.iter().map(ExactSizeIterator::len).sum()
     }
 
-    /// Whether there are none.
+    /// Whether the set has no slots.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether the slot is one of them.
+    /// Whether the slot is in the set.
     pub fn contains(&self, slot: u16) -> bool {
         let index = self.0.partition_point(|range| *range.end() < slot);
         self.0.get(index).is_some_and(|range| range.contains(&slot))

@@ -1,4 +1,5 @@
-//! A node's reply to `SHARD STATUS`.
+//! Requests and parses a node's reply to `SHARD STATUS`, which has one `name:value` line for each
+//! field.
 
 use core::str::FromStr;
 use core::time::Duration;
@@ -14,13 +15,13 @@ use super::{POLL_INTERVAL, TIMEOUT};
 use crate::base::endpoint::Endpoint;
 use crate::io::access::Access;
 
-/// A script may run a command right after `kv serve &`.
+/// How long to retry a failed connection. A script may run a command right after `kv serve &`.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of a shard, from 1.
 pub type Number = u16;
 
-/// What a node knows of its own shard, and believes of the others.
+/// A node's view of its own shard, and its hints about the others.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     /// The cluster's id and the shard's number, unless the group is unsharded.
@@ -29,7 +30,7 @@ pub struct Status {
     pub leads: bool,
     /// The number of keys.
     pub keys: u64,
-    /// The memory that they take.
+    /// The memory that the keys and values take.
     pub bytes: u64,
     /// How other shards reach the node: `ID@HOST:PORT`.
     pub node: String,
@@ -37,52 +38,53 @@ pub struct Status {
     pub crossed: Option<u64>,
     /// Whether the shard serves.
     pub state: State,
-    /// The slots that it owns.
+    /// The slots that the shard owns.
     pub slots: SlotSet,
-    /// Those that it plans to move away.
+    /// The slots that it plans to move away.
     pub planned: SlotSet,
-    /// Those that it left out of its plan because of their size.
+    /// The slots that it left out of its plan because of their size.
     pub skipped: SlotSet,
     /// Whether its plan is paused.
     pub is_paused: bool,
     /// The target and the slots of the outgoing batch in flight.
     pub batch: Option<(Number, SlotSet)>,
-    /// The slots of decided batches that were set aside, because their targets cannot be told.
+    /// The slots of outgoing batches whose outcome is decided, but which were set aside because
+    /// their targets cannot be reached.
     pub parked: SlotSet,
     /// The number of incoming batches in flight.
     pub arriving: usize,
-    /// The slots of those that are complete, by their source.
+    /// The slots of the incoming batches that have arrived completely, by their source.
     pub copies: BTreeMap<Number, SlotSet>,
-    /// Why the latest move failed, or nothing.
+    /// Why the latest move failed. Empty if it did not.
     pub trouble: String,
     /// Whether a move has failed for a long time without any progress.
     pub is_stuck: bool,
-    /// Which plans have ended because their targets refused them, and why; or nothing.
+    /// Which plans have ended because their targets refused them, and why. Empty if none has.
     pub refused: String,
-    /// All shards, including its own.
+    /// All shards, including the node's own.
     pub shards: BTreeMap<Number, Hint>,
 }
 
 /// Whether a shard serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
-    /// It does.
+    /// The shard answers requests for its slots.
     #[default]
     Serving,
-    /// It was restored or recovered, and has yet to hear from all other shards.
+    /// The shard was restored or recovered, and has yet to hear from all other shards.
     Recovering,
-    /// It has left the cluster, and only redirects.
+    /// The shard has left the cluster, and only redirects.
     Removed,
 }
 
-/// What a node believes of a shard.
+/// A node's information about a shard, which may be out of date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hint {
-    /// The client address of its leader.
+    /// The client address of the shard's leader.
     pub leader: Option<Endpoint>,
-    /// Those of all its members.
+    /// The client addresses of all its members.
     pub members: Vec<Endpoint>,
-    /// Its slots.
+    /// The slots that it is believed to own.
     pub slots: SlotSet,
 }
 
@@ -90,7 +92,7 @@ impl Status {
     /// Asks a node, which answers from its own state. Waits for a node that is starting.
     ///
     /// # Errors
-    /// It does not answer, or does not support sharding.
+    /// The node does not answer, or does not support sharding.
     pub async fn of(member: &Endpoint, access: &Access) -> anyhow::Result<Self> {
         let start = Instant::now();
         let text = loop {
@@ -98,7 +100,9 @@ impl Status {
                 .ask(member, &[b"SHARD", b"STATUS"], |reply| reply.to_string())
                 .await;
             match text {
+                // The node is loading a snapshot, or catching up.
                 Ok(text) if text.starts_with("-TRYAGAIN") && start.elapsed() < TIMEOUT => {}
+                // The node may not be listening yet.
                 Err(error) if error.is::<io::Error>() && start.elapsed() < LISTEN_TIMEOUT => {}
                 text => break text,
             }
@@ -121,9 +125,10 @@ impl Status {
         self.planned.is_empty() && self.batch.is_none()
     }
 
-    /// What the shard is doing, for people.
+    /// Describes what the shard is doing, for the operator. Empty if there is nothing to report.
     pub fn activity(&self) -> String {
-        let (planned, skipped) = (self.planned.len(), &self.skipped);
+        let planned = self.planned.len();
+        let skipped = &self.skipped;
         let parts = [
             (self.state == State::Recovering)
                 .then(|| "waiting to hear from all other shards".into()),
@@ -140,6 +145,8 @@ impl Status {
         Vec::from_iter(parts.into_iter().flatten()).join("; ")
     }
 
+    /// Stores one field of the reply, and ignores unknown names. Returns `None` if the value is
+    /// malformed.
     fn set(&mut self, name: &str, value: &str) -> Option<()> {
         match name {
             "leads" => self.leads = value == "1",
@@ -154,6 +161,7 @@ impl Status {
             "skipped" => self.skipped = value.parse().ok()?,
             "paused" => self.is_paused = value == "1",
             "move" => {
+                // The words are the batch's number, its phase, its target and its slots.
                 let mut words = value.split(' ').skip(2);
                 self.batch = Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?));
             }
@@ -193,9 +201,12 @@ impl FromStr for Status {
             Some(error) => bail!("{error}"),
             None => {}
         }
+
+        // A field with an empty value keeps its default.
         let fields = text.lines().filter_map(|line| line.split_once(':'));
         let fields: BTreeMap<_, _> = fields.filter(|(_, value)| !value.is_empty()).collect();
         fields.get("leads").context("it is not a kv node")?;
+
         let mut status = Self::default();
         if let (Some(cluster), Some(shard)) = (fields.get("cluster"), fields.get("shard")) {
             status.identity = Some((u64::from_str_radix(cluster, 16)?, shard.parse()?));
@@ -210,6 +221,7 @@ impl FromStr for Status {
 }
 
 impl Hint {
+    /// Parses `leader=ADDRESS members=ADDRESS,ADDRESS slots=RANGES`. Each value may be empty.
     fn parse(text: &str) -> Option<Self> {
         let field = |name| text.split(' ').find_map(|word| word.strip_prefix(name));
         Some(Self {

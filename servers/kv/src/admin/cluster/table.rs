@@ -12,10 +12,12 @@ impl Cluster<'_> {
         let mut survey = self.survey().await;
         let mut unowned = survey.unowned(0..SLOTS);
         if survey.down.is_empty() && !unowned.is_empty() {
-            // A batch may have passed between two answers.
+            // A batch may have moved between the answers of its target and its source. Only slots
+            // that have no owner in two surveys are reported.
             survey = self.survey().await;
             unowned = survey.unowned(unowned.iter());
         }
+
         let health = survey
             .check_serving()
             .and_then(|()| survey.check_owned(unowned.iter()))
@@ -24,17 +26,20 @@ impl Cluster<'_> {
     }
 
     fn draw(&self, survey: &Survey) -> String {
-        let heads = [
+        let headers = [
             "shard", "leader", "members", "keys", "MiB", "slots", "ranges",
         ];
-        let (mut rows, mut notes) = (vec![heads.map(str::to_owned)], String::new());
+        let mut rows = vec![headers.map(str::to_owned)];
+        let mut notes = String::new();
         for number in self.shards.keys() {
+            // Prefer the shard's own status. If it is unavailable, use another shard's hint.
             let own = survey.up.get(number);
             let hint = own
                 .into_iter()
                 .chain(survey.up.values())
                 .find_map(|status| status.shards.get(number));
             let slots = own.map(|own| &own.slots).or(hint.map(|hint| &hint.slots));
+
             let cells = [
                 Some(number.to_string()),
                 own.and(hint)
@@ -42,6 +47,7 @@ impl Cluster<'_> {
                     .map(ToString::to_string),
                 hint.map(|hint| hint.members.len().to_string()),
                 own.map(|own| own.keys.to_string()),
+                // Mebibytes, with one decimal.
                 own.map(|own| format!("{}.{}", own.bytes >> 20, ((own.bytes * 10) >> 20) % 10)),
                 slots.map(|slots| slots.len().to_string()),
                 slots
@@ -49,11 +55,13 @@ impl Cluster<'_> {
                     .map(ToString::to_string),
             ];
             rows.push(cells.map(|cell| cell.unwrap_or_else(|| "-".into())));
+
             let note = own.map_or_else(|| "unavailable".into(), Status::activity);
             if !note.is_empty() {
                 notes += &format!("shard {number}: {note}\n");
             }
         }
+
         let mut out = format!("cluster {:016x}\n", self.id);
         draw_rows(&rows, &mut out);
         out + &notes
