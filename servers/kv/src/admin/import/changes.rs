@@ -1,7 +1,7 @@
 //! Learns which keys change at the source, from `CLIENT TRACKING ON BCAST`.
 //!
-//! That needs no configuration, and names each key that is written, deleted, evicted or expired.
-//! It is silent about consumer groups and `XSETID`, which the caller has to compare.
+//! Tracking needs no configuration, and names each key that is written, deleted, evicted or
+//! expired. It is silent about consumer groups and `XSETID`, which the caller has to compare.
 
 use core::time::Duration;
 use std::collections::HashSet;
@@ -10,15 +10,18 @@ use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::client::{Client, Map, Side, bytes, field, figure, items};
+use super::client::{Client, Map, Side};
+use super::reply::{bytes, field, figure, items};
 use crate::base::lock;
 use crate::io::client::Lost;
 
 /// Notifications are read this often, so that they do not pile up in the source's memory.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
+/// A set of key names.
 pub(super) type Names = HashSet<Box<[u8]>>;
 
+/// The connections on which tracking is on, and the names that they have delivered.
 struct Listener {
     client: Client,
     /// `None` after a flush or a lost connection, when any key may have changed.
@@ -26,10 +29,13 @@ struct Listener {
 }
 
 impl Listener {
+    /// Adds the notifications that have arrived to `changed`.
     fn drain(&mut self) {
         let Some(changed) = &mut self.changed else {
             return;
         };
+
+        // A notification is `invalidate` with a list of keys, or with null after a flush.
         let mut is_flushed = false;
         let drained = self.client.drain(|push| match push.get(1).and_then(items) {
             Some(names) => changed.extend(names.iter().filter_map(bytes).map(Box::from)),
@@ -44,12 +50,13 @@ impl Listener {
 /// Collects the names of changed keys until it is dropped.
 pub(super) struct Tracker {
     listener: Arc<Mutex<Listener>>,
-    origin: (Map, Vec<u64>),
+    /// The source's topology when tracking began.
+    topology: (Map, Vec<u64>),
 }
 
-/// What has to stay the same for the notifications to be complete: the masters, their slots, and
-/// their counts of `SWAPDB`.
-fn origin(source: &mut Client) -> Result<(Map, Vec<u64>)> {
+/// The source's masters, their slots, and their counts of `SWAPDB`. The notifications are complete
+/// only while these stay the same.
+fn topology(source: &mut Client) -> Result<(Map, Vec<u64>)> {
     source.confirm()?;
     let infos = source.ask_all("INFO replication")?;
     for (info, node) in infos.iter().zip(&source.map.masters) {
@@ -58,6 +65,7 @@ fn origin(source: &mut Client) -> Result<(Map, Vec<u64>)> {
             "the source at {node} is a replica, and may lack writes: give --from its master"
         );
     }
+
     // A slot's keys may already be at a master that owns no slot, and so is not in the map.
     if field(&source.ask_all("INFO cluster")?[0], "cluster_enabled") == Some("1") {
         let views = source.ask_all("CLUSTER NODES")?;
@@ -66,6 +74,7 @@ fn origin(source: &mut Client) -> Result<(Map, Vec<u64>)> {
             Lost("a slot of the source is being moved: finish its resharding".into())
         );
     }
+
     let swaps = |info: &String| figure(field(info, "cmdstat_swapdb").unwrap_or(""), "calls");
     let swaps = source
         .ask_all("INFO commandstats")?
@@ -76,33 +85,41 @@ fn origin(source: &mut Client) -> Result<(Map, Vec<u64>)> {
 }
 
 impl Tracker {
+    /// Turns tracking on at all masters, over connections of its own.
     pub(super) fn start(source: &Arc<Side>) -> Result<Self> {
         let mut client = source.connect()?;
-        let origin = origin(&mut client)?;
+        let topology = topology(&mut client)?;
         for line in ["HELLO 3", "CLIENT TRACKING ON BCAST"] {
             let needs = || format!("the source has to be Redis 6.2 or Valkey, and allow {line}");
             client.ask_all(line).with_context(needs)?;
         }
+
         let changed = Some(Names::new());
         let listener = Arc::new(Mutex::new(Listener { client, changed }));
+
+        // The thread holds a weak reference, so that it ends when the tracker is dropped.
         let weak = Arc::downgrade(&listener);
         thread::spawn(move || {
-            while weak.upgrade().map(|it| lock(&it).drain()).is_some() {
+            while weak
+                .upgrade()
+                .map(|listener| lock(&listener).drain())
+                .is_some()
+            {
                 thread::sleep(DRAIN_INTERVAL);
             }
         });
-        Ok(Self { listener, origin })
+        Ok(Self { listener, topology })
     }
 
     /// The keys of all writes that were acknowledged since the last call, or `None` if they are
     /// not known.
     pub(super) fn take(&self, source: &mut Client) -> Result<Option<Names>> {
         let mut listener = lock(&self.listener);
-        // The server notifies at the end of a turn of its event loop, so a `PING` in the same turn
-        // as a write is answered first.
+        // The server sends notifications at the end of a turn of its event loop, so it answers a
+        // `PING` in the same turn as a write first. The second drain gets that notification.
         listener.drain();
         listener.drain();
-        if origin(source)? != self.origin {
+        if topology(source)? != self.topology {
             listener.changed = None;
         }
         Ok(listener.changed.as_mut().map(core::mem::take))

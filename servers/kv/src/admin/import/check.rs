@@ -1,28 +1,34 @@
-//! The report on what will not fit. An obstacle stops the import, and a warning does not.
+//! The check before an import: finds data and commands of the source that the target cannot take.
+//!
+//! A finding is either an obstacle, which stops the import, or a warning, which does not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 use hashring::interop::redis::hash_tag;
 
-use super::client::{Client, End, field, figure, number};
+use super::client::{Client, End};
 use super::key::{Key, Misfit, Rename, examples};
+use super::reply::{field, figure, number};
 use super::workers::Clients;
 
-/// Commands of replication and administration, which applications do not miss.
-const UNMISSED: &str = "acl bgrewriteaof bgsave commandlog debug failover lastsave latency memory \
+/// Commands of replication and administration. Applications do not miss them, so they get no
+/// warning.
+const IGNORED: &str = "acl bgrewriteaof bgsave commandlog debug failover lastsave latency memory \
     module monitor psync replconf replicaof save shutdown slaveof slowlog sync";
 /// Commands that can name several keys.
 const MULTI_KEY: &str = "blmove brpoplpush eval evalsha exec lmove mset rename rpoplpush smove \
     sunionstore zunionstore";
 
+/// The lines of the report.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) obstacles: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
-/// The length of the longest string that all shards of the target take.
+/// The length of the longest string that all shards of the target accept. Fails if the target is
+/// not kv.
 pub(super) fn string_bytes_max(target: &mut Client) -> Result<usize> {
     for (info, node) in target
         .ask_all("INFO server")?
@@ -35,15 +41,16 @@ pub(super) fn string_bytes_max(target: &mut Client) -> Result<usize> {
             "{node} is not a kv: --member names the target, and --from the source"
         );
     }
+
     let bounds = target.ask_all("CONFIG GET proto-max-bulk-len")?;
-    // Earlier releases have no such setting.
+    // Earlier releases have no such setting, and accept 1 MiB.
     let bound = |text: &String| text.lines().nth(1)?.parse().ok();
     let bounds = bounds.iter().map(|text| bound(text).unwrap_or(1 << 20));
     Ok(bounds.min().unwrap_or(0))
 }
 
 impl Findings {
-    /// Names the keys that do not fit.
+    /// Adds an obstacle for each reason why keys cannot be imported, with examples.
     pub(super) fn keys(&mut self, keys: &[Key], rules: &[Rename], string_bytes_max: usize) {
         let mut misfits: BTreeMap<Misfit, Vec<&[u8]>> = BTreeMap::new();
         for key in keys {
@@ -54,6 +61,7 @@ impl Findings {
                     .push(key.name(End::Source));
             }
         }
+
         for (misfit, names) in misfits {
             let reason = match misfit {
                 Misfit::Type => "kv lacks the type of",
@@ -71,19 +79,21 @@ impl Findings {
         }
     }
 
-    /// Finds what the source holds besides the keys and values of one database.
+    /// Finds data that the import would leave behind: other databases, and the expiry of hash
+    /// fields.
     pub(super) fn keyspace(&mut self, source: &mut Client, db: Option<u32>) -> Result<()> {
         let infos = source.ask_all("INFO keyspace")?;
         let lines = infos.iter().flat_map(|info| info.lines());
-        for (number, figures) in lines.filter_map(|it| it.strip_prefix("db")?.split_once(':')) {
+        for (number, figures) in lines.filter_map(|line| line.strip_prefix("db")?.split_once(':')) {
             if number.parse() == Ok(db.unwrap_or(0)) {
-                // The names of Redis and of Valkey.
+                // Redis and Valkey have different names for this figure.
                 let names = ["subexpiry", "keys_with_volatile_items"];
                 let count: u64 = names.iter().map(|name| figure(figures, name)).sum();
                 let line = format!("kv has no time to live for fields, which {count} hashes use");
                 self.obstacles.extend((count > 0).then_some(line));
                 continue;
             }
+
             let line = format!("database {number} has {} keys", figure(figures, "keys"));
             match db {
                 Some(_) => self.warnings.push(format!("{line}, which stay behind")),
@@ -95,15 +105,17 @@ impl Findings {
         Ok(())
     }
 
-    /// Compares the keys' size with each shard's quota.
+    /// Compares the memory that the keys will take with each shard's `--max-memory`.
     pub(super) fn quotas(&mut self, target: &mut Client, keys: &[Key]) -> Result<()> {
         let mut needs = vec![0; target.map.masters.len()];
         for key in keys {
-            needs[target.owner(key.slots.1)] += key.summary.memory;
+            needs[target.owner(key.slot(End::Target))] += key.summary.memory;
         }
+
         let infos = target.ask_all("INFO memory")?;
         for ((need, info), node) in needs.into_iter().zip(&infos).zip(&target.map.masters) {
             let quota = field(info, "maxmemory").and_then(|bytes| bytes.parse().ok());
+            // A quota of 0 means no limit.
             if let Some(quota) = quota.filter(|quota| (1..=need).contains(quota)) {
                 self.obstacles.push(format!(
                     "the keys for {node} take about {need} bytes, and its --max-memory is {quota}"
@@ -113,16 +125,21 @@ impl Findings {
         Ok(())
     }
 
-    /// Warns of what the source's applications do, and the target will not.
+    /// Warns of commands and settings that the source's applications use and the target lacks.
     pub(super) fn usage(&mut self, clients: &mut Clients, keys: &[Key]) -> Result<()> {
         let Clients { source, target } = clients;
+
+        // The commands that the source has served. A subcommand is listed as `command|subcommand`.
         let stats = source.ask_all("INFO commandstats")?;
         let lines = stats.iter().flat_map(|info| info.lines());
         let served = lines.filter_map(|line| line.strip_prefix("cmdstat_")?.split_once(':'));
         let served = served.filter(|(_, figures)| figure(figures, "calls") > 0);
-        let served: BTreeSet<&str> = served.filter_map(|(it, _)| it.split('|').next()).collect();
-        let mut warn = |names: &dyn Fn(&str) -> bool, rest: &str| {
-            let names = Vec::from_iter(served.iter().copied().filter(|name| names(name)));
+        let served: BTreeSet<&str> = served
+            .filter_map(|(name, _)| name.split('|').next())
+            .collect();
+
+        let mut warn = |is_affected: &dyn Fn(&str) -> bool, rest: &str| {
+            let names = Vec::from_iter(served.iter().copied().filter(|name| is_affected(name)));
             let line = format!(
                 "the source has served {}, {rest}",
                 names.join(", ").to_uppercase()
@@ -130,17 +147,19 @@ impl Findings {
             self.warnings.extend((!names.is_empty()).then_some(line));
         };
         let has = |list: &str, name: &str| list.split_whitespace().any(|word| word == name);
+
         let known = target.call(0, &[b"COMMAND", b"LIST"], |reply| reply.to_string())?;
         let known = known.to_lowercase();
         warn(
-            &|name| !has(&known, name) && !has(UNMISSED, name),
+            &|name| !has(&known, name) && !has(IGNORED, name),
             "which kv lacks",
         );
 
-        // Only a shard counts keys by slot.
+        // Only a shard counts keys by slot, so this tells it from a plain group.
         let mut is_sharded = false;
         target.push(0, &[b"CLUSTER", b"COUNTKEYSINSLOT", b"0"]);
         target.flush(|_, reply| is_sharded = number(reply).is_some())?;
+        // The applications of a source with several masters already keep to one slot per command.
         if is_sharded && source.map.masters.len() == 1 {
             warn(
                 &|name| has(MULTI_KEY, name),
@@ -148,6 +167,7 @@ impl Findings {
             );
             self.queues(keys);
         }
+
         let policies = source.ask_all("INFO memory")?;
         let evicts = |info: &String| {
             field(info, "maxmemory").is_some_and(|bytes| bytes != "0")
@@ -166,8 +186,11 @@ impl Findings {
             let names = keys.iter().map(|key| key.name(End::Target));
             BTreeSet::from_iter(names.filter_map(|name| name.strip_suffix(suffix)))
         };
-        let (metas, ids) = (stems(b":meta"), stems(b":id"));
-        let untagged = metas.intersection(&ids).filter(|it| hash_tag(it).is_none());
+        let metas = stems(b":meta");
+        let ids = stems(b":id");
+        let untagged = metas
+            .intersection(&ids)
+            .filter(|stem| hash_tag(stem).is_none());
         let untagged = examples(untagged.copied());
         if !untagged.is_empty() {
             self.warnings.push(format!(

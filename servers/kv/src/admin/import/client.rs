@@ -14,23 +14,24 @@ use hashring::interop::redis::SLOTS;
 use resp::reply::Reply;
 use tokio::runtime::{Builder, Runtime};
 
+use super::reply::{bytes, field, figure, items, number};
 use crate::base::endpoint::Endpoint;
 use crate::base::lock;
 use crate::base::protection::Trust;
 use crate::io::access::Access;
 use crate::io::client::{Connection, Lost};
 
-/// Errors that pass by themselves.
+/// Error codes that go away without intervention, so the work is repeated.
 const TRANSIENT: &str = "MOVED ASK TRYAGAIN CLUSTERDOWN UNCERTAIN LOADING BUSY MASTERDOWN";
-/// Errors about one request, which a key that changes while it is read can cause.
-const LOCAL: &str = "ERR WRONGTYPE NOGROUP BUSYGROUP";
+/// Error codes that concern only one request. A key that changes while it is read can cause them.
+const PER_REQUEST: &str = "ERR WRONGTYPE NOGROUP BUSYGROUP";
 
 /// The most requests that are sent at once, since a send has a timeout.
 const WINDOW: usize = 8192;
 
 /// How to reach the source or the target.
 pub struct Server {
-    /// Any node.
+    /// The address of any of its nodes.
     pub address: Endpoint,
     /// The password and TLS.
     pub access: Access,
@@ -47,15 +48,16 @@ pub(super) enum End {
     Target,
 }
 
-/// What all clients of one end share.
+/// The settings and state that all clients of one end share.
 pub(super) struct Side {
     pub(super) server: Server,
     end: End,
     /// The nodes to ask for the slots' owners, the most promising first.
     seeds: Mutex<Vec<Endpoint>>,
-    /// Until a node has answered, a failure means a wrong option and is not retried.
+    /// Whether a node has answered yet. Until then, a failure suggests a wrong option, and is not
+    /// retried.
     is_reached: AtomicBool,
-    /// The latest of the [`LOCAL`] errors, which may explain why a key still differs.
+    /// The latest of the [`PER_REQUEST`] errors, which may explain why a key still differs.
     pub(super) refusal: Mutex<Option<String>>,
 }
 
@@ -73,43 +75,10 @@ pub(super) struct Client {
     connections: Vec<Connection>,
     /// The master of each queued request, and the number of its words.
     queued: Vec<(usize, usize)>,
-    /// Where those words are in `text`.
+    /// The range in `text` of each word of the queued requests.
     words: Vec<Range<usize>>,
     text: Vec<u8>,
     runtime: Runtime,
-}
-
-pub(super) fn bytes<'a>(reply: &Reply<'a>) -> Option<&'a [u8]> {
-    match reply {
-        Reply::Bulk(bytes) | Reply::Simple(bytes) => Some(bytes),
-        _ => None,
-    }
-}
-
-pub(super) fn items<'a, 'b>(reply: &'a Reply<'b>) -> Option<&'a [Reply<'b>]> {
-    match reply {
-        Reply::Array(items) => Some(items),
-        _ => None,
-    }
-}
-
-pub(super) fn number(reply: &Reply<'_>) -> Option<u64> {
-    match reply {
-        Reply::Integer(number) => (*number).try_into().ok(),
-        _ => None,
-    }
-}
-
-/// A field of the text of `INFO`.
-pub(super) fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
-    let mut lines = info.lines();
-    lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-}
-
-/// A figure of a field such as `keys=3,expires=1`, or 0.
-pub(super) fn figure(field: &str, name: &str) -> u64 {
-    let parse = |part: &str| part.strip_prefix(name)?.strip_prefix('=')?.parse().ok();
-    field.split(',').find_map(parse).unwrap_or(0)
 }
 
 impl Side {
@@ -123,42 +92,51 @@ impl Side {
         })
     }
 
-    /// The end's name, and how its options begin.
-    fn words(&self) -> (&'static str, &'static str) {
+    /// The end's name and the prefix of its command-line options, for error messages.
+    fn labels(&self) -> (&'static str, &'static str) {
         match self.end {
             End::Source => ("source", "--from-"),
             End::Target => ("target", "--"),
         }
     }
 
+    /// The error for a failed connection: [`Lost`], which is retried, once this end has been
+    /// reached.
     fn lost(&self, node: &Endpoint, reason: impl ToString) -> anyhow::Error {
-        let ((name, prefix), reason) = (self.words(), reason.to_string());
+        let (name, prefix) = self.labels();
+        let reason = reason.to_string();
         let reason = reason.trim_start_matches(&format!("{node}: "));
-        match self.is_reached.load(Relaxed) {
-            true => Lost(format!("the {name} at {node}: {reason}")).into(),
-            false => anyhow!(
+        if self.is_reached.load(Relaxed) {
+            Lost(format!("the {name} at {node}: {reason}")).into()
+        } else {
+            anyhow!(
                 "cannot reach the {name} at {node}: {reason}; check the address, and whether it \
                  needs {prefix}tls-ca"
-            ),
+            )
         }
     }
 
-    /// Turns an error reply into an error, unless it is [`LOCAL`].
-    fn screen(&self, node: &Endpoint, reply: &Reply<'_>) -> Result<()> {
+    /// Turns an error reply into an error, unless it is [`PER_REQUEST`]. A [`TRANSIENT`] one
+    /// becomes [`Lost`].
+    fn check_error(&self, node: &Endpoint, reply: &Reply<'_>) -> Result<()> {
         let Reply::Error(text) = reply else {
             return Ok(());
         };
-        let (text, (name, prefix)) = (String::from_utf8_lossy(text), self.words());
+        let text = String::from_utf8_lossy(text);
+        let (name, prefix) = self.labels();
         let mut words = text.split(' ');
         let code = words.next().unwrap_or_default();
         let is_in = |codes: &str| codes.split(' ').any(|known| known == code);
         let said = format!("the {name} at {node} answers: {}", text.escape_debug());
-        if is_in(LOCAL) {
+
+        if is_in(PER_REQUEST) {
             *lock(&self.refusal) = Some(said);
             return Ok(());
         }
         ensure!(code != "NOAUTH", "{said} Give {prefix}password-file");
         ensure!(is_in(TRANSIENT), said);
+
+        // The node that a redirection names is the best one to ask for the new map.
         if let ("MOVED", Some(Ok(owner))) = (code, words.nth(1).map(str::parse)) {
             let mut seeds = lock(&self.seeds);
             seeds.retain(|seed| *seed != owner);
@@ -167,12 +145,14 @@ impl Side {
         Err(Lost(said).into())
     }
 
+    /// Passes the next reply to `handle`, after checking it for errors.
     async fn receive<T>(
         &self,
         (node, connection): (&Endpoint, &mut Connection),
-        look: impl FnOnce(&Reply<'_>) -> T,
+        handle: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<T> {
-        let received = connection.receive(|reply| self.screen(node, reply).map(|()| look(reply)));
+        let received =
+            connection.receive(|reply| self.check_error(node, reply).map(|()| handle(reply)));
         received.await.map_err(|error| self.lost(node, error))?
     }
 
@@ -181,33 +161,37 @@ impl Side {
         &self,
         (node, connection): (&Endpoint, &mut Connection),
         words: &[&[u8]],
-        look: impl FnOnce(&Reply<'_>) -> T,
+        handle: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<T> {
         connection.push(words.iter().copied());
         let sent = connection.send().await;
         sent.map_err(|error| self.lost(node, error))?;
-        let look = |reply: &Reply<'_>| match reply {
+        let handle = |reply: &Reply<'_>| match reply {
             Reply::Error(text) => Err(anyhow!(
                 "the {} at {node} refuses {}: {}",
-                self.words().0,
+                self.labels().0,
                 words[0].escape_ascii(),
                 String::from_utf8_lossy(text).escape_debug()
             )),
-            _ => Ok(look(reply)),
+            _ => Ok(handle(reply)),
         };
-        self.receive((node, connection), look).await?
+        self.receive((node, connection), handle).await?
     }
 
+    /// Connects to a node, authenticates, and selects the database.
     async fn open(&self, node: &Endpoint) -> Result<Connection> {
-        let (access, (name, prefix)) = (&self.server.access, self.words());
+        let access = &self.server.access;
+        let (name, prefix) = self.labels();
         let is_exposed = access.password.is_some() && access.tls.is_none() && !node.is_loopback();
         ensure!(
             !is_exposed || access.trust == Trust::Network,
             "any host on the path to {node} could read the password: give {prefix}tls-ca, or \
              --insecure if the network can be trusted"
         );
+
         let opened = Connection::open_with(node, access.tls.as_ref()).await;
         let mut connection = opened.map_err(|error| self.lost(node, error))?;
+
         if let Some(password) = &access.password {
             let mut is_accepted = false;
             for spelling in password.spellings() {
@@ -225,6 +209,7 @@ impl Side {
                 "the {name} at {node} does not accept the password in {prefix}password-file"
             );
         }
+
         if let Some(db) = self.server.db.filter(|db| *db != 0) {
             let db = db.to_string();
             let words: [&[u8]; 2] = [b"SELECT", db.as_bytes()];
@@ -255,11 +240,14 @@ impl Side {
         map.ok_or_else(|| self.lost(node, "some slots have no owner"))
     }
 
+    /// Parses the reply to `CLUSTER SLOTS`, and adds all its nodes to the seeds. Returns `None`
+    /// unless each slot has exactly one owner.
     fn parse_map(&self, asked: &Endpoint, reply: &Reply<'_>) -> Option<Map> {
         let endpoint = |node: &Reply<'_>| -> Option<Endpoint> {
             let [host, port, ..] = items(node)? else {
                 return None;
             };
+            // An empty host means the node that was asked. An IPv6 address needs brackets.
             let host = match str::from_utf8(bytes(host).unwrap_or_default()).ok()? {
                 "" => asked.host().to_owned(),
                 host if host.contains(':') && !host.starts_with('[') => format!("[{host}]"),
@@ -267,7 +255,10 @@ impl Side {
             };
             format!("{host}:{}", number(port)?).parse().ok()
         };
-        let (mut ranges, mut seeds) = (Vec::new(), lock(&self.seeds));
+
+        // Each item has the first slot, the last slot, the master, and then its replicas.
+        let mut ranges = Vec::new();
+        let mut seeds = lock(&self.seeds);
         for range in items(reply)? {
             let [first, last, nodes @ ..] = items(range)? else {
                 return None;
@@ -279,8 +270,11 @@ impl Side {
                 }
             }
         }
+
+        // In slot order, each range must begin where the previous one ended.
         ranges.sort_by_key(|(first, ..)| *first);
-        let (mut masters, mut owners) = (Vec::new(), Vec::new());
+        let mut masters = Vec::new();
+        let mut owners = Vec::new();
         for (first, last, master) in ranges {
             if first != owners.len() as u64 || last >= SLOTS.into() {
                 return None;
@@ -306,6 +300,7 @@ impl Side {
             anyhow::Ok((map, connections))
         });
         let (map, connections) = connected.inspect_err(|_| {
+            // The sort is stable, so this moves the failed seed to the end.
             lock(&self.seeds).sort_by_key(|other| *other == seed);
         })?;
         Ok(Client {
@@ -321,6 +316,7 @@ impl Side {
 }
 
 impl Client {
+    /// The index of the master that owns a slot.
     pub(super) fn owner(&self, slot: u16) -> usize {
         self.map.owners[usize::from(slot)]
     }
@@ -335,22 +331,26 @@ impl Client {
         }
     }
 
-    /// Sends the queued requests, and passes each reply with its request's number to `look`.
-    pub(super) fn flush(&mut self, mut look: impl FnMut(usize, &Reply<'_>)) -> Result<()> {
-        let (side, masters, text) = (&self.side, &self.map.masters, take(&mut self.text));
-        let (mut words, mut index) = (self.words.drain(..).map(|at| &text[at]), 0);
+    /// Sends the queued requests, and passes each reply with its request's index to `handle`.
+    pub(super) fn flush(&mut self, mut handle: impl FnMut(usize, &Reply<'_>)) -> Result<()> {
+        let side = &self.side;
+        let masters = &self.map.masters;
+        let text = take(&mut self.text);
+        let mut words = self.words.drain(..).map(|range| &text[range]);
+        let mut index = 0;
         self.runtime.block_on(async {
             for window in take(&mut self.queued).chunks(WINDOW) {
                 for &(master, len) in window {
                     self.connections[master].push(words.by_ref().take(len));
                 }
+                // Send to all masters before reading any reply, so that they work in parallel.
                 for (node, connection) in masters.iter().zip(&mut self.connections) {
                     let sent = connection.send().await;
                     sent.map_err(|error| side.lost(node, error))?;
                 }
                 for &(master, _) in window {
                     let link = (&masters[master], &mut self.connections[master]);
-                    side.receive(link, |reply| look(index, reply)).await?;
+                    side.receive(link, |reply| handle(index, reply)).await?;
                     index += 1;
                 }
             }
@@ -363,10 +363,10 @@ impl Client {
         &mut self,
         master: usize,
         words: &[&[u8]],
-        look: impl FnOnce(&Reply<'_>) -> T,
+        handle: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<T> {
         let link = (&self.map.masters[master], &mut self.connections[master]);
-        self.runtime.block_on(self.side.call(link, words, look))
+        self.runtime.block_on(self.side.call(link, words, handle))
     }
 
     /// Sends a line of words to each master, and returns the replies as text.
@@ -377,15 +377,15 @@ impl Client {
         masters.map(ask).collect()
     }
 
-    /// Passes to `look` all that the masters have pushed, up to their replies to a `PING`.
-    pub(super) fn drain(&mut self, mut look: impl FnMut(&[Reply<'_>])) -> Result<()> {
+    /// Sends a `PING` to each master, and passes all push messages before its reply to `handle`.
+    pub(super) fn drain(&mut self, mut handle: impl FnMut(&[Reply<'_>])) -> Result<()> {
         for (node, connection) in self.map.masters.iter().zip(&mut self.connections) {
-            let mut look = |reply: &Reply<'_>| items(reply).map(&mut look).is_some();
+            let mut handle = |reply: &Reply<'_>| items(reply).map(&mut handle).is_some();
             self.runtime.block_on(async {
-                let pinged = self.side.call((node, connection), &[b"PING"], &mut look);
+                let pinged = self.side.call((node, connection), &[b"PING"], &mut handle);
                 let mut is_push = pinged.await?;
                 while is_push {
-                    is_push = self.side.receive((node, connection), &mut look).await?;
+                    is_push = self.side.receive((node, connection), &mut handle).await?;
                 }
                 anyhow::Ok(())
             })?;
@@ -398,6 +398,7 @@ impl Client {
     pub(super) fn confirm(&mut self) -> Result<()> {
         for (node, connection) in self.map.masters.iter().zip(&mut self.connections) {
             if self.runtime.block_on(self.side.map(node, connection))? != self.map {
+                // Ask this node first for the new map.
                 lock(&self.side.seeds).sort_by_key(|seed| seed != node);
                 bail!(
                     self.side

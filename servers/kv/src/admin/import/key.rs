@@ -1,4 +1,4 @@
-//! What the import remembers of a key: its names, and a summary of its value at the source.
+//! The import's record of a key: its names at both ends, and a summary of its value at the source.
 
 use core::str::FromStr;
 use std::sync::LazyLock;
@@ -8,7 +8,8 @@ use super::client::End;
 use super::marker::MARKER;
 use crate::state::store::slot_of;
 
-/// By how many milliseconds two expiry times may differ. A write's latency prolongs its key's life.
+/// By how many milliseconds two expiry times may differ. A time to live is copied as a duration, so
+/// the latency of the write extends it.
 const EXPIRY_SLACK: u64 = 2000;
 
 /// Milliseconds on the import's own clock. The servers' clocks may differ, and are not used.
@@ -17,7 +18,7 @@ pub(super) fn now() -> u64 {
     START.elapsed().as_millis() as u64
 }
 
-/// A prefix of keys that is replaced on the way, written `OLD=NEW`.
+/// A prefix of keys that is replaced during the import, written `OLD=NEW`.
 #[derive(Clone, Debug)]
 pub struct Rename {
     pub(super) old: String,
@@ -30,12 +31,14 @@ impl FromStr for Rename {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parts = text.split_once('=');
         let (old, new) = parts.ok_or("it has to be OLD=NEW, such as 'bull:={bull}:'")?;
-        let (old, new) = (old.into(), new.into());
-        Ok(Self { old, new })
+        Ok(Self {
+            old: old.into(),
+            new: new.into(),
+        })
     }
 }
 
-/// Applies the first pair of prefixes that matches.
+/// Replaces the prefix of `name` by the first `(old, new)` pair that matches, if any does.
 fn replace<'a>(
     name: &[u8],
     mut pairs: impl Iterator<Item = (&'a String, &'a String)>,
@@ -49,11 +52,17 @@ fn replace<'a>(
 /// Why a key cannot be imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Misfit {
+    /// kv does not have its type.
     Type,
+    /// It is a string above the target's limit.
     String,
+    /// One of its items does not fit into a log entry.
     Item,
+    /// It is a stream with a consumer whose name is too long.
     Consumer,
+    /// Its name at the target is the marker's, or could also be another key's.
     Name,
+    /// It would be renamed, but belongs to a BullMQ flow, whose jobs hold each other's keys.
     Flow,
 }
 
@@ -62,9 +71,9 @@ pub(super) enum Misfit {
 pub(super) enum Content {
     #[default]
     Absent,
-    /// Covers the type and all items.
+    /// A digest of the type and all items.
     Digest(u64),
-    /// It changed while it was read, or a read was refused.
+    /// The key changed while it was read, or a read was refused.
     Unknown,
     Misfit(Misfit),
 }
@@ -75,19 +84,22 @@ pub(super) struct Summary {
     pub(super) content: Content,
     /// The earliest and the latest time at which it can expire, given the latency of `PTTL`.
     pub(super) expiry: Option<(u64, u64)>,
-    /// For a stream, the digest of what changes without a notification: groups and the last id.
+    /// For a stream, the digest of its groups and its last id, which change without a notification.
     pub(super) groups: Option<u64>,
-    /// What it counts towards kv's `--max-memory`.
+    /// An estimate of the bytes that it counts towards kv's `--max-memory`.
     pub(super) memory: usize,
 }
 
 impl Summary {
+    /// Whether two summaries describe the same value with about the same expiry, or both keys are
+    /// absent or about to expire.
     pub(super) fn matches(&self, other: &Self, now: u64) -> bool {
         let is_gone = |summary: &Self| match (summary.content, summary.expiry) {
             (Content::Absent, _) => true,
             (_, expiry) => expiry.is_some_and(|(_, latest)| latest <= now + EXPIRY_SLACK),
         };
         let expires_alike = match (self.expiry, other.expiry) {
+            // The two intervals overlap, or are at most the slack apart.
             (Some(one), Some(two)) => one.0.max(two.0) <= one.1.min(two.1) + EXPIRY_SLACK,
             (one, two) => one == two,
         };
@@ -98,20 +110,23 @@ impl Summary {
 
 /// A key of the source.
 pub(super) struct Key {
+    /// The name at the source.
     name: Box<[u8]>,
+    /// The name at the target, if a `--rename` rule applies.
     renamed: Option<Box<[u8]>>,
-    /// At the source and at the target.
+    /// The slot at the source and the slot at the target.
     pub(super) slots: (u16, u16),
-    /// Roughly its bytes at the source, once they have been asked for.
+    /// Its approximate size at the source in bytes, once that has been measured.
     pub(super) size: Option<u32>,
-    /// The latest reading at the source.
+    /// The result of the latest read at the source.
     pub(super) summary: Summary,
-    /// Whether the target has been found to hold that.
+    /// Whether the target has been found to match `summary`.
     pub(super) is_verified: bool,
 }
 
 impl Key {
-    /// Keys in the order of the target's slots, so that neighbours can share a command.
+    /// Creates keys from names, without duplicates. They are sorted by their slot at the target, so
+    /// that neighbours can share a command.
     pub(super) fn sorted(
         names: impl IntoIterator<Item = Box<[u8]>>,
         rules: &[Rename],
@@ -120,10 +135,13 @@ impl Key {
             let renamed = replace(&name, rules.iter().map(|rule| (&rule.old, &rule.new)));
             (slot_of(renamed.as_ref().unwrap_or(&name)), name, renamed)
         }));
+
+        // Sort by slot, and then by name within each slot, which brings duplicates together.
         names.sort_unstable_by_key(|(slot, ..)| *slot);
         let slots = names.chunk_by_mut(|one, two| one.0 == two.0);
         slots.for_each(<[_]>::sort_unstable);
         names.dedup();
+
         let key = |(slot, name, renamed): (u16, Box<[u8]>, Option<_>)| Self {
             slots: (renamed.as_ref().map_or(slot, |_| slot_of(&name)), slot),
             name,
@@ -149,7 +167,7 @@ impl Key {
         }
     }
 
-    /// Why it cannot be imported, as far as its name and the latest reading show.
+    /// Why the key cannot be imported, as far as its name and the latest read show.
     pub(super) fn misfit(&self, rules: &[Rename]) -> Option<Misfit> {
         let name = self.name(End::Target);
         // If renaming can be undone for every key, no two keys get the same name.
@@ -157,7 +175,7 @@ impl Key {
         let flows: [&[u8]; 2] = [b":dependencies", b":waiting-children"];
         if name == MARKER || undone.as_deref().unwrap_or(name) != &*self.name {
             Some(Misfit::Name)
-        } else if self.renamed.is_some() && flows.iter().any(|end| name.ends_with(end)) {
+        } else if self.renamed.is_some() && flows.iter().any(|suffix| name.ends_with(suffix)) {
             Some(Misfit::Flow)
         } else if let Content::Misfit(misfit) = self.summary.content {
             Some(misfit)
@@ -167,7 +185,7 @@ impl Key {
     }
 }
 
-/// The first few of some names, for a message.
+/// Quotes the first three names and counts the rest, for a message. Empty if there are none.
 pub(super) fn examples<'a>(mut names: impl Iterator<Item = &'a [u8]>) -> String {
     let quote = |name: &[u8]| format!("\"{}\"", name[..name.len().min(80)].escape_ascii());
     let first = Vec::from_iter(names.by_ref().take(3).map(quote)).join(", ");
@@ -188,7 +206,8 @@ mod tests {
             expiry: expiry.map(|at| (at, at + 10)),
             ..Summary::default()
         };
-        let (absent, mut unknown) = (Summary::default(), key(1, None));
+        let absent = Summary::default();
+        let mut unknown = key(1, None);
         unknown.content = Content::Unknown;
         for (one, two, is_match) in [
             (key(1, None), key(1, None), true),

@@ -1,7 +1,7 @@
 //! The key that marks a target as belonging to an unfinished import.
 //!
 //! An import overwrites and deletes keys. So it writes only to a target that is empty, or that an
-//! import from the same source has marked. The mark is removed at the end, and from then on the
+//! import from the same source has marked. The marker is removed at the end, and from then on the
 //! keys belong to the applications.
 
 use std::hash::{BuildHasher, RandomState};
@@ -9,19 +9,21 @@ use std::hash::{BuildHasher, RandomState};
 use anyhow::{Result, bail, ensure};
 
 use super::Options;
-use super::client::{Client, bytes};
+use super::client::Client;
+use super::reply::bytes;
 use crate::state::store::slot_of;
 
 pub(super) const MARKER: &[u8] = b"kv:import";
 
-/// The marker's value, whose two parts are separated by a blank.
+/// The marker's value, whose two parts are separated by a space.
 pub(super) struct Marker {
-    /// Tells this run from an earlier one that is still alive, and has to stop.
+    /// A random id. An earlier run that is still alive finds another id in the marker, and stops.
     run: u64,
     /// The options that decide which keys the target gets.
     source: String,
 }
 
+/// Sends a command to the master that owns the marker. Returns the reply if it is a string.
 fn call(target: &mut Client, words: &[&[u8]]) -> Result<Option<String>> {
     let master = target.owner(slot_of(MARKER));
     target.call(master, words, |reply| {
@@ -31,7 +33,8 @@ fn call(target: &mut Client, words: &[&[u8]]) -> Result<Option<String>> {
 
 impl Marker {
     pub(super) fn new(options: &Options) -> Self {
-        let (address, db) = (&options.source.address, options.source.db.unwrap_or(0));
+        let address = &options.source.address;
+        let db = options.source.db.unwrap_or(0);
         let mut source = format!("--from {address} --db {db}");
         for rule in &options.renames {
             source += &format!(" --rename {}={}", rule.old, rule.new);
@@ -44,7 +47,7 @@ impl Marker {
         format!("{:x} {}", self.run, self.source)
     }
 
-    /// Why the target may not be written to.
+    /// The reason why this import must not write to the target, if there is one.
     pub(super) fn obstacle(&self, target: &mut Client) -> Result<Option<String>> {
         let value = call(target, &[b"GET", MARKER])?;
         if let Some((_, other)) = value.as_ref().and_then(|value| value.split_once(' ')) {
@@ -54,6 +57,8 @@ impl Marker {
             );
             return Ok((other != self.source).then_some(line));
         }
+
+        // Without a marker, any keys belong to an application.
         let (lasting, expiring) = target.count()?;
         target.confirm()?;
         let count = lasting + expiring;
@@ -62,6 +67,7 @@ impl Marker {
         Ok((count > 0).then_some(line))
     }
 
+    /// Claims the target for this run, replacing the marker of an earlier run from the same source.
     pub(super) fn set(&self, target: &mut Client) -> Result<()> {
         if let Some(obstacle) = self.obstacle(target)? {
             bail!(obstacle);
@@ -69,10 +75,12 @@ impl Marker {
         call(target, &[b"SET", MARKER, self.value().as_bytes()]).map(drop)
     }
 
+    /// Whether the target has this run's marker.
     pub(super) fn is_set(&self, target: &mut Client) -> Result<bool> {
         Ok(call(target, &[b"GET", MARKER])? == Some(self.value()))
     }
 
+    /// Fails unless the target has this run's marker.
     pub(super) fn ensure(&self, target: &mut Client) -> Result<()> {
         ensure!(
             self.is_set(target)?,
@@ -81,6 +89,7 @@ impl Marker {
         Ok(())
     }
 
+    /// Deletes the marker, unless another run has replaced it.
     pub(super) fn remove(&self, target: &mut Client) -> Result<()> {
         call(target, &[b"DELIFEQ", MARKER, self.value().as_bytes()]).map(drop)
     }

@@ -1,4 +1,5 @@
-//! Spreads a pass over the keys across threads, repeats what fails for a while, and shows progress.
+//! Runs the steps of an import: spreads a pass over the keys across threads, retries a step whose
+//! connection was lost, and reports progress.
 
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::time::Duration;
@@ -14,13 +15,14 @@ use super::read::{PAGE_BYTES, measure};
 use crate::base::lock;
 use crate::io::client::Lost;
 
-/// Each has one batch in flight, so the source and the target's shards work at the same time.
+/// Each thread has one batch in flight, so the source and the target's shards work at the same
+/// time.
 const THREADS: usize = 6;
 const BATCH_KEYS_MAX: usize = 4096;
 const BATCH_BYTES_MAX: usize = 4 * PAGE_BYTES;
 /// How long a step may go on failing: far longer than an election.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
-/// An attempt at a large key can take longer than that, and is still repeated.
+/// One attempt at a large key can take longer than [`OUTAGE_MAX`], and must still be repeated.
 const ATTEMPTS_MIN: usize = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -29,18 +31,24 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 pub type Report<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// Reports the progress of one activity, at intervals. A short activity reports nothing.
-pub(super) struct Progress<'a>(Report<'a>, Mutex<Instant>);
+pub(super) struct Progress<'a> {
+    report: Report<'a>,
+    reported_at: Mutex<Instant>,
+}
 
 impl<'a> Progress<'a> {
     pub(super) fn new(report: Report<'a>) -> Self {
-        Self(report, Mutex::new(Instant::now()))
+        Self {
+            report,
+            reported_at: Mutex::new(Instant::now()),
+        }
     }
 
     pub(super) fn show(&self, line: core::fmt::Arguments<'_>) {
-        let mut reported = lock(&self.1);
+        let mut reported = lock(&self.reported_at);
         if reported.elapsed() >= PROGRESS_INTERVAL {
             *reported = Instant::now();
-            self.0(&line.to_string());
+            (self.report)(&line.to_string());
         }
     }
 }
@@ -60,10 +68,12 @@ impl Clients {
     }
 }
 
+/// The two ends, and a pool of connections to them.
 pub(super) struct Workers<'a> {
     pub(super) source: Arc<Side>,
     pub(super) target: Arc<Side>,
     pub(super) report: Report<'a>,
+    /// The connections that no step is using.
     idle: Mutex<Vec<Clients>>,
     retries: Progress<'a>,
 }
@@ -80,13 +90,15 @@ impl<'a> Workers<'a> {
     }
 
     /// Runs a step, and after [`Lost`] runs it again with new connections.
-    pub(super) fn insist<T>(&self, mut step: impl FnMut(&mut Clients) -> Result<T>) -> Result<T> {
-        let (mut failing_since, mut attempts) = (None, 0);
+    pub(super) fn retry<T>(&self, mut step: impl FnMut(&mut Clients) -> Result<T>) -> Result<T> {
+        let mut failing_since = None;
+        let mut attempts = 0;
         loop {
             let error = match self.attempt(&mut step) {
                 Err(error) if error.is::<Lost>() => error,
                 result => return result,
             };
+
             // The other connections have the same outdated map.
             lock(&self.idle).clear();
             attempts += 1;
@@ -99,6 +111,8 @@ impl<'a> Workers<'a> {
         }
     }
 
+    /// Runs a step once. Its connections return to the pool only if it succeeds, because after a
+    /// failure they may have unread replies.
     fn attempt<T>(&self, step: &mut impl FnMut(&mut Clients) -> Result<T>) -> Result<T> {
         let idle = lock(&self.idle).pop();
         let mut clients = match idle {
@@ -113,41 +127,51 @@ impl<'a> Workers<'a> {
         Ok(result)
     }
 
-    /// Runs a step that can be repeated on all keys, in batches of bounded size.
+    /// Runs `step` on all keys, in batches of bounded size on several threads. The step must be
+    /// safe to repeat. `verb` names the activity in progress reports.
     pub(super) fn pass(
         &self,
         verb: &str,
         keys: &mut [Key],
         step: impl Fn(&mut Clients, &mut [Key]) -> Result<()> + Sync,
     ) -> Result<()> {
-        let (total, done) = (keys.len(), AtomicUsize::new(0));
+        let total = keys.len();
+        let done = AtomicUsize::new(0);
         let progress = Progress::new(self.report);
+
         let chunks = keys.chunks_mut(total.div_ceil(THREADS).clamp(16, BATCH_KEYS_MAX));
         let mut chunks = Vec::from_iter(chunks.enumerate());
-        // Neighbours belong to the same shard, so take them far apart.
+        // Neighbouring chunks belong to the same shard. In bit-reversed order, the chunks that are
+        // processed at the same time lie far apart.
         chunks.sort_by_key(|(index, _)| index.reverse_bits());
-        let (threads, chunks) = (chunks.len().min(THREADS), Mutex::new(chunks));
+        let threads = chunks.len().min(THREADS);
+        let chunks = Mutex::new(chunks);
+
         let next = || lock(&chunks).pop();
         let work = || {
             while let Some((_, mut rest)) = next() {
-                self.insist(|clients| measure(&mut clients.source, rest))?;
+                self.retry(|clients| measure(&mut clients.source, rest))?;
                 while let Some(batch) = split_batch(&mut rest) {
-                    self.insist(|clients| step(clients, batch))?;
+                    self.retry(|clients| step(clients, batch))?;
                     let done = done.fetch_add(batch.len(), Relaxed) + batch.len();
                     progress.show(format_args!("{verb}: {done} of {total} keys"));
                 }
             }
             anyhow::Ok(())
         };
+        // After a failure, the other threads take no further chunk.
         let work = || work().inspect_err(|_| lock(&chunks).clear());
         thread::scope(|scope| {
             let threads = Vec::from_iter((0..threads).map(|_| scope.spawn(work)));
             let mut results = threads.into_iter().map(|thread| thread.join());
-            results.try_for_each(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            results.try_for_each(|result| {
+                result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            })
         })
     }
 }
 
+/// Splits off the first keys whose names and first pages fit one batch, but at least one key.
 fn split_batch<'a>(keys: &mut &'a mut [Key]) -> Option<&'a mut [Key]> {
     let mut bytes = 0;
     let fitting = keys.iter().take_while(|key| {

@@ -1,0 +1,175 @@
+//! The end of an import: follows the source's writes, and then cuts over.
+//!
+//! The cut-over succeeds in a round in which all keys are verified, the source has not changed, and
+//! both ends have the same number of keys. Removing the marker then releases the target to the
+//! applications.
+
+use core::time::Duration;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::thread::sleep;
+use std::time::Instant;
+
+use anyhow::{Result, bail, ensure};
+
+use super::check::Findings;
+use super::key::{Key, examples};
+use super::workers::{Clients, Progress};
+use super::{Import, Mode};
+use crate::base::lock;
+
+/// The time between two rounds of following the source.
+const ROUND_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a source that is not paused has to stay unchanged before the import may finish.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+/// How many rounds of the cut-over may end with a difference.
+const ROUNDS_MAX: usize = 5;
+
+impl Import<'_> {
+    /// Copies the source's changes in rounds, until the operator asks for the cut-over.
+    pub(super) fn follow(&mut self, cut: &Receiver<()>) -> Result<()> {
+        self.report_line(
+            "following the source. To cut over, stop its writers, type cut and press Enter",
+        );
+        let progress = Progress::new(self.workers.report);
+        loop {
+            match cut.recv_timeout(ROUND_INTERVAL) {
+                Ok(()) => return Ok(()),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => {
+                    bail!("the standard input ended without the line cut; run the import again")
+                }
+            }
+
+            let start = Instant::now();
+            if let Some(count) = self.catch_up()? {
+                let seconds = start.elapsed().as_secs_f64();
+                let left = self.backlog.len();
+                progress.show(format_args!(
+                    "following: a backlog of {count} keys took {seconds:.1} s; {left} differ"
+                ));
+            }
+        }
+    }
+
+    /// Empties the backlog, and finishes the import if the source has not changed meanwhile.
+    /// Otherwise it tries again, for at most [`ROUNDS_MAX`] failed rounds.
+    pub(super) fn cut_over(&mut self, mode: &Mode, pause: Option<Duration>) -> Result<String> {
+        let mut rounds = 0;
+        let progress = Progress::new(self.workers.report);
+        loop {
+            let start = Instant::now();
+            if let Some(pause) = pause {
+                let line = format!("CLIENT PAUSE {} WRITE", pause.as_millis());
+                self.workers
+                    .retry(|clients| clients.source.ask_all(&line))?;
+            }
+
+            // Copy what is left, and then look for writes that arrived meanwhile. Without a pause,
+            // only a quiet period suggests that the writers have stopped.
+            let mut changes = None;
+            if self.catch_up()?.is_some() {
+                if pause.is_none() {
+                    sleep(QUIET_TIME.saturating_sub(self.changed_at.elapsed()));
+                }
+                changes = self.changes()?;
+            }
+            let Some(names) = changes else {
+                rounds += 1;
+                ensure!(
+                    rounds < ROUNDS_MAX,
+                    "the source keeps being flushed, disconnected or reconfigured: stop that, and \
+                     run the import again"
+                );
+                continue;
+            };
+
+            // Expiry and writes to other databases cause notifications too, but no difference.
+            let mut written = Key::sorted(names, self.renames);
+            self.read("comparing", &mut written, |_| None)?;
+            let written = self.verify(&mut written)?;
+            self.postpone(written);
+
+            let names = examples(self.backlog.iter().map(|name| &**name));
+            let problem = if !written.is_empty() {
+                let line = format!("the source is still being written to, at {names}");
+                match (mode, pause) {
+                    (_, Some(_)) => format!("{line}: give a longer --pause"),
+                    (Mode::Follow(_), None) => {
+                        // The operator is present, so wait for the writers without counting a
+                        // round.
+                        progress.show(format_args!("{line}: stop its writers"));
+                        continue;
+                    }
+                    (_, None) => format!("{line}: stop its writers, or give --follow"),
+                }
+            } else if !self.backlog.is_empty() {
+                // A refused command may explain the difference.
+                let sides = [&self.workers.source, &self.workers.target];
+                let refusals = sides.iter().filter_map(|side| lock(&side.refusal).clone());
+                let parts = [format!("the target differs at {names}")].into_iter();
+                Vec::from_iter(parts.chain(refusals)).join("; ")
+            } else {
+                match self.workers.retry(|clients| self.compare_counts(clients))? {
+                    Ok(count) => return self.finish(count, pause.map(|pause| start + pause)),
+                    Err(problem) => problem,
+                }
+            };
+            rounds += 1;
+            ensure!(rounds < ROUNDS_MAX, problem);
+        }
+    }
+
+    /// Compares the numbers of keys at both ends. Returns the target's number, or the reason why
+    /// the import cannot finish.
+    ///
+    /// All of the source's keys are verified, so equal numbers mean that the target has no others.
+    fn compare_counts(&self, clients: &mut Clients) -> Result<Result<u64, String>> {
+        let mut findings = Findings::default();
+        findings.keyspace(&mut clients.source, self.workers.source.server.db)?;
+
+        // Keys with an expiry vanish at slightly different times, so only the others are compared.
+        let (source_lasting, _) = clients.source.count()?;
+        let (target_lasting, target_expiring) = clients.target.count()?;
+        clients.source.confirm()?;
+        clients.target.confirm()?;
+
+        // One of the target's keys is the marker.
+        let lasting = target_lasting.saturating_sub(1);
+        if lasting != source_lasting {
+            findings.obstacles.push(format!(
+                "the source has {} keys without an expiry, and the target {lasting}: another \
+                 client writes to one of them",
+                source_lasting
+            ));
+        }
+        Ok(findings
+            .obstacles
+            .pop()
+            .map_or(Ok(lasting + target_expiring), Err))
+    }
+
+    /// Removes the marker, and returns the result line. Fails if the pause has ended, because the
+    /// source may then have acknowledged writes that the target lacks.
+    fn finish(&self, count: u64, paused_until: Option<Instant>) -> Result<String> {
+        self.ensure_claimed()?;
+        ensure!(
+            paused_until.is_none_or(|until| Instant::now() < until),
+            "the pause ran out first: run the import again with a longer --pause"
+        );
+        self.workers
+            .retry(|clients| self.marker.remove(&mut clients.target))?;
+
+        let mut line = format!("imported and verified {count} keys");
+        if let Some(until) = paused_until {
+            // The removal may have waited for an election.
+            let Some(left) = until.checked_duration_since(Instant::now()) else {
+                bail!("the pause ran out first: empty the target, and give a longer --pause");
+            };
+            line += &format!(
+                "; shut the source down within {} s, or it will take writes again",
+                left.as_secs()
+            );
+        }
+        Ok(line)
+    }
+}
