@@ -2,12 +2,16 @@
 //!
 //! The leader first serves a read, which ensures that it has every acknowledged write. It then
 //! takes an ordinary snapshot and sends it in chunks. Writes continue meanwhile.
+//!
+//! The transfer uses three forms of `RAFT.BACKUP`. Without arguments, it requests a snapshot and
+//! returns the applied index. With that index, it returns the snapshot's [`Origin`] once the
+//! snapshot is saved. With the snapshot's index, its checksum and an offset, it returns a chunk.
 
 use core::time::Duration;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
-use std::time::Instant as Clock;
+use std::time::Instant;
 
 use anyhow::{Context, anyhow, bail};
 use tokio::time::sleep;
@@ -36,6 +40,7 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
     if path.exists() {
         bail!("{shown} already exists");
     }
+
     if !is_shard(&mut access.open(member).await?).await? {
         let mut leader = find_leader(member.clone(), access).await?;
         // A member that is catching up may not have known that it belongs to a shard.
@@ -43,7 +48,9 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
             return save_from(leader, path).await;
         }
     }
-    // A read of a key could be redirected to another shard.
+
+    // The group is a shard. `find_leader` reads a key, which could be redirected to another shard,
+    // so the leader is found through the member list.
     let (leader, _) = Shard::of(member, access).await?.leader().await?;
     let saved = save_from(leader, path).await?;
     Ok(format!(
@@ -51,7 +58,7 @@ pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Re
     ))
 }
 
-/// Earlier releases answer with an error.
+/// Whether the node's group is a shard. Earlier releases answer with an error, which means no.
 async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
     let status = call(node, &["SHARD", "STATUS"]).await?.parse();
     Ok(status.is_ok_and(|status: Status| status.identity.is_some()))
@@ -60,25 +67,31 @@ async fn is_shard(node: &mut Connection) -> anyhow::Result<bool> {
 /// As [`save`], from a leader that has just answered a linearizable read.
 pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
-    let origin = begin(&mut leader).await?;
+    let origin = request_snapshot(&mut leader).await?;
+
+    // Download under a temporary name, so that `path` never holds an incomplete backup.
     let mut name = path.as_os_str().to_owned();
     name.push(".part");
     let part = Path::new(&name);
-    let copied = copy(&mut leader, &origin, part).await;
-    let copied = copied.and_then(|()| Ok(fs::rename(part, path)?));
-    copied
+    let downloaded = download(&mut leader, &origin, part).await;
+    let downloaded = downloaded.and_then(|()| Ok(fs::rename(part, path)?));
+    downloaded
         .inspect_err(|_| drop(fs::remove_file(part)))
         .with_context(|| format!("there is no backup in {shown}"))?;
-    let (group, last, size) = (origin.group, origin.snapshot.last, origin.snapshot.size);
+
+    let group = origin.group;
+    let last = origin.snapshot.last;
+    let size = origin.snapshot.size;
     Ok(format!(
         "{shown} holds a snapshot of group {group:016x} as of entry {}, {size} bytes",
         last.index
     ))
 }
 
-/// What a node answers, or the text of its error.
+/// A node's reply, or the text of its error reply.
 type Answer = Result<Vec<u8>, String>;
 
+/// Sends a request. The outer error means that the connection failed.
 async fn ask(node: &mut Connection, words: &[&str]) -> anyhow::Result<Answer> {
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     let answer = |reply: &Reply<'_>| match reply {
@@ -90,15 +103,16 @@ async fn ask(node: &mut Connection, words: &[&str]) -> anyhow::Result<Answer> {
     Ok(node.call(&words, answer).await?)
 }
 
-/// The leader, after it has proved that it is one.
+/// Follows redirections until a node serves a read, which proves that it is the leader.
 async fn find_leader(mut member: Endpoint, access: &Access) -> anyhow::Result<Connection> {
-    let end = Clock::now() + LEADER_TIMEOUT;
+    let deadline = Instant::now() + LEADER_TIMEOUT;
     loop {
         let mut connection = access.open(&member).await?;
         let text = match ask(&mut connection, &["EXISTS", "kv"]).await? {
             Ok(_) => return Ok(connection),
             Err(text) => text,
         };
+
         let words: Vec<&str> = text.split(' ').collect();
         match words.as_slice() {
             ["MOVED", _, address] => {
@@ -107,23 +121,25 @@ async fn find_leader(mut member: Endpoint, access: &Access) -> anyhow::Result<Co
             ["CLUSTERDOWN" | "TRYAGAIN" | "LOADING", ..] => {}
             _ => bail!("{member} refuses: {text}"),
         }
-        if Clock::now() > end {
+
+        if Instant::now() > deadline {
             bail!("the group has no leader: {text}");
         }
         sleep(RETRY_DELAY).await;
     }
 }
 
-/// Lets a node save its map, with everything that it has now.
-async fn begin(node: &mut Connection) -> anyhow::Result<Origin> {
-    let end = Clock::now() + SAVING_TIME_MAX;
+/// Asks a node for a snapshot with all entries that it has applied, and waits until it is saved.
+async fn request_snapshot(node: &mut Connection) -> anyhow::Result<Origin> {
+    let deadline = Instant::now() + SAVING_TIME_MAX;
     let refused = |text: String| anyhow!("the leader refuses to send a snapshot: {text}");
-    let place = ask(node, &["RAFT.BACKUP"]).await?.map_err(refused)?;
-    let place = String::from_utf8(place)?;
+    let index = ask(node, &["RAFT.BACKUP"]).await?.map_err(refused)?;
+    let index = String::from_utf8(index)?;
+
     loop {
-        match ask(node, &["RAFT.BACKUP", &place]).await? {
+        match ask(node, &["RAFT.BACKUP", &index]).await? {
             Ok(origin) => return String::from_utf8(origin)?.parse(),
-            Err(text) if text.starts_with("TRYAGAIN") && Clock::now() < end => {
+            Err(text) if text.starts_with("TRYAGAIN") && Instant::now() < deadline => {
                 sleep(RETRY_DELAY).await;
             }
             Err(text) => return Err(refused(text)),
@@ -131,50 +147,53 @@ async fn begin(node: &mut Connection) -> anyhow::Result<Origin> {
     }
 }
 
-async fn copy(node: &mut Connection, origin: &Origin, path: &Path) -> anyhow::Result<()> {
-    // One that an earlier attempt has left is of no use.
+/// Writes the header line and the snapshot to `path`, verifies the checksum, and syncs the file.
+async fn download(node: &mut Connection, origin: &Origin, path: &Path) -> anyhow::Result<()> {
+    // This overwrites any partial file that an earlier attempt has left.
     let mut file = File::create(path)?;
     file.write_all(format!("{MAGIC}{origin}\n").as_bytes())?;
+
     let snapshot = origin.snapshot;
-    let (place, checksum) = (
-        snapshot.last.index.to_string(),
-        snapshot.checksum.to_string(),
-    );
-    let (mut len, mut sum) = (0, Sum::default());
+    let index = snapshot.last.index.to_string();
+    let checksum = snapshot.checksum.to_string();
+    let mut len = 0;
+    let mut verifier = Verifier::default();
     while len < snapshot.size {
-        let words = ["RAFT.BACKUP", &place, &checksum, &len.to_string()];
-        let piece = ask(node, &words).await?.map_err(|text| anyhow!(text))?;
-        if piece.is_empty() {
+        let words = ["RAFT.BACKUP", &index, &checksum, &len.to_string()];
+        let chunk = ask(node, &words).await?.map_err(|text| anyhow!(text))?;
+        if chunk.is_empty() {
             bail!("it ends after {len} bytes");
         }
-        len += piece.len() as u64;
-        sum.update(&piece);
-        file.write_all(&piece)?;
+        len += chunk.len() as u64;
+        verifier.update(&chunk);
+        file.write_all(&chunk)?;
     }
-    if !sum.check() {
+
+    if !verifier.check() {
         bail!("the snapshot was corrupted in transit or at the leader");
     }
     Ok(file.sync_all()?)
 }
 
-/// Checks a map while it passes: it ends with the checksum of everything before.
+/// Verifies a snapshot chunk by chunk. Its last four bytes are the CRC-32 of all bytes before them.
 #[derive(Default)]
-struct Sum {
+struct Verifier {
     hasher: crc32fast::Hasher,
-    /// The last bytes, which may be the checksum.
-    end: Vec<u8>,
+    /// The last four bytes so far. They are not hashed yet, because they may be the checksum.
+    tail: Vec<u8>,
 }
 
-impl Sum {
-    fn update(&mut self, piece: &[u8]) {
-        self.end.extend_from_slice(piece);
-        let body = self.end.len().saturating_sub(size_of::<u32>());
-        self.hasher.update(self.end.get(..body).unwrap_or_default());
-        self.end.drain(..body);
+impl Verifier {
+    fn update(&mut self, chunk: &[u8]) {
+        self.tail.extend_from_slice(chunk);
+        let body = self.tail.len().saturating_sub(size_of::<u32>());
+        self.hasher
+            .update(self.tail.get(..body).unwrap_or_default());
+        self.tail.drain(..body);
     }
 
     fn check(self) -> bool {
-        self.hasher.finalize().to_le_bytes().as_slice() == self.end
+        self.hasher.finalize().to_le_bytes().as_slice() == self.tail
     }
 }
 
@@ -190,9 +209,9 @@ mod tests {
         ]
         .concat();
         let is_right = |map: &[u8], len| {
-            let mut sum = Sum::default();
-            map.chunks(len).for_each(|piece| sum.update(piece));
-            sum.check()
+            let mut verifier = Verifier::default();
+            map.chunks(len).for_each(|chunk| verifier.update(chunk));
+            verifier.check()
         };
         for len in 1..=map.len() {
             assert!(is_right(&map, len));

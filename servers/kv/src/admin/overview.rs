@@ -20,15 +20,16 @@ use crate::replicate::founding::Founding;
 /// The table of the group that `member` belongs to.
 ///
 /// # Errors
-/// That member does not answer, or the members belong to different groups. Others that do not answer
-/// are shown as such.
+/// `member` does not answer, or the members belong to different groups. If another member does not
+/// answer, the table says so.
 pub async fn table(member: &Endpoint, access: &Access) -> anyhow::Result<String> {
     let first = Status::of(member, access).await?;
-    let mut asking = JoinSet::new();
+    let mut queries = JoinSet::new();
     for other in &first.members {
-        let (id, access) = (other.id.clone(), access.clone());
+        let id = other.id.clone();
+        let access = access.clone();
         let address = other.field("client").map(str::to_owned);
-        asking.spawn(async move {
+        queries.spawn(async move {
             let status = match address.as_deref().map(str::parse) {
                 Some(Ok(address)) => Status::of(&address, &access).await,
                 _ => Err(anyhow!("its address is not known")),
@@ -36,15 +37,22 @@ pub async fn table(member: &Endpoint, access: &Access) -> anyhow::Result<String>
             (id, status.map_err(|error| format!("{error:#}")))
         });
     }
-    let answers = asking.join_all().await.into_iter().collect();
+
+    let answers = queries.join_all().await.into_iter().collect();
     check_one_group(&first, &answers)?;
     Ok(draw(&first, &answers))
 }
 
+/// Fails if a node at a member's address belongs to another group than the first node that was
+/// asked.
 fn check_one_group(first: &Status, answers: &Answers) -> anyhow::Result<()> {
     let group = |status: &Status| status.field("group").unwrap_or("?").to_owned();
     for (id, status) in answers {
-        if let Some(other) = status.as_ref().ok().filter(|it| group(it) != group(first)) {
+        if let Some(other) = status
+            .as_ref()
+            .ok()
+            .filter(|status| group(status) != group(first))
+        {
             bail!(
                 "this member belongs to group {}, but the node at the address of its node {id} belongs \
                  to group {}, so clients may write to both; stop the nodes of the group that a \
@@ -57,15 +65,17 @@ fn check_one_group(first: &Status, answers: &Answers) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Each member's status, or the reason why there is none, by its id.
 type Answers = BTreeMap<String, Result<Status, String>>;
 
 fn draw(first: &Status, answers: &Answers) -> String {
     let statuses = answers.values().flatten();
     let leaders = statuses.filter(|status| status.field("role") == Some("leader"));
-    // One that was replaced may not know it.
+    // A deposed leader may not know it yet, so believe the one with the highest term.
     let leader = leaders.max_by_key(|status| status.number("term"));
-    let known = leader.unwrap_or(first);
-    let mut out = format!("group {}", known.field("group").unwrap_or("?"));
+    let reference = leader.unwrap_or(first);
+
+    let mut out = format!("group {}", reference.field("group").unwrap_or("?"));
     // Writing into a string cannot fail.
     let _ = match leader {
         Some(leader) => writeln!(
@@ -76,7 +86,8 @@ fn draw(first: &Status, answers: &Answers) -> String {
         ),
         None => writeln!(out, ", and no reachable member is its leader"),
     };
-    let heads = [
+
+    let headers = [
         "id",
         "standing",
         "role",
@@ -92,72 +103,82 @@ fn draw(first: &Status, answers: &Answers) -> String {
         "reads",
         "clients at",
     ];
-    let mut rows = vec![heads.map(str::to_owned)];
-    let mut troubles = Vec::from_iter(known.field("health").map(str::to_owned));
-    if let Some(Ok(Founding::Restoring { members, .. })) = known.field("founding").map(str::parse) {
-        troubles.push(format!(
+    let mut rows = vec![headers.map(str::to_owned)];
+    let mut notes = Vec::from_iter(reference.field("health").map(str::to_owned));
+    if let Some(Ok(Founding::Restoring { members, .. })) =
+        reference.field("founding").map(str::parse)
+    {
+        notes.push(format!(
             "the restored group takes no write until all of the nodes {members:?} vote"
         ));
     }
-    for member in &known.members {
+
+    for member in &reference.members {
         let own = match answers.get(&member.id) {
             Some(Ok(status)) => Some(status),
             Some(Err(text)) => {
-                troubles.push(format!("node {} does not answer: {text}", member.id));
+                notes.push(format!("node {} does not answer: {text}", member.id));
                 None
             }
             None => None,
         };
         rows.push(row(member, own));
     }
+
     draw_rows(&rows, &mut out);
-    troubles.iter().for_each(|text| {
+    for text in &notes {
         let _ = writeln!(out, "{text}");
-    });
+    }
     out
 }
 
+/// One member's row. `member` is the leader's view of it, or the first node's if there is no
+/// leader. `own` is the member's own status, if it answered.
 fn row(member: &Member, own: Option<&Status>) -> [String; 14] {
-    let said = |name| {
+    let own_field = |name| {
         own.and_then(|own| own.field(name))
             .unwrap_or("-")
             .to_owned()
     };
-    // The first release does not speak of versions.
+    // The first release reports no versions, and has only version 1.
     let version = |name| {
         own.map_or("-", |own| own.field(name).unwrap_or("1"))
             .to_owned()
     };
-    let seen = |name| member.field(name).unwrap_or("-").to_owned();
+    let leader_field = |name| member.field(name).unwrap_or("-").to_owned();
     let window = own.and_then(|own| {
-        let (used, len) = (own.number("window-used")?, own.number("window")?);
+        let used = own.number("window-used")?;
+        let len = own.number("window")?;
         Some(format!("{}%", used.saturating_mul(100).checked_div(len)?))
     });
     let contact = member
         .field("contact-ms")
         .map(|millis| format!("{millis} ms"));
+
     [
         member.id.clone(),
         member.standing.to_lowercase(),
-        said("role"),
-        said("term"),
-        said("commit"),
-        said("applied"),
-        seen("lag"),
-        match said("role").as_str() {
-            // An earlier release runs on, and the leader does not know why it gets no answer.
+        own_field("role"),
+        own_field("term"),
+        own_field("commit"),
+        own_field("applied"),
+        leader_field("lag"),
+        match own_field("role").as_str() {
+            // A diverged node of an earlier release keeps running. The leader does not know why it
+            // gets no answer, so the mode would mislead.
             "diverged" => "-".into(),
-            _ => seen("mode"),
+            _ => leader_field("mode"),
         },
         contact.unwrap_or_else(|| "-".into()),
         window.unwrap_or_else(|| "-".into()),
-        said("snapshot"),
+        own_field("snapshot"),
         version("version"),
         version("reads"),
-        seen("client"),
+        leader_field("client"),
     ]
 }
 
+/// Appends the rows to `out`, with each column padded to its widest cell.
 pub(super) fn draw_rows<const COLUMNS: usize>(rows: &[[String; COLUMNS]], out: &mut String) {
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let widths: [usize; COLUMNS] = core::array::from_fn(width);
@@ -233,7 +254,8 @@ mod tests {
 
     #[test]
     fn members_of_different_groups_are_an_error() {
-        let (first, mut other) = (status(1, "leader", 4, &[]), status(2, "leader", 1, &[]));
+        let first = status(1, "leader", 4, &[]);
+        let mut other = status(2, "leader", 1, &[]);
         assert!(check_one_group(&first, &[("2".into(), Ok(other.clone()))].into()).is_ok());
         other.fields.insert("group".into(), "cd".into());
         let error = check_one_group(&first, &[("2".into(), Ok(other))].into()).unwrap_err();

@@ -3,7 +3,7 @@
 //! One survivor's data can bootstrap a new group. [`raft_core::Raft::recover`] describes which
 //! writes that may lose or resurrect. The command runs offline on a stopped node's data directory,
 //! and replaces the journal's contents atomically: a crash leaves either the old node or the new
-//! one, or with Paxos one that asks for the command again.
+//! one. With Paxos it may also leave a node that asks for the command to be run again.
 
 use core::fmt::Write;
 use std::path::Path;
@@ -27,55 +27,54 @@ use crate::state::store::Store;
 /// Whether the operator accepts the data loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consent {
-    /// The node goes on alone.
+    /// The command goes ahead.
     Given,
-    /// Nothing is changed; the report says what the node holds.
+    /// Nothing is changed. The command only reports.
     Withheld,
 }
 
 /// A stopped node whose journal has been read.
-struct Found {
+struct StoppedNode {
     node: Located,
     survivor: Survivor,
     index: Index,
-    /// The position of the stored map.
+    /// The log position up to which the map can be built from storage. `log` continues from there.
     base: Snapshot,
     log: Log,
 }
 
-/// The entries behind the stored map.
+/// The node's log entries after `base`.
 enum Log {
-    /// The node as the founder of a new group.
+    /// The Raft node, already turned in memory into the only member of a new group.
     Raft(Box<Machine>),
     Paxos(paxos::setup::Member),
 }
 
-impl Found {
+impl StoppedNode {
+    /// Opens the data directory and replays its journal.
     fn read(directory: &Path, window_len: usize) -> anyhow::Result<Self> {
         let mut node = setup::locate(directory, &Changes::default())?;
-        let unfit = || format!("{} cannot be recovered", directory.display());
+        let unrecoverable = || format!("{} cannot be recovered", directory.display());
         let (survivor, index, base, log) = match node.kind {
             Kind::Raft => {
                 let (recovered, index) = node.replay_raft(window_len)?;
-                let survivor = survivor_of(&recovered.survivor().with_context(unfit)?);
-                let (base, config) = (recovered.snapshot(), node.settings.config(Timing::DEFAULT)?);
+                let survivor = survivor_of(&recovered.survivor().with_context(unrecoverable)?);
+                let base = recovered.snapshot();
+                let config = node.settings.config(Timing::DEFAULT)?;
                 let raft = Raft::recover(config, recovered, base.last.index, seed(), Instant::ZERO);
-                (
-                    survivor,
-                    index,
-                    base,
-                    Log::Raft(Box::new(raft.with_context(unfit)?)),
-                )
+                let raft = raft.with_context(unrecoverable)?;
+                (survivor, index, base, Log::Raft(Box::new(raft)))
             }
             Kind::Paxos { group, life } => {
-                let (directory, settings) = (&mut node.directory, &node.settings);
+                let directory = &mut node.directory;
+                let settings = &node.settings;
                 let (member, index, base) =
                     paxos::setup::replay(directory, settings, (group, life), Timing::DEFAULT)?;
                 let survivor = member.survivor();
                 ensure!(
                     survivor.last.1 > 0,
                     "{}: it has no entry of its group",
-                    unfit()
+                    unrecoverable()
                 );
                 (survivor, index, base, Log::Paxos(member))
             }
@@ -89,6 +88,7 @@ impl Found {
         })
     }
 
+    /// The map with all entries of the log applied, as a recovery would leave it.
     fn whole_map(&self) -> anyhow::Result<Store> {
         let (_, mut store) = self.node.directory.read_map(&self.index, self.base)?;
         self.log.replay(self.base, &mut store)?;
@@ -97,7 +97,7 @@ impl Found {
 }
 
 impl Log {
-    /// Applies all entries to the map as of `base`, whether they are committed or not.
+    /// Applies all entries after `base` to `store`, whether they are committed or not.
     fn replay(&self, base: Snapshot, store: &mut Store) -> anyhow::Result<()> {
         let operations: Vec<&[u8]> = match self {
             Self::Raft(raft) => {
@@ -115,6 +115,7 @@ impl Log {
     }
 }
 
+/// Converts Raft's description of a survivor into the one that both protocols share.
 fn survivor_of(raft: &raft_core::Survivor) -> Survivor {
     Survivor {
         group: raft.group,
@@ -126,12 +127,12 @@ fn survivor_of(raft: &raft_core::Survivor) -> Survivor {
     }
 }
 
-/// Says what a recovery from the node in this directory would lose. It changes nothing.
+/// Describes what a recovery from the node in this directory would lose. It changes nothing.
 ///
 /// # Errors
 /// The node cannot be read or recovered.
 pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
-    let store = Found::read(directory, window_len)?.whole_map()?;
+    let store = StoppedNode::read(directory, window_len)?.whole_map()?;
     let mut text = format!(
         "a recovery keeps the {} keys of this node, and loses all writes that it lacks, even \
          acknowledged ones\n",
@@ -142,6 +143,9 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
             + "this node is in no cluster of shards; if its group joined or created one later, it \
                serves all slots beside that cluster, and its writes never reach it\n");
     };
+
+    // A recovered shard waits only for the shards that it knows, and the survivor may be out of
+    // date.
     let known = Vec::from_iter(shard.peers().map(|peer| peer.id.to_string()));
     match &known[..] {
         [] => write!(text, "it knows no other shard, so it serves at once")?,
@@ -154,18 +158,19 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
            slots that arrived after its last entry lose their keys, and need `kv cluster adopt`\n")
 }
 
-/// Writes all that the node holds as a backup, and returns a line for people. It changes nothing else.
+/// Writes the node's whole map as a backup file, and returns a summary line. It changes nothing
+/// else.
 ///
 /// # Errors
 /// The node cannot be read, or the file cannot be created.
 pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Result<String> {
-    let found = Found::read(directory, window_len)?;
-    let mut store = found.whole_map()?;
+    let stopped = StoppedNode::read(directory, window_len)?;
+    let mut store = stopped.whole_map()?;
     let Survivor {
         group,
         last: (term, index),
         ..
-    } = found.survivor;
+    } = stopped.survivor;
     let term = Term::new(u32::try_from(term).unwrap_or(u32::MAX));
     let last = EntryId::new(LogIndex::new(index), term);
     archive::write(path, group.value(), last, &mut store)?;
@@ -176,11 +181,13 @@ pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Resu
     ))
 }
 
-/// Says what the node in this directory holds, and with consent makes it a group of its own.
+/// Reports what the node in this directory holds. With consent, also makes it the only member of a
+/// new group.
 ///
 /// # Errors
-/// One line that says why not. Nothing was changed, but for one error that says that this is not known: the
-/// disk failed while the new group was written, and the directory holds the old node or the new one.
+/// The reason, in one line. Nothing was changed, unless the error says that the outcome is not
+/// known: then the disk failed while the new group was written, and the directory holds the old
+/// node or the new one.
 pub fn recover(
     directory: &Path,
     window_len: usize,
@@ -188,13 +195,13 @@ pub fn recover(
     replace: Option<u64>,
 ) -> anyhow::Result<String> {
     let shown = directory.display();
-    let Found {
+    let StoppedNode {
         node,
         survivor,
         index,
         base,
         log,
-    } = Found::read(directory, window_len)?;
+    } = StoppedNode::read(directory, window_len)?;
     let is_explicit = is_replaced_explicitly(replace, survivor.group.value())?;
     let mut report = describe(&survivor);
     if consent == Consent::Withheld {
@@ -204,6 +211,7 @@ pub fn recover(
         )?;
         return Ok(report);
     }
+
     let former = storage::identity(survivor.group, survivor.own);
     let rebuilt = node.directory.rebuild(index, base, former);
     let (mut opened, mut store) =
@@ -213,17 +221,23 @@ pub fn recover(
         let saved = opened.snapshots.save(&store.freeze(), last);
         saved.with_context(|| format!("cannot save a snapshot in {shown}"))
     };
+
+    // The new journal will lack the log before the window, so a snapshot has to cover it.
     if matches!(log, Log::Raft(_)) && opened.snapshot.last.index < base.last.index {
-        // The new journal will lack the log before the window.
         save(&mut store, base.last)?;
     }
     log.replay(base, &mut store)?;
+
     let mut predecessor = predecessor(survivor.group.value(), &store, survivor.last);
-    // The map of a group that has not run yet has no addresses.
+    // The map of a group that has not run yet has no addresses, so add at least this node's.
     predecessor.addresses.push(node.settings.peer().to_string());
+
+    // At another address, a recovered shard may be a copy that the other shards would mistake for
+    // the original. So it must first start at its old address, unless `--replace` was given.
     let pin = (store.shard().is_some() && !is_explicit).then(|| node.settings.peer());
     let pinned = history::pin(&mut opened.snapshots.folder(), pin.as_deref());
     pinned.with_context(|| format!("cannot write to {shown}"))?;
+
     let (group, own, kind, record) = match log {
         Log::Raft(raft) => (
             raft.group(),
@@ -233,10 +247,12 @@ pub fn recover(
         ),
         Log::Paxos(member) => {
             forget_members(&mut store);
-            // Beyond every cut of the old journal, so the old node never takes it for its own.
+            // This index is beyond every point at which the old journal was cut. So after a crash,
+            // the old node never mistakes the new snapshot for one of its own.
             let last = EntryId::new(LogIndex::new(survivor.last.1 + 1), Term::new(0));
             let record = member.record_of_founder(save(&mut store, last)?);
-            let (group, life) = (seed(), survivor.own.incarnation.value());
+            let group = seed();
+            let life = survivor.own.incarnation.value();
             (
                 GroupId::new(group),
                 survivor.own,
@@ -245,18 +261,23 @@ pub fn recover(
             )
         }
     };
+
     let succession = Succession {
         predecessor,
         is_explicit,
     };
     let stored = succession.store(&mut opened.snapshots.folder(), group.value());
     stored.with_context(|| format!("cannot write to {shown}"))?;
+
+    // With Paxos, the settings name the new group before the journal has its members. This file
+    // keeps the node from starting after a crash in between. `begin_group` removes it.
     if kind != Kind::Raft {
-        // The settings name the new group before the journal has its members.
         let reason = b"`kv recover` was interrupted in this directory: run it again";
         file::store(&mut opened.snapshots.folder(), AMNESIA, reason)?;
     }
-    let (identity, settings) = (storage::identity(group, own), node.settings.encode(kind));
+
+    let identity = storage::identity(group, own);
+    let settings = node.settings.encode(kind);
     let stored = opened.journal.begin_group(identity, &settings, &record);
     stored.map_err(|failure| unknown_outcome(failure, &shown.to_string()))?;
     writeln!(
@@ -267,7 +288,8 @@ pub fn recover(
     Ok(report)
 }
 
-/// Lets a node run again that has stopped because its group was replaced. Returns a line for people.
+/// Allows a node to run again after it has stopped because its group was replaced. Returns a
+/// summary line.
 ///
 /// # Errors
 /// The directory holds no node, is in use, or cannot be written.
@@ -281,6 +303,7 @@ pub fn resume(directory: &Path) -> anyhow::Result<&'static str> {
     Ok("nothing was changed: this node has not stopped because its group was replaced")
 }
 
+/// The error for a write that failed while the journal was being replaced.
 fn unknown_outcome(failure: Failure, shown: &str) -> anyhow::Error {
     anyhow!(failure.text).context(format!(
         "cannot write to {shown}, and whether the new group is stored there is not known: run `kv recover` \
@@ -288,6 +311,7 @@ fn unknown_outcome(failure: Failure, shown: &str) -> anyhow::Error {
     ))
 }
 
+/// The report by which the operator chooses among the survivors.
 fn describe(survivor: &Survivor) -> String {
     let Survivor {
         group,

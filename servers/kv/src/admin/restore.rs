@@ -1,10 +1,12 @@
 //! `kv restore`: bootstraps a new group with the map of a backup.
 //!
-//! The new group is distinct from the one that was backed up, and replaces it: see [`node_io::peer`].
-//! Members join as usual, or by themselves if they were [listed](Joining). As after `kv init`, the node is stopped by any other group that knows it
-//! at its address: it may have lost its disk, and a script may have restored the same backup again.
+//! The new group is distinct from the one that was backed up, and replaces it: see
+//! [`node_io::peer`]. Members join as usual, or by themselves if they were [listed](Joining).
 //!
-//! The group that was backed up does not stop the node, so `ensure_stopped` looks for it first.
+//! As after `kv init`, the restored node is stopped by any other group that knows it at its
+//! address: it may have lost its disk, and a script may have restored the same backup again. The
+//! group that was backed up is the exception, so `ensure_stopped` first checks that it no longer
+//! runs.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -47,27 +49,28 @@ pub struct Plan {
     pub replace: Option<u64>,
 }
 
-/// Reads `ID=HOST:PORT`.
+/// Parses `ID=HOST:PORT`.
 ///
 /// # Errors
-/// It says how to write it.
+/// The text has another form. The message shows the expected one.
 pub fn parse_member(text: &str) -> Result<(u64, Endpoint), String> {
-    let words = text.split_once('=');
-    let id = words.and_then(|(id, at)| Some((id.parse().ok()?, at)));
-    let (id, at) = id.ok_or("it has to be ID=HOST:PORT, as 2=10.0.0.2:8001")?;
-    Ok((id, at.parse()?))
+    let parts = text.split_once('=');
+    let member = parts.and_then(|(id, address)| Some((id.parse().ok()?, address)));
+    let (id, address) = member.ok_or("it has to be ID=HOST:PORT, as 2=10.0.0.2:8001")?;
+    Ok((id, address.parse()?))
 }
 
-/// Reads the id of a group.
+/// Parses the hexadecimal id of a group.
 ///
 /// # Errors
-/// It says how to write it.
+/// The text has another form. The message names the expected one.
 pub fn parse_group(text: &str) -> Result<u64, &'static str> {
     u64::from_str_radix(text, 16).map_err(|_| "it has to be a group's 16 hexadecimal digits")
 }
 
 impl Plan {
-    /// The phase in which the group begins.
+    /// Checks the member list, and returns the phase in which the group begins. `own` is this
+    /// node's id, and `backup` identifies the backup.
     fn phase(&self, own: u64, backup: u64) -> anyhow::Result<Founding> {
         if self.members.is_empty() {
             return Ok(Founding::New);
@@ -90,7 +93,8 @@ impl Plan {
     }
 }
 
-/// Whether the operator has asked to replace `group` from new addresses.
+/// Whether the operator has asked to replace `group` from new addresses. Fails if `--replace` names
+/// another group.
 pub(super) fn is_replaced_explicitly(replace: Option<u64>, group: u64) -> anyhow::Result<bool> {
     if let Some(named) = replace.filter(|named| *named != group) {
         bail!("--replace names group {named:016x}, but the data is of group {group:016x}");
@@ -98,7 +102,8 @@ pub(super) fn is_replaced_explicitly(replace: Option<u64>, group: u64) -> anyhow
     Ok(replace.is_some())
 }
 
-/// The group whose map this is, and the term and the index of the map's last entry.
+/// Describes the group that is being replaced. `store` is its map, and `last` the term and the
+/// index of the map's last entry.
 pub(super) fn predecessor(group: u64, store: &Store, last: (u64, u64)) -> Predecessor {
     let addresses = store
         .addresses()
@@ -117,18 +122,19 @@ pub struct Target<'a> {
     pub directory: &'a Path,
     /// Its id and addresses.
     pub settings: Settings,
-    /// How it talks to peers.
+    /// How it secures its connections to peers.
     pub security: Security,
     /// The protocol of the new group.
     pub protocol: Protocol,
-    /// The other members.
+    /// The members of the new group, and the group that it replaces.
     pub plan: &'a Plan,
 }
 
-/// Makes the data directory of a node of a new group, with the map in this file. Returns a line for people.
+/// Creates the data directory of a node of a new group, with the map in the file `from`. Returns a
+/// summary line.
 ///
 /// # Errors
-/// One line that says why not; nothing was changed.
+/// The reason, in one line. Nothing was changed.
 pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
     let (origin, mut store) = archive::read(from)?;
     let warning = store.shard().map_or(String::new(), |shard| {
@@ -137,11 +143,10 @@ pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String>
     store.unshard();
     let keys = store.len();
     bootstrap(target, &origin, "", &mut store).await?;
-    let (shown, group, last) = (
-        target.directory.display(),
-        origin.group,
-        origin.snapshot.last.index,
-    );
+
+    let shown = target.directory.display();
+    let group = origin.group;
+    let last = origin.snapshot.last.index;
     let others = match target.plan.members.len() {
         0 => "let the others join it",
         _ => "do the same at the other listed members",
@@ -153,28 +158,35 @@ pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String>
     ))
 }
 
-/// Fails if the node takes an address of `group`, whose map this is, while a member of it runs.
-/// Clients would reach both groups, and each would acknowledge their writes.
+/// Fails if the restored node takes an address of `group`, whose map is `store`, while a member of
+/// that group runs. Clients would reach both groups, and each would acknowledge their writes.
 ///
-/// It dials as a node of another group. That changes nothing at a member, whose refusal names its
-/// group. One that hangs, or wants TLS, does not say whose it is, and counts as running.
+/// It dials each member as a node of another group. That changes nothing at the member, whose
+/// refusal names its group. A node that hangs, or that wants TLS, does not name its group, and
+/// counts as running.
 async fn ensure_stopped(
     settings: &Settings,
     security: Security,
     group: u64,
     store: &Store,
 ) -> anyhow::Result<()> {
-    let (client, peer) = (settings.client(), settings.peer());
+    let client = settings.client();
+    let peer = settings.peer();
     let mut members = store.addresses();
-    let Some((replaced, _)) = members.find(|(_, it)| *it.client == *client || *it.peer == *peer)
+    let Some((replaced, _)) =
+        members.find(|(_, address)| *address.client == *client || *address.peer == *peer)
     else {
+        // With addresses of its own, the new group is a copy that may run beside the old one.
         return Ok(());
     };
-    let mut stranger = Identity::new(PROGRAM, NodeId::new(settings.id))?;
-    stranger.cluster = Some(ClusterId::new(!group));
+
+    // The complement of the group's id is sure to differ from it, so every member refuses.
+    let mut outsider = Identity::new(PROGRAM, NodeId::new(settings.id))?;
+    outsider.cluster = Some(ClusterId::new(!group));
     let mut options = peer::Settings::new(&peer);
     options.security = security;
-    let peers = Peers::new(stranger, options, History::default(), seed())?;
+    let peers = Peers::new(outsider, options, History::default(), seed())?;
+
     let group = ClusterId::new(group).to_string();
     for (node, address) in store.addresses() {
         let mut dialer = Dialer::new(&peers, Some(NodeId::new(node)));
@@ -196,8 +208,8 @@ async fn ensure_stopped(
     Ok(())
 }
 
-/// Creates the data directory of a node of a new group that holds this map. `name` is that of a
-/// cluster of shards, which all members must have been given.
+/// Creates the data directory of a node of a new group that holds this map. `name` is the `--name`
+/// of a restored cluster of shards, which must be the same at all members, and is otherwise empty.
 pub(super) async fn bootstrap(
     target: &Target<'_>,
     origin: &Origin,
@@ -205,6 +217,7 @@ pub(super) async fn bootstrap(
     store: &mut Store,
 ) -> anyhow::Result<()> {
     let Target { settings, plan, .. } = target;
+    // This fingerprint is equal at members that were given the same backup, name and protocol.
     let backup = Key::of(format!("{origin} {name} {}", target.protocol.name()).as_bytes()).hash();
     let phase = plan.phase(settings.id, backup)?;
     let is_peer_address = |(_, address): &(u64, Endpoint)| address.as_str() == &*settings.peer();
@@ -214,6 +227,9 @@ pub(super) async fn bootstrap(
     );
     let is_explicit = is_replaced_explicitly(plan.replace, origin.group)?;
     ensure_stopped(settings, target.security.clone(), origin.group, store).await?;
+
+    // The listed member with the lowest id bootstraps the group. The others only record that they
+    // have to join it, and get the map from it.
     let founder = plan.members.iter().min_by_key(|(id, _)| *id);
     if let Some((_, founder)) = founder.filter(|(id, _)| *id != settings.id) {
         let joining = Joining {
@@ -234,19 +250,20 @@ pub(super) async fn bootstrap(
         is_explicit,
     };
     forget_members(store);
-    let made = NewDirectory::open(target.directory)?;
-    let mut found = || {
-        made.begin_bootstrap()?;
-        made.store(|folder| phase.store(folder))?;
+
+    let directory = NewDirectory::open(target.directory)?;
+    let mut create = || {
+        directory.begin_bootstrap()?;
+        directory.store(|folder| phase.store(folder))?;
         match target.protocol {
-            Protocol::Raft => found_by_raft(&made, settings, &succession, store),
-            Protocol::Paxos => found_by_paxos(&made, settings, &succession, store),
+            Protocol::Raft => bootstrap_raft(&directory, settings, &succession, store),
+            Protocol::Paxos => bootstrap_paxos(&directory, settings, &succession, store),
         }
     };
-    found().inspect_err(|_| made.undo())
+    create().inspect_err(|_| directory.undo())
 }
 
-/// Where the members of the other group listen is no affair of this one.
+/// Removes the old group's member addresses from the map, since they mean nothing to the new group.
 pub(super) fn forget_members(store: &mut Store) {
     let nodes: Vec<u64> = store.addresses().map(|(node, _)| node).collect();
     for node in nodes {
@@ -256,7 +273,8 @@ pub(super) fn forget_members(store: &mut Store) {
     }
 }
 
-fn found_by_raft(
+/// Creates a Raft group of one node, whose first snapshot is `store`.
+fn bootstrap_raft(
     directory: &NewDirectory,
     settings: &Settings,
     succession: &Succession,
@@ -265,7 +283,9 @@ fn found_by_raft(
     let window = vec![0; setup::SMALL_WINDOW_BYTES];
     let mut now = Instant::ZERO;
     let mut raft: Machine = Raft::found(settings.config(Timing::DEFAULT)?, window, seed(), now)?;
-    // Alone it leads as soon as it may, and its first entry is what the map stands for.
+
+    // A snapshot needs a committed entry to stand for. So run the node in memory, on simulated
+    // time, until it has elected itself and committed its first entry.
     while !raft.is_established() {
         if let Some(write) = raft.poll_persist() {
             let ticket = write.into_ticket();
@@ -286,13 +306,14 @@ fn found_by_raft(
     setup::create(directory, settings, raft)
 }
 
-fn found_by_paxos(
+/// Creates a Paxos group of one node, whose first snapshot is `store`.
+fn bootstrap_paxos(
     directory: &NewDirectory,
     settings: &Settings,
     succession: &Succession,
     store: &mut Store,
 ) -> anyhow::Result<()> {
-    // As if the first slot had been decided.
+    // The snapshot is placed as if the first slot had been decided.
     let last = EntryId::new(LogIndex::new(1), Term::new(0));
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     let group = seed();
