@@ -1,4 +1,7 @@
 //! The command line of `kv`. It belongs to the program, not to the library.
+//!
+//! The doc comments of the types that derive clap's traits become the help text. Notes for readers
+//! of the source are ordinary comments there.
 
 mod cluster;
 mod import;
@@ -200,6 +203,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
+    /// Reads the password and the CA certificate from their files.
     pub(crate) fn access(&self) -> anyhow::Result<Access> {
         Ok(Access {
             password: self.secret.read()?,
@@ -209,6 +213,7 @@ impl Member {
     }
 }
 
+// The choice between Raft and Paxos.
 #[derive(Debug, Args)]
 pub(crate) struct Agreement {
     /// The consensus protocol.
@@ -216,7 +221,8 @@ pub(crate) struct Agreement {
     pub(crate) protocol: Protocol,
 }
 
-/// Clients split `+switch-master` at blanks.
+/// Checks a name for Sentinel clients. It must be one word, because they split `+switch-master` at
+/// spaces.
 fn master_name(name: &str) -> Result<String, &'static str> {
     let is_word = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
     is_word
@@ -224,11 +230,13 @@ fn master_name(name: &str) -> Result<String, &'static str> {
         .ok_or("it has to be one word of ASCII, such as mymaster")
 }
 
-/// An election or a transfer may take twice as long, and requests wait ten seconds for those.
+/// Parses an election timeout. It has an upper bound, because an election or a transfer of
+/// leadership may take twice as long, and requests wait only ten seconds for those.
 fn election_timeout(text: &str) -> Result<Duration, &'static str> {
     let range = Timing::DEFAULT.election_timeout..=Duration::from_millis(4000);
     let timeout = text.parse().ok().map(Duration::from_millis);
-    (timeout.filter(|timeout| range.contains(timeout)))
+    timeout
+        .filter(|timeout| range.contains(timeout))
         .ok_or("it has to be from 500 to 4000 milliseconds, without a unit")
 }
 
@@ -236,6 +244,7 @@ fn protocol(name: &str) -> Result<Protocol, String> {
     Protocol::find(name).ok_or_else(|| "it has to be raft or paxos".into())
 }
 
+// The data directory, id and addresses of a new node.
 #[derive(Debug, Args)]
 pub(crate) struct Place {
     /// The data directory; it must not exist or be empty.
@@ -281,6 +290,7 @@ pub(crate) struct Moves {
 }
 
 impl Place {
+    /// The node's settings, after checking its addresses against the TLS options.
     pub(crate) fn settings(&self) -> anyhow::Result<Settings> {
         let settings = Settings {
             id: self.id,
@@ -294,6 +304,7 @@ impl Place {
         Ok(settings)
     }
 
+    /// The node as the target of a restore.
     pub(crate) fn target<'a>(
         &'a self,
         agreement: &Agreement,
@@ -311,6 +322,7 @@ impl Place {
     }
 }
 
+// The TLS options of a node.
 #[derive(Debug, Args)]
 pub(crate) struct Shield {
     /// The certificate of this node, in PEM: it names node-ID.kv and the addresses that clients use.
@@ -350,17 +362,21 @@ impl Shield {
     }
 }
 
+/// Converts a flag such as `--accept-data-loss` or `--force`.
 pub(crate) fn consent(flag: bool) -> Consent {
-    match flag {
-        true => Consent::Given,
-        false => Consent::Withheld,
+    if flag {
+        Consent::Given
+    } else {
+        Consent::Withheld
     }
 }
 
+/// Converts the flag `--insecure`.
 fn trust(insecure: bool) -> Trust {
-    match insecure {
-        true => Trust::Network,
-        false => Trust::Machine,
+    if insecure {
+        Trust::Network
+    } else {
+        Trust::Machine
     }
 }
 

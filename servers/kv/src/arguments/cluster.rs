@@ -173,6 +173,7 @@ impl Command {
             Self::Stop(member) => connect(&member).await?.stop().await,
             Self::Status(member) => {
                 let (table, health) = connect(&member).await?.status().await;
+                // The table is printed even if the cluster is unhealthy and the command fails.
                 print!("{table}");
                 return health;
             }

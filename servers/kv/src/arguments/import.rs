@@ -58,7 +58,8 @@ pub(crate) struct Import {
     from_tls_key: Option<PathBuf>,
 }
 
-/// Gets a message when the operator types `cut`. A stray Enter must not begin the cut-over.
+/// Returns a channel that gets a message when the operator types `cut`. Other lines are ignored, so
+/// that a stray Enter does not begin the cut-over.
 fn await_cut() -> Receiver<()> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
@@ -79,6 +80,7 @@ impl Import {
             .zip(self.from_tls_key.as_deref());
         let tls = self.from_tls_ca.as_deref();
         let password = self.from_password_file.as_deref();
+
         let options = Options {
             source: Server {
                 address: self.from,
@@ -106,6 +108,7 @@ impl Import {
                 .pause
                 .map(|seconds| Duration::from_secs(seconds.into())),
         };
+
         println!("{}", import::run(options, &|line| eprintln!("{line}"))?);
         Ok(())
     }

@@ -9,30 +9,37 @@ use std::env;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-const BOUNDS: [&str; 2] = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"];
+const THRESHOLD_VARIABLES: [&str; 2] = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"];
 
-/// Above the longest value and the usual record of the journal, whose memory is better used again.
-const BOUND_BYTES: usize = 2 * 1024 * 1024;
+/// Larger than the longest value and a typical journal record, whose memory is better reused.
+const THRESHOLD_BYTES: usize = 2 * 1024 * 1024;
 
 /// Re-executes this program with fixed allocator thresholds, unless the environment already sets
 /// one. Call it first. If it fails, the program continues unchanged.
 pub fn fix_bounds() {
     let is_glibc = cfg!(all(target_os = "linux", target_env = "gnu"));
-    if !is_glibc || BOUNDS.iter().any(|name| env::var_os(name).is_some()) {
+    // The variables are also set after the re-execution, so it happens only once.
+    if !is_glibc
+        || THRESHOLD_VARIABLES
+            .iter()
+            .any(|name| env::var_os(name).is_some())
+    {
         return;
     }
-    let mut words = env::args_os();
-    if let (Ok(program), Some(name)) = (env::current_exe(), words.next()) {
-        let bounds = BOUNDS.map(|name| (name, BOUND_BYTES.to_string()));
-        // glibc would keep any number of small freed blocks aside, and then merge them all in one call.
-        let own = env::var("GLIBC_TUNABLES").map(|it| format!(":{it}"));
-        let tunables = format!("glibc.malloc.mxfast=0{}", own.unwrap_or_default());
+
+    let mut arguments = env::args_os();
+    if let (Ok(program), Some(name)) = (env::current_exe(), arguments.next()) {
+        let thresholds = THRESHOLD_VARIABLES.map(|name| (name, THRESHOLD_BYTES.to_string()));
+        // Turn off the fast bins, where glibc would keep any number of small freed blocks and then
+        // merge them all in one call.
+        let existing = env::var("GLIBC_TUNABLES").map(|value| format!(":{value}"));
+        let tunables = format!("glibc.malloc.mxfast=0{}", existing.unwrap_or_default());
         let _ = Command::new(program)
             .arg0(name)
-            .args(words)
-            .envs(bounds)
+            .args(arguments)
+            .envs(thresholds)
             .env("GLIBC_TUNABLES", tunables)
-            // A snapshot is loaded on another thread, into the memory that the old map has left.
+            // With one arena, the thread that loads a snapshot reuses the memory of the old map.
             .env("MALLOC_ARENA_MAX", "1")
             .exec();
     }

@@ -4,6 +4,9 @@
 //! reading meanwhile, the two would deadlock. So replies are buffered while the budget lasts; after
 //! that, the server reads from a client again only once it has read its replies. Long transactions
 //! that wait for `EXEC` count against the same budget.
+//!
+//! The backlog also counts the work of all clients since the replication engine last ran, so that
+//! expensive requests cannot keep the node from serving its peers.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -13,29 +16,31 @@ use super::budget::TURN_STEPS_MAX;
 /// A client's requests are not read while more than this is buffered behind its pending replies.
 /// The same holds for its unread replies, unless the shared budget has room.
 pub const KEPT_BYTES_MAX: usize = 1024 * 1024;
-/// The room for all clients together.
+/// The budget of all clients together.
 pub const BACKLOG_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// The unread replies of all clients.
+/// The shared budget. Clones refer to the same counts.
 #[derive(Clone, Debug, Default)]
 pub struct Backlog(Rc<Counts>);
 
 #[derive(Debug, Default)]
 struct Counts {
+    /// The sum of all clients' shares.
     bytes: Cell<usize>,
     /// The steps of the requests that were taken since the engine's last turn.
     steps: Cell<usize>,
 }
 
-/// The share of one client.
+/// One client's part of the backlog, which is released when this is dropped.
 #[derive(Debug, Default)]
 pub struct Share {
     all: Backlog,
+    /// The bytes that are counted for this client.
     own: usize,
 }
 
 impl Backlog {
-    /// The bytes that are kept or reserved.
+    /// The bytes that are buffered or reserved.
     pub fn used(&self) -> usize {
         self.0.bytes.get()
     }
@@ -45,7 +50,7 @@ impl Backlog {
         BACKLOG_BYTES_MAX.saturating_sub(self.used())
     }
 
-    /// Whether there is room for more.
+    /// Whether any of the budget is free.
     pub fn has_room(&self) -> bool {
         self.0.bytes.get() < BACKLOG_BYTES_MAX
     }
@@ -65,7 +70,7 @@ impl Backlog {
         self.0.steps.take();
     }
 
-    /// The share of a client that has read everything.
+    /// An empty share, for a new client.
     pub fn share(&self) -> Share {
         let all = self.clone();
         Share { all, own: 0 }
@@ -73,7 +78,7 @@ impl Backlog {
 }
 
 impl Share {
-    /// What it is a share of.
+    /// The backlog that this share belongs to.
     pub fn backlog(&self) -> &Backlog {
         &self.all
     }
@@ -90,6 +95,7 @@ impl Share {
         if unread == self.own && unread == 0 {
             return true;
         }
+
         let all = &self.all.0.bytes;
         all.set(all.get() - self.own + unread);
         self.own = unread;

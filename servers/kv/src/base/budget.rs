@@ -5,7 +5,7 @@
 //!
 //! - A **reply** is written to an [`Encoder`](resp::encode::Encoder) with a budget, which counts
 //!   the bytes. A read that looks at more than it returns also calls `spend`.
-//! - A **log entry** has a [`Cost`](crate::state::store::Cost), which is known before it is applied.
+//! - A **log entry** has a [`Cost`](crate::state::store::Cost), known before it is applied.
 //! - A **script** pays for its reads and writes from one budget.
 //! - A **connection** [reserves](crate::base::outbox::Outbox::promise) the steps of each request
 //!   that waits, so a pipeline is taken only as fast as it is answered.
@@ -16,13 +16,14 @@
 /// The budget of one reply, one log entry or one script.
 pub const STEPS_MAX: usize = 64 * 1024 * 1024;
 
-/// Steps that all clients together may use before requests wait for the peers to be served.
+/// The steps that all clients together may use before their requests wait for the node to serve its
+/// peers.
 pub const TURN_STEPS_MAX: usize = STEPS_MAX / 4;
 
 /// The steps for finding or changing one item of a collection.
 pub const ITEM: usize = 256;
 
-/// The steps for passing one item in a walk over many.
+/// The steps for visiting one item while iterating over a collection.
 pub const VISIT: usize = 32;
 
 /// The steps for hashing or moving `len` bytes without keeping a copy.

@@ -8,14 +8,14 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::base::tls::address_name;
 
-/// The longest that other nodes can be told.
+/// The length of the longest address that can be sent to other nodes.
 const BYTES_MAX: usize = 200;
 
 /// A host and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     text: Box<str>,
-    /// If the host is no name.
+    /// The parsed address, if the host is an IP address and not a name.
     address: Option<SocketAddr>,
 }
 
@@ -25,7 +25,7 @@ impl Endpoint {
         &self.text
     }
 
-    /// Whether only this machine reaches it.
+    /// Whether the host is a loopback address or `localhost`, which only this machine reaches.
     pub fn is_loopback(&self) -> bool {
         match self.address {
             Some(address) => address.ip().is_loopback(),
@@ -39,7 +39,7 @@ impl Endpoint {
         self.address.is_some_and(is_open)
     }
 
-    /// What the certificate of a server there has to name.
+    /// The name that the TLS certificate of a server at this address must have.
     ///
     /// # Errors
     /// No certificate can name this host.
@@ -73,8 +73,8 @@ impl FromStr for Endpoint {
             return Ok(address.into());
         }
         let is_name = |host: &str| {
-            let is_fit = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-            !host.is_empty() && text.len() <= BYTES_MAX && host.bytes().all(is_fit)
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+            !host.is_empty() && text.len() <= BYTES_MAX && host.bytes().all(is_allowed)
         };
         match text.rsplit_once(':') {
             Some((host, port))

@@ -12,27 +12,31 @@ use tracing::warn;
 const CLIENTS_MAX: usize = 10_000;
 /// With room for fewer clients than this, a server is of no use.
 const CLIENTS_MIN: usize = 16;
-/// The journal, snapshots, standard streams, ports, and connections that are about to be refused.
+/// The files reserved for the journal, snapshots, standard streams, listening sockets, and
+/// connections that are about to be refused.
 const OWN_MAX: usize = 64;
-/// Links from and to other shards. A low limit keeps no room for them, as a plain group has none.
+/// The files for links from and to other shards. They are requested, but not reserved under a low
+/// limit, because an unsharded group has no such links.
 const SHARDS_MAX: usize = 768;
 
 /// Raises the open file limit as far as needed and allowed. Returns how many clients fit beside
-/// `others_max` other connections. A client whose requests are forwarded takes two files.
+/// `others_max` other connections. Each client takes `per_client` files: two if its requests are
+/// forwarded.
 ///
 /// # Errors
 /// The limit leaves room for too few clients.
 pub fn clients_max(others_max: usize, per_client: usize) -> anyhow::Result<usize> {
     let wanted = u64::try_from(CLIENTS_MAX * per_client + OWN_MAX + SHARDS_MAX + others_max)?;
-    let (now, _) = Resource::NOFILE
+    let (current, _) = Resource::NOFILE
         .get()
         .context("cannot ask how many files may be open")?;
-    let limit = match now < wanted {
-        // If the system refuses, what there was is left.
-        true => rlimit::increase_nofile_limit(wanted).unwrap_or(now),
-        false => now,
+    let limit = if current < wanted {
+        // If the system refuses, the current limit stays.
+        rlimit::increase_nofile_limit(wanted).unwrap_or(current)
+    } else {
+        current
     };
-    let clients = left(
+    let clients = clients_within(
         usize::try_from(limit).unwrap_or(usize::MAX),
         others_max,
         per_client,
@@ -52,9 +56,9 @@ pub fn clients_max(others_max: usize, per_client: usize) -> anyhow::Result<usize
 }
 
 /// How many clients fit below a limit of open files.
-fn left(limit: usize, others_max: usize, per_client: usize) -> usize {
-    let left = limit.saturating_sub(others_max).saturating_sub(OWN_MAX);
-    (left / per_client).min(CLIENTS_MAX)
+fn clients_within(limit: usize, others_max: usize, per_client: usize) -> usize {
+    let available = limit.saturating_sub(others_max).saturating_sub(OWN_MAX);
+    (available / per_client).min(CLIENTS_MAX)
 }
 
 #[cfg(test)]
@@ -63,10 +67,13 @@ mod tests {
 
     #[test]
     fn clients_get_what_the_others_leave() {
-        assert_eq!(left(1_000_000, 352, 1), CLIENTS_MAX);
-        assert_eq!(left(CLIENTS_MAX + OWN_MAX + 352, 352, 1), CLIENTS_MAX);
-        assert_eq!(left(1024, 352, 1), 1024 - 352 - OWN_MAX);
-        assert_eq!(left(1024, 352, 2), (1024 - 352 - OWN_MAX) / 2);
-        assert_eq!(left(300, 352, 1), 0);
+        assert_eq!(clients_within(1_000_000, 352, 1), CLIENTS_MAX);
+        assert_eq!(
+            clients_within(CLIENTS_MAX + OWN_MAX + 352, 352, 1),
+            CLIENTS_MAX
+        );
+        assert_eq!(clients_within(1024, 352, 1), 1024 - 352 - OWN_MAX);
+        assert_eq!(clients_within(1024, 352, 2), (1024 - 352 - OWN_MAX) / 2);
+        assert_eq!(clients_within(300, 352, 1), 0);
     }
 }

@@ -10,7 +10,7 @@ const MEBIBYTE: usize = 1024 * 1024;
 /// Reads a size such as `512mb` or `2GiB`, in powers of 1,024. A bare number counts megabytes.
 ///
 /// # Errors
-/// It is no size; the text says what to write.
+/// The text is not a size, or the size overflows. The message shows the expected form.
 pub fn parse_size(text: &str) -> Result<usize, &'static str> {
     const ADVICE: &str =
         "write a whole number with a unit, such as 512mb or 2gb, or 0 for no limit";
@@ -28,16 +28,16 @@ pub fn parse_size(text: &str) -> Result<usize, &'static str> {
     number.checked_mul(unit).ok_or(ADVICE)
 }
 
-/// A size in a file of `/proc`.
-fn figure(path: &str, name: &str) -> Option<usize> {
+/// The size on the line that begins with `name`, in a file of `/proc`.
+fn proc_size(path: &str, name: &str) -> Option<usize> {
     let text = fs::read_to_string(path).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     parse_size(line.trim()).ok()
 }
 
-/// The resident memory of this process in bytes, where the system tells it.
+/// The resident memory of this process in bytes, if the system reports it.
 pub fn resident() -> Option<usize> {
-    figure("/proc/self/status", "VmRSS:")
+    proc_size("/proc/self/status", "VmRSS:")
 }
 
 /// The lowest limit on this process in bytes: `ulimit -d` and `-v`, and on Linux its cgroups and
@@ -49,7 +49,7 @@ pub fn allowed() -> Option<usize> {
     });
     let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let cgroup = cgroup_limit(Path::new("/sys/fs/cgroup"), &membership);
-    let physical = figure("/proc/meminfo", "MemTotal:");
+    let physical = proc_size("/proc/meminfo", "MemTotal:");
     ulimits
         .into_iter()
         .chain([cgroup, physical])
@@ -57,16 +57,21 @@ pub fn allowed() -> Option<usize> {
         .min()
 }
 
-/// Each line of `membership` is `number:controllers:path`, without controllers in version 2.
+/// The lowest memory limit of this process's cgroups and their ancestors.
+///
+/// `membership` is the text of `/proc/self/cgroup`. Each line is `number:controllers:path`, without
+/// controllers in version 2.
 fn cgroup_limit(root: &Path, membership: &str) -> Option<usize> {
     let lowest = |line: &str| {
         let (controllers, own) = line.split_once(':')?.1.split_once(":/")?;
         let names: &[&str] = match controllers {
             "" => &["memory.max", "memory.high"],
-            _ if controllers.split(',').any(|it| it == "memory") => &["memory.limit_in_bytes"],
+            _ if controllers.split(',').any(|name| name == "memory") => &["memory.limit_in_bytes"],
             _ => return None,
         };
-        // A container may see its own group as the root, under the path that the host uses.
+
+        // The limits of enclosing groups apply too. Also, a container may see its own group as the
+        // root, while the line has the path that the host uses.
         let groups = Path::new(own).ancestors();
         let folders = groups.map(|group| root.join(controllers).join(group));
         let files = folders.flat_map(|folder| names.iter().map(move |name| folder.join(name)));

@@ -19,7 +19,7 @@ use resp::encode::Encoder;
 use super::backlog::Share;
 pub use room::Cause;
 
-/// Room that a buffer keeps when it is empty.
+/// The capacity that a buffer keeps when it is empty.
 const KEPT_BYTES_MAX: usize = 256 * 1024;
 
 /// The replies of one connection, shared with the code that answers its requests.
@@ -28,34 +28,35 @@ pub struct Outbox(RefCell<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// Replies that are next; sent up to `sent`.
+    /// The send buffer: replies that no pending reply precedes.
     out: Vec<u8>,
+    /// How many bytes of `out` have been sent.
     sent: usize,
-    /// Replies behind one that is not known yet.
+    /// The replies from the first pending one on.
     slots: VecDeque<Slot>,
-    /// Those of them that were known at once, from `left` on.
+    /// The bytes of all `Slot::Known` slots, in order, from `known_start` on.
     known: Vec<u8>,
-    left: usize,
-    /// The ticket of the first slot.
+    known_start: usize,
+    /// The [`Place`] of the front slot. Places are numbered consecutively.
     first: u64,
-    /// What the slots, and those they wait for, keep in memory.
+    /// The bytes charged for the slots: buffered replies, and the reservations of pending ones.
     held: usize,
     waker: Option<Waker>,
     is_closed: bool,
-    /// What has to be tried again before the next request is taken.
-    again: Option<Job>,
-    /// Its part of the room of all clients.
+    /// A job that has to be retried before the next request is taken.
+    retry: Option<Job>,
+    /// This connection's part of the budget of all clients.
     share: Share,
     /// The steps that its replies have cost beyond their reservations since the last send.
     overdrawn: usize,
 }
 
-/// A script, or a transaction that has one.
+/// A script, or a transaction that contains one, kept so that it can be retried.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// Its requests, one after the other.
     pub requests: Rc<[u8]>,
-    /// Whether they stood between `MULTI` and `EXEC`.
+    /// Whether the requests came between `MULTI` and `EXEC`.
     pub is_transaction: bool,
 }
 
@@ -63,9 +64,9 @@ pub struct Job {
 enum Slot {
     /// A pending reply, with the number of bytes that its request holds.
     Waiting(usize),
-    /// This number of bytes of the replies that were known immediately.
+    /// A run of replies that were known immediately, with the number of their bytes in `known`.
     Known(usize),
-    /// It became known before those in front of it.
+    /// A reply that was completed while an earlier one was still pending.
     Filled(Vec<u8>),
 }
 
@@ -75,7 +76,7 @@ pub struct Load {
     /// The number of replies from the first pending one on. A run of immediate replies counts as
     /// one.
     pub waiting: usize,
-    /// The bytes of these, and of the requests that wait.
+    /// The bytes of these replies, and of the requests that wait.
     pub held: usize,
     /// The bytes of replies that are ready to be read.
     pub unread: usize,
@@ -120,11 +121,13 @@ impl Asker {
             let null = |encoder: &mut Encoder<'_>| encoder.null_array();
             return self.outbox.fill(self.place, self.protocol, null);
         };
+
         let mut inner = self.outbox.0.borrow_mut();
         let is_last = self.place.0 + 1 == inner.first + inner.slots.len() as u64;
-        inner.again = is_last.then(|| job.clone());
+        inner.retry = is_last.then(|| job.clone());
         drop(inner);
         self.outbox.fill(self.place, self.protocol, |encoder| {
+            // If the job is retried, this slot stays empty, and the retry gives the reply.
             if !is_last {
                 encoder.error("TRYAGAIN a key changed while the script was in flight");
             }
@@ -150,19 +153,25 @@ impl Outbox {
         written
     }
 
+    /// Writes behind all earlier replies, without updating the share of the backlog.
     fn append<T>(&self, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         let mut inner = self.0.borrow_mut();
         if inner.slots.is_empty() {
             return write(&mut inner.out);
         }
-        if inner.left > inner.known.len() / 2 {
-            let left = core::mem::take(&mut inner.left);
-            inner.known.drain(..left);
+
+        // Drop the consumed prefix once it is more than half of the buffer, which amortises the
+        // copy.
+        if inner.known_start > inner.known.len() / 2 {
+            let known_start = core::mem::take(&mut inner.known_start);
+            inner.known.drain(..known_start);
         }
+
         let start = inner.known.len();
         let written = write(&mut inner.known);
         let len = inner.known.len() - start;
         inner.held += len;
+        // Consecutive immediate replies share one slot.
         match inner.slots.back_mut() {
             Some(Slot::Known(before)) => *before += len,
             _ => inner.slots.push_back(Slot::Known(len)),
@@ -170,18 +179,22 @@ impl Outbox {
         written
     }
 
-    /// Writes the reply of a reserved place.
+    /// Writes the reply for a reserved place. Does nothing if the place is already filled, or the
+    /// outbox is closed.
     pub fn fill(&self, place: Place, protocol: Protocol, write: impl FnOnce(&mut Encoder<'_>)) {
         let mut inner = self.0.borrow_mut();
         if inner.is_closed {
             return;
         }
+        // A place that has already left the queue wraps around to an index that does not exist.
         let index = place.0.wrapping_sub(inner.first);
         let index = usize::try_from(index).unwrap_or(usize::MAX);
         let Some(Slot::Waiting(held)) = inner.slots.get(index) else {
             return;
         };
         inner.held -= *held;
+
+        // An earlier reply is still pending, so this one has to be buffered.
         if index > 0 {
             let mut bytes = Vec::new();
             write(&mut Encoder::new(&mut bytes, protocol));
@@ -190,6 +203,8 @@ impl Outbox {
             inner.weigh();
             return;
         }
+
+        // The front slot is answered. The replies behind it follow, up to the next pending one.
         let inner = &mut *inner;
         write(&mut Encoder::new(&mut inner.out, protocol));
         inner.slots.pop_front();
@@ -198,12 +213,15 @@ impl Outbox {
             .slots
             .pop_front_if(|slot| !matches!(slot, Slot::Waiting(_)))
         {
-            let start = inner.left;
+            let start = inner.known_start;
             let bytes = match &slot {
                 Slot::Filled(bytes) => bytes,
                 Slot::Known(len) => {
-                    inner.left += len;
-                    inner.known.get(start..inner.left).unwrap_or_default()
+                    inner.known_start += len;
+                    inner
+                        .known
+                        .get(start..inner.known_start)
+                        .unwrap_or_default()
                 }
                 Slot::Waiting(_) => &[],
             };
@@ -211,8 +229,9 @@ impl Outbox {
             inner.out.extend_from_slice(bytes);
             inner.first += 1;
         }
-        if inner.left == inner.known.len() {
-            inner.left = 0;
+
+        if inner.known_start == inner.known.len() {
+            inner.known_start = 0;
             inner.known.clear();
             inner.known.shrink_to(KEPT_BYTES_MAX);
         }
@@ -225,20 +244,20 @@ impl Outbox {
     /// Queues push messages behind all pending replies.
     pub fn push(&self, messages: &[u8]) {
         if !self.is_closed() {
-            // The subscriber counts them in the backlog.
+            // The share is not updated, because the subscriber counts them in the backlog.
             self.append(|out| out.extend_from_slice(messages));
             self.wake();
         }
     }
 
-    /// The job that has to be tried again, if there is one.
+    /// The job that has to be retried, if there is one.
     pub fn job(&self) -> Option<Job> {
-        self.0.borrow().again.clone()
+        self.0.borrow().retry.clone()
     }
 
     /// Marks the retry as done.
     pub fn finish_job(&self) {
-        self.0.borrow_mut().again = None;
+        self.0.borrow_mut().retry = None;
     }
 
     /// The number of replies from the first pending one on.
@@ -246,7 +265,7 @@ impl Outbox {
         self.0.borrow().slots.len()
     }
 
-    /// What is kept for the client.
+    /// How much is buffered for the client.
     pub fn load(&self) -> Load {
         let inner = self.0.borrow();
         Load {
@@ -272,7 +291,7 @@ impl Outbox {
         }
     }
 
-    /// Sends what is known; `Ready` when all of it is sent.
+    /// Passes the replies that are ready to `send`. Returns `Ready` when all of them are sent.
     ///
     /// # Errors
     /// The connection is gone.
@@ -290,13 +309,15 @@ impl Outbox {
             held,
             ..
         } = &mut *inner;
+
         while let Some(bytes) = out.get(*sent..).filter(|bytes| !bytes.is_empty()) {
             match send(context, bytes) {
                 Poll::Ready(Ok(0)) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Poll::Ready(Ok(len)) => *sent += len,
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => {
-                    // A client that always leaves a little unread must not make the buffer grow for ever.
+                    // Drop the bytes that were sent. Otherwise a client that always leaves a little
+                    // unread would make the buffer grow for ever.
                     if *sent > KEPT_BYTES_MAX && *sent > out.len() / 2 {
                         out.drain(..*sent);
                         *sent = 0;
@@ -320,7 +341,7 @@ impl Outbox {
             return Poll::Pending;
         }
         let mut replies = Vec::new();
-        // This takes all of it, and cannot fail.
+        // The closure accepts all bytes, so this cannot fail.
         let _ = self.poll_send(context, |_, bytes| {
             replies.extend_from_slice(bytes);
             Poll::Ready(Ok(bytes.len()))
@@ -328,25 +349,28 @@ impl Outbox {
         Poll::Ready(replies)
     }
 
-    /// Drops what is unread, and lets the connection end.
+    /// Drops the unread replies, and wakes the connection's task so that it ends.
     pub fn cut_off(&self) {
         self.close();
         self.wake();
     }
 
-    /// Whether it takes no more replies.
+    /// Whether the outbox takes no more replies.
     pub fn is_closed(&self) -> bool {
         self.0.borrow().is_closed
     }
 
-    /// Takes no more replies: the client is gone.
+    /// Drops all replies, releases their share of the backlog, and ignores late ones. Called when
+    /// the client is gone.
     pub fn close(&self) {
         let mut inner = self.0.borrow_mut();
         inner.is_closed = true;
         inner.slots.clear();
         inner.known = Vec::new();
-        inner.left = 0;
-        (inner.out, inner.sent, inner.held) = (Vec::new(), 0, 0);
+        inner.known_start = 0;
+        inner.out = Vec::new();
+        inner.sent = 0;
+        inner.held = 0;
         inner.weigh();
     }
 }
