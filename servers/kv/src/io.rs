@@ -1,4 +1,4 @@
-//! Storage, peer transport and per-client state: what surrounds the replicated log.
+//! Storage, peer transport and per-client state: the I/O around the replicated log.
 //!
 //! [`storage`] holds the write-ahead log and the snapshots, and [`transport`] connects the nodes.
 //! Sessions, publish/subscribe and Lua scripts keep their state outside the log. [`access`] and

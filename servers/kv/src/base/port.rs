@@ -15,29 +15,34 @@ use crate::base::tls::explain;
 
 pub use server_kit::port::Ticket;
 
-/// An open port.
+/// A listening port, with optional TLS.
 pub struct Port {
     port: server_kit::port::Port,
-    /// For whom it is, in messages.
-    whom: &'static str,
-    /// Encryption, and what is said to those who do not want it.
+    /// The port's users, as log messages name them.
+    audience: &'static str,
+    /// If TLS is required, its acceptor and the hint that a plaintext client is sent.
     secure: Option<(TlsAcceptor, Vec<u8>)>,
 }
 
 impl Port {
-    /// Listens at an address.
+    /// Listens at `address`, without TLS. `audience` names the port's users in log messages. A
+    /// connection that is refused because of `connections_max` is sent `refusal`.
     ///
     /// # Errors
     /// The operating system's error.
     pub async fn open(
         address: SocketAddr,
-        whom: &'static str,
+        audience: &'static str,
         connections_max: usize,
-        farewell: &'static [u8],
+        refusal: &'static [u8],
     ) -> anyhow::Result<Self> {
-        let port = server_kit::port::Port::open(address, whom, connections_max, farewell).await?;
-        let secure = None;
-        Ok(Self { port, whom, secure })
+        let port =
+            server_kit::port::Port::open(address, audience, connections_max, refusal).await?;
+        Ok(Self {
+            port,
+            audience,
+            secure: None,
+        })
     }
 
     /// Requires TLS. A plaintext client is sent `hint`.
@@ -54,7 +59,7 @@ impl Port {
     ) where
         Serving: Future<Output = ()> + 'static,
     {
-        let whom = self.whom;
+        let audience = self.audience;
         let shared = Rc::new((serve, self.secure, Complaints::default()));
         let serving = move |stream, address: SocketAddr, ticket| {
             let shared = Rc::clone(&shared);
@@ -63,7 +68,8 @@ impl Port {
                 match accept(stream, secure.as_ref()).await {
                     Ok(stream) => serve(stream, address, ticket).await,
                     Err(error) => {
-                        let text = format!("on the port for {whom}, {}", explain(&error));
+                        // A failed handshake ends only this connection.
+                        let text = format!("on the port for {audience}, {}", explain(&error));
                         complaints.warn(Instant::now(), address.ip(), &text);
                     }
                 }
@@ -73,6 +79,7 @@ impl Port {
     }
 }
 
+/// Completes the TLS handshake, if the port requires one.
 async fn accept(stream: TcpStream, secure: Option<&(TlsAcceptor, Vec<u8>)>) -> io::Result<Stream> {
     match secure {
         None => Stream::accept(stream, None, b"").await,

@@ -18,19 +18,19 @@ use crate::base::tls::Files;
 /// The operator's security options.
 #[derive(Clone, Debug, Default)]
 pub struct Protection {
-    /// Certificates.
+    /// The certificate files, if TLS is used.
     pub files: Option<Files>,
-    /// Whether nothing is to be protected: `--insecure`.
+    /// Whether `--insecure` waives all protection.
     pub trust: Trust,
 }
 
 /// Whether the network is trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Trust {
-    /// Loopback only.
+    /// Only this machine is trusted, so unprotected addresses must be loopback addresses.
     #[default]
     Machine,
-    /// Everybody who reaches a port: `--insecure`.
+    /// Every host that can reach a port is trusted: `--insecure`.
     Network,
 }
 
@@ -52,7 +52,7 @@ impl Protection {
     /// Checks that clients on other machines need a password.
     ///
     /// # Errors
-    /// They could connect without one.
+    /// The address is not local, there is no password, and the network is not trusted.
     pub fn check_password(
         &self,
         address: SocketAddr,
@@ -67,10 +67,10 @@ impl Protection {
         )
     }
 
-    /// Reads the certificates, which have to be those of this node.
+    /// Reads the certificates, if there are any. They must belong to the node `id`.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// A file cannot be read, or its contents are not valid for this node.
     pub fn load(&self, id: u64) -> anyhow::Result<Option<Tls>> {
         let Some(files) = &self.files else {
             return Ok(None);

@@ -11,7 +11,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Its name in settings and answers.
+    /// The protocol's name in settings and replies.
     pub fn name(self) -> &'static str {
         match self {
             Self::Raft => "raft",
@@ -19,7 +19,7 @@ impl Protocol {
         }
     }
 
-    /// The protocol of this name.
+    /// The protocol with this [name](Self::name), if there is one.
     pub fn find(name: &str) -> Option<Self> {
         let all = [Self::Raft, Self::Paxos];
         all.into_iter().find(|protocol| protocol.name() == name)

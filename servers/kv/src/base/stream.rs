@@ -11,21 +11,21 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-/// The first byte of everybody who speaks TLS.
+/// The first byte that a TLS client sends: the record type of a handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// How long the other end may take to prove who it is.
+/// The timeout for the TLS handshake of an incoming connection.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-/// How long a connection may take to be made.
+/// The timeout for one attempt to open a TCP connection.
 const DIAL_TIME_MAX: Duration = Duration::from_millis(500);
-/// How long the other end may take to hear the last word.
+/// How long a closing connection waits for the peer to receive the last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A connection.
+/// A TCP connection, with or without TLS.
 #[derive(Debug)]
 pub enum Stream {
-    /// Anybody on the way can read it.
+    /// An unencrypted connection.
     Plain(TcpStream),
-    /// Nobody else can.
+    /// An encrypted connection.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
@@ -33,17 +33,18 @@ impl Stream {
     /// Accepts a connection. If TLS is required, a plaintext client is sent `hint`.
     ///
     /// # Errors
-    /// The reason why the connection is not served.
+    /// The socket failed, the client does not use TLS, or the handshake failed or timed out.
     pub async fn accept(
         stream: TcpStream,
         acceptor: Option<&TlsAcceptor>,
         hint: &[u8],
     ) -> io::Result<Self> {
-        // What is sent together is gathered here, not by the kernel.
+        // The server batches its replies itself, so Nagle's algorithm would only delay them.
         stream.set_nodelay(true)?;
         let Some(acceptor) = acceptor else {
             return Ok(Self::Plain(stream));
         };
+
         let accepting = accept_tls(stream, acceptor, hint);
         let accepted = timeout(HANDSHAKE_TIME_MAX, accepting).await;
         accepted.unwrap_or_else(|_| Err(io::Error::other("the TLS handshake took too long")))
@@ -62,6 +63,7 @@ impl Stream {
         let Some((connector, name)) = secure else {
             return Ok(Self::Plain(stream));
         };
+
         match connector.connect(name, stream).await {
             Ok(stream) => Ok(Self::Tls(Box::new(stream.into()))),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(io::Error::other(
@@ -91,19 +93,22 @@ async fn accept_tls(
     acceptor: &TlsAcceptor,
     hint: &[u8],
 ) -> io::Result<Stream> {
+    // Peek at the first byte, so that a plaintext client gets a hint that it can read.
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 {
         return Err(io::Error::other("it disconnected"));
     }
     if first != [TLS_HANDSHAKE] {
-        // If it cannot be told, closing says it too.
+        // The connection is closed whether or not the hint can be sent.
         let _ = stream.write_all(hint).await;
         linger(stream).await;
         return Err(io::Error::other("it does not speak TLS"));
     }
+
     match acceptor.accept(stream).into_fallible().await {
         Ok(stream) => Ok(Stream::Tls(Box::new(stream.into()))),
         Err((error, stream)) => {
+            // Let the client receive the TLS alert that explains the failure.
             linger(stream).await;
             Err(error)
         }
@@ -119,7 +124,7 @@ pub async fn linger(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
         while stream.read(&mut unread).await? > 0 {}
         io::Result::Ok(())
     };
-    // However it ends, it is over.
+    // After an error or a timeout, the connection is closed all the same.
     let _ = timeout(LINGER_TIME_MAX, draining).await;
 }
 

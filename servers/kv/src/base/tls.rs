@@ -14,29 +14,30 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, Error};
 
-/// Where the certificates of a node are, in PEM.
+/// The paths of a node's PEM files.
 #[derive(Clone, Debug)]
 pub struct Files {
-    /// The node's certificate, then those between it and the authority's, if any.
+    /// The node's certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// The node's private key.
     pub key: PathBuf,
-    /// The certificate of the group's authority.
+    /// The certificate of the group's certificate authority (CA).
     pub authority: PathBuf,
 }
 
-/// What a client needs to check the certificates of nodes.
+/// A connector that verifies the certificates of nodes against the CA certificate in `authority`.
 ///
 /// # Errors
-/// One line that says what is wrong with the file.
+/// The file cannot be read or is not valid. The message is one line.
 pub fn client(authority: &Path) -> anyhow::Result<TlsConnector> {
     client_as(authority, None)
 }
 
-/// As [`client`], with the files of a client certificate and its key for a server that wants one.
+/// As [`client`], for a server that requires a client certificate. `identity` has the paths of that
+/// certificate and its key.
 ///
 /// # Errors
-/// One line that says which file is wrong.
+/// A file cannot be read or is not valid. The message is one line, and says which.
 pub fn client_as(
     authority: &Path,
     identity: Option<(&Path, &Path)>,
@@ -55,14 +56,16 @@ pub fn client_as(
     Ok(Arc::new(config).into())
 }
 
-/// What the certificate of a server has to name for a client that knows only its address.
+/// The name that a server's certificate must have if the client knows only its IP address.
 pub fn address_name(address: IpAddr) -> ServerName<'static> {
     ServerName::from(address)
 }
 
-/// What an error of a handshake means, for a log.
+/// Describes a handshake error for the log.
 pub fn explain(error: &io::Error) -> String {
-    let inner = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
+    let inner = error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<Error>());
     inner.map_or_else(|| error.to_string(), node_io::tls::explain)
 }
 
@@ -74,14 +77,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_expired_certificate_is_told_in_the_same_words_at_any_time() {
-        let told = |seconds| {
+    fn the_message_for_an_expired_certificate_does_not_depend_on_the_time() {
+        let message_at = |seconds| {
             let not_after = UnixTime::since_unix_epoch(core::time::Duration::from_secs(5));
             let time = UnixTime::since_unix_epoch(core::time::Duration::from_secs(seconds));
             let expired = CertificateError::ExpiredContext { time, not_after };
             explain(&io::Error::other(Error::InvalidCertificate(expired)))
         };
-        assert_eq!(told(7), "its certificate has expired");
-        assert_eq!(told(7), told(8));
+        assert_eq!(message_at(7), "its certificate has expired");
+        assert_eq!(message_at(7), message_at(8));
     }
 }

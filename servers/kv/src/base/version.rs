@@ -11,16 +11,16 @@
 
 use core::fmt;
 
-/// A version of operations. A program reads all up to its [latest](Version::LATEST).
+/// A version of operations. A program decodes all versions up to its [latest](Version::LATEST).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(u8);
 
 impl Version {
-    /// What every release reads.
+    /// The operations that every release decodes.
     pub const FIRST: Self = Self(1);
-    /// Transactions, comparisons, and what else has a kind from 11 to 16.
+    /// Transactions, comparisons, and the other operations of kinds 11 to 16.
     pub const SECOND: Self = Self(2);
-    /// Hashes, streams, published messages, and what else has a kind from 17 to 21.
+    /// Hashes, streams, published messages, and the other operations of kinds 17 to 21.
     pub const THIRD: Self = Self(3);
     /// `RENAME`, `COPY`, `SETRANGE` and `INCRBYFLOAT`. From its first operation on, every entry of
     /// the log has a [budget](crate::base::budget).
@@ -35,19 +35,19 @@ impl Version {
     /// The version of an operation that exists only to test upgrades.
     #[cfg(feature = "trial")]
     pub const TRIAL: Self = Self(200);
-    /// The latest that this program reads.
+    /// The latest version that this program decodes.
     #[cfg(not(feature = "trial"))]
     pub const LATEST: Self = Self::SEVENTH;
-    /// The latest that this program reads.
+    /// The latest version that this program decodes.
     #[cfg(feature = "trial")]
     pub const LATEST: Self = Self::TRIAL;
 
-    /// The version of this number.
+    /// The version with this number, whether or not this program knows it.
     pub const fn new(number: u8) -> Self {
         Self(number)
     }
 
-    /// Its number.
+    /// The plain number.
     pub const fn number(self) -> u8 {
         self.0
     }

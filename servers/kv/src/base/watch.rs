@@ -9,7 +9,7 @@ use std::time::{Instant as Clock, SystemTime, UNIX_EPOCH};
 
 use clocks::Instant;
 
-/// Measures time since it was started.
+/// A stopwatch on the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Watch {
     origin: Duration,
@@ -18,15 +18,16 @@ pub struct Watch {
 /// The wall clock offset that `kv storm` injects, in milliseconds.
 static WALL_CLOCK_AHEAD: AtomicI64 = AtomicI64::new(0);
 
-/// What the wall clock of this machine shows: the time since 1970.
+/// The wall clock's time since 1970, including any injected offset.
 pub fn wall_clock() -> Duration {
     let time = SystemTime::now().duration_since(UNIX_EPOCH);
     let time = time.unwrap_or_default();
     let ahead = WALL_CLOCK_AHEAD.load(Ordering::Relaxed);
     let by = Duration::from_millis(ahead.unsigned_abs());
-    match ahead < 0 {
-        true => time.saturating_sub(by),
-        false => time.saturating_add(by),
+    if ahead < 0 {
+        time.saturating_sub(by)
+    } else {
+        time.saturating_add(by)
     }
 }
 
@@ -35,47 +36,49 @@ pub fn set_wall_clock_ahead(millis: i64) {
     WALL_CLOCK_AHEAD.store(millis, Ordering::Relaxed);
 }
 
-/// Whether this clock is good enough for leases.
+/// Whether a [`Watch`] keeps running during suspend, as leases require.
 pub const IS_FIT_FOR_LEASES: bool = cfg!(target_os = "linux");
 
 #[cfg(target_os = "linux")]
-fn reading() -> Duration {
+fn monotonic_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-    // It counts from the machine's start: neither part is negative.
+    // The clock counts from boot, so neither part is negative.
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
 #[cfg(not(target_os = "linux"))]
-fn reading() -> Duration {
+fn monotonic_time() -> Duration {
     static FIRST: std::sync::OnceLock<Clock> = std::sync::OnceLock::new();
     FIRST.get_or_init(Clock::now).elapsed()
 }
 
 impl Watch {
-    /// Starts it.
+    /// Starts a watch at zero.
     pub fn start() -> Self {
-        Self { origin: reading() }
+        Self {
+            origin: monotonic_time(),
+        }
     }
 
-    /// How long it has run.
+    /// The time since the watch was started.
     pub fn elapsed(&self) -> Duration {
-        reading().saturating_sub(self.origin)
+        monotonic_time().saturating_sub(self.origin)
     }
 
-    /// The time since its start, as the Raft node wants it.
+    /// The time since the watch was started, in the type that the consensus libraries take.
     pub fn now(&self) -> Instant {
         let micros = self.elapsed().as_micros();
         Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// Converts `at` to the clock that timers use.
+    /// Converts `at` to the clock that timers use. A time in the past becomes the present.
     pub fn when(&self, at: Instant) -> Clock {
         let micros = at.as_micros().saturating_sub(self.now().as_micros());
         Clock::now() + Duration::from_micros(micros)
     }
 
-    /// Moves its start back by `by`.
+    /// Moves the start back, as if `by` more time had passed.
     #[cfg(test)]
     pub fn age(&mut self, by: Duration) {
         self.origin = self.origin.saturating_sub(by);

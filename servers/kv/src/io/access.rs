@@ -15,11 +15,12 @@ use crate::base::protection::{Password, Protection, Trust};
 use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
-/// A node that starts again is back by then, and one that hangs keeps nobody waiting for longer.
-const ASKING_TIME_MAX: Duration = Duration::from_secs(3);
+/// The deadline of a query with its retries: long enough for a node to restart, and short enough
+/// that a hung node does not hold up the caller.
+const QUERY_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Each question is a client of its own, so nothing is saved for later ones.
-const ASKING: Rules = Rules {
+/// Each query has a client of its own, so there is no retry budget to save for later queries.
+const QUERY_RULES: Rules = Rules {
     retry: retry::Rules {
         calls_per_retry: 0,
         ..retry::Rules::DEFAULT
@@ -27,7 +28,7 @@ const ASKING: Rules = Rules {
     ..Rules::DEFAULT
 };
 
-/// What a client needs besides an address.
+/// The credentials and TLS settings that a client needs besides an address.
 #[derive(Clone, Default)]
 pub struct Access {
     /// The password for `AUTH`.
@@ -39,7 +40,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// How a node with these options reaches the client port of another one.
+    /// The settings with which a node connects to the client port of another node.
     ///
     /// # Errors
     /// The CA certificate cannot be read.
@@ -65,10 +66,14 @@ impl Access {
                  join, a certificate, or --insecure if the network can be trusted"
             );
         }
+
         let mut connection = Connection::open_with(member, self.tls.as_ref()).await?;
         let Some(password) = &self.password else {
             return Ok(connection);
         };
+
+        // Nodes may differ in whether trailing blanks of the password file count, so try each
+        // spelling.
         let is_ok = |reply: &Reply<'_>| matches!(reply, Reply::Simple(_));
         for spelling in password.spellings() {
             let words: [&[u8]; 2] = [b"AUTH", spelling.as_bytes()];
@@ -79,46 +84,52 @@ impl Access {
         bail!("{member} does not accept the password")
     }
 
-    /// Asks a node something that changes nothing: again if there is no answer, but not for long.
+    /// Sends a request that is safe to repeat, and passes the reply to `parse`. Retries for a few
+    /// seconds if there is no reply.
     ///
     /// # Errors
-    /// As [`open`](Self::open), or it does not answer.
+    /// As for [`open`](Self::open), or the node does not reply in time.
     pub async fn ask<T>(
         &self,
         member: &Endpoint,
         words: &[&[u8]],
-        look: impl Fn(&Reply<'_>) -> T,
+        parse: impl Fn(&Reply<'_>) -> T,
     ) -> anyhow::Result<T> {
         let start = Clock::now();
         let now = || Instant::ZERO.saturating_add(start.elapsed().into());
-        let mut client = Client::<1>::new(ASKING, process::id().into());
-        let mut call = client.call(now(), Deadline::after(now(), ASKING_TIME_MAX))?;
-        let mut reason = None;
+        let mut client = Client::<1>::new(QUERY_RULES, process::id().into());
+        let mut call = client.call(now(), Deadline::after(now(), QUERY_TIME_MAX))?;
+
+        let mut last_error = None;
         loop {
             let attempt = match client.poll_attempt(now(), &mut call) {
                 Ok(Some(attempt)) => attempt,
+                // The backoff before the next attempt has not ended yet.
                 Ok(None) => {
                     let next = call.poll_timeout().unwrap_or(now());
                     sleep(next.saturating_since(now()).into()).await;
                     continue;
                 }
-                Err(no_answer) => return Err(reason.unwrap_or_else(|| no_answer.into())),
+                // No attempt is left. The last attempt's error explains the failure best.
+                Err(no_answer) => return Err(last_error.unwrap_or_else(|| no_answer.into())),
             };
-            let asking = async {
+
+            let query = async {
                 let mut connection = self.open(member).await?;
-                anyhow::Ok(connection.call(words, &look).await?)
+                anyhow::Ok(connection.call(words, &parse).await?)
             };
             let time = attempt.until.at().saturating_since(now());
-            let error = match timeout(time.into(), asking).await {
+            let error = match timeout(time.into(), query).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(error)) => error,
                 Err(_) => Lost(format!("{member} does not answer")).into(),
             };
-            // It has answered, if only to say no.
+
+            // Only connection failures are retried. A refusal, such as of the password, is final.
             if !(error.is::<Lost>() || error.is::<io::Error>()) {
                 return Err(error);
             }
-            reason = Some(error);
+            last_error = Some(error);
             client.handle_failure(now(), &mut call, attempt, Duration::ZERO);
         }
     }

@@ -65,23 +65,23 @@ impl Connection {
         self.0.send().await
     }
 
-    /// Waits for the next reply and passes it to `look`.
+    /// Waits for the next reply and passes it to `parse`.
     ///
     /// # Errors
     /// The connection broke, or no valid reply arrived in time.
-    pub async fn receive<T>(&mut self, look: impl FnOnce(&Reply<'_>) -> T) -> Result<T, Lost> {
-        self.0.receive(look).await
+    pub async fn receive<T>(&mut self, parse: impl FnOnce(&Reply<'_>) -> T) -> Result<T, Lost> {
+        self.0.receive(parse).await
     }
 
-    /// Passes the next reply to `look` if it has already arrived.
+    /// Passes the next reply to `parse` if it has already arrived.
     ///
     /// # Errors
     /// The bytes that arrived are not a valid reply.
     pub fn receive_arrived<T>(
         &mut self,
-        look: impl FnOnce(&Reply<'_>) -> T,
+        parse: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<Option<T>, Lost> {
-        self.0.receive_arrived(look)
+        self.0.receive_arrived(parse)
     }
 
     /// Sends one request and waits for its reply. All earlier replies must have been received.
@@ -91,8 +91,8 @@ impl Connection {
     pub async fn call<T>(
         &mut self,
         args: &[&[u8]],
-        look: impl FnOnce(&Reply<'_>) -> T,
+        parse: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<T, Lost> {
-        self.0.call(args, look).await
+        self.0.call(args, parse).await
     }
 }

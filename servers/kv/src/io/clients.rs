@@ -1,4 +1,5 @@
-//! The clients of this node, as `CLIENT LIST` shows them and `CLIENT KILL` ends them.
+//! The registry of this node's client connections, which `CLIENT LIST` shows and `CLIENT KILL`
+//! closes.
 
 use core::cell::{Cell, RefCell};
 use core::fmt::Write as _;
@@ -18,44 +19,50 @@ use crate::state::transaction::{Queue, Transaction};
 #[derive(Debug, Default)]
 pub struct Clients(RefCell<BTreeMap<u64, Rc<Client>>>);
 
-/// One of them.
+/// The state of one client connection that other tasks can see.
 #[derive(Debug)]
 pub struct Client {
     id: u64,
     pub(crate) address: SocketAddr,
+    /// The address of this node's end of the connection.
     own_address: SocketAddr,
+    /// When the client connected.
     since: Instant,
     outbox: Rc<Outbox>,
+    /// `CLIENT KILL` has selected the connection.
     is_killed: Cell<bool>,
+    /// The connection is to close once its accepted requests are answered.
     is_dismissed: Cell<bool>,
-    /// It has sent a request that only the leader serves.
+    /// The client has sent a request that only the leader serves.
     pub(crate) needs_leader: Cell<bool>,
-    /// It has shown that it understands `MOVED`.
+    /// The client has shown that it understands `MOVED`.
     pub(crate) knows_clusters: Cell<bool>,
     /// When this node last led, and for how many ticks since then the client has needed the leader.
     misplaced: Cell<(Instant, u32)>,
-    /// When it last asked for something.
+    /// When the client sent its latest command.
     active: Cell<Instant>,
+    /// The name of that command.
     command: Cell<&'static str>,
-    /// How many commands wait for `EXEC`, and how many keys it watches.
+    /// The number of commands queued for `EXEC` (-1 outside `MULTI`), and of watched keys.
     transaction: Cell<(i64, usize)>,
-    /// What it calls itself.
+    /// The client's name, library and RESP version, formatted for `CLIENT LIST`.
     names: RefCell<String>,
-    /// What it has subscribed to, if it ever has.
+    /// The client's subscriptions, if it has ever subscribed.
     pub(crate) subscriber: RefCell<Option<Subscriber>>,
     pub(crate) subscribing: Cell<Subscribing>,
-    /// Since when the requests that have arrived wait for a slot that is moving.
+    /// Since when the client's requests have waited for a slot that is moving.
     pub(crate) waiting_since: Cell<Option<Instant>>,
 }
 
-/// How far a request to subscribe has come that could not be served at once.
+/// The progress of a subscribe request that could not be served at once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Subscribing {
-    /// How many of its names are already subscribed to.
+    /// The number of the request's names that are already subscribed to.
     pub(crate) done: usize,
-    /// Since when it has waited for this node to catch up.
+    /// Since when the request has waited for this node to catch up.
     pub(crate) since: Option<Instant>,
-    /// The next name is confirmed, and its watcher has heard the history up to here.
+    /// If the subscription to the next name is already confirmed, the position up to which past
+    /// changes have been sent to the client.
     pub(crate) heard: Option<Place>,
 }
 
@@ -100,7 +107,10 @@ impl Clients {
     pub fn list(&self, selection: &Selection<'_>, own: &Client) -> String {
         let mut text = String::new();
         let clients = self.0.borrow();
-        for client in clients.values().filter(|it| it.is_meant(selection, own)) {
+        for client in clients
+            .values()
+            .filter(|client| client.is_selected(selection, own))
+        {
             client.describe(&mut text);
         }
         text
@@ -109,8 +119,10 @@ impl Clients {
     /// Closes the selected connections, `own` only after its reply, and returns their number.
     pub fn kill(&self, selection: &Selection<'_>, own: &Client) -> usize {
         let clients = self.0.borrow();
-        let meant = clients.values().filter(|it| it.is_meant(selection, own));
-        meant
+        let selected = clients
+            .values()
+            .filter(|client| client.is_selected(selection, own));
+        selected
             .inspect(|client| {
                 client.is_killed.set(true);
                 if client.id != own.id {
@@ -123,7 +135,7 @@ impl Clients {
     /// Closes the chosen connections once their requests are answered, and counts them.
     pub fn dismiss(&self, is_chosen: impl Fn(&Client) -> bool) -> usize {
         let mut count = 0;
-        for client in self.0.borrow().values().filter(|it| is_chosen(it)) {
+        for client in self.0.borrow().values().filter(|client| is_chosen(client)) {
             if !client.is_dismissed.replace(true) {
                 client.outbox.wake();
                 count += 1;
@@ -134,18 +146,23 @@ impl Clients {
 }
 
 impl Client {
-    /// Whether no more of its requests are to be taken.
+    /// Whether the connection must accept no further requests.
     pub fn is_dismissed(&self) -> bool {
         self.is_dismissed.get()
     }
 
-    /// Counts the ticks in which it has taken this node for the leader, which the node was until
-    /// `led_until`. A client that connected more than `lag` later has chosen a follower.
+    /// Counts one more tick in which the client mistakes this node for the leader, and returns the
+    /// count. The node was leader until `led_until`.
+    ///
+    /// Returns 0 for a client that does not need the leader or can follow `MOVED`, and for one that
+    /// connected more than `lag` after `led_until`, and so has chosen a follower.
     pub(crate) fn tick_misplaced(&self, led_until: Instant, lag: Duration) -> u32 {
         let is_stuck = self.needs_leader.get() && !self.knows_clusters.get();
         if !is_stuck || self.since > led_until + lag {
             return 0;
         }
+
+        // The count starts again after each period of leadership.
         let ticks = match self.misplaced.get() {
             (until, ticks) if until == led_until => ticks.saturating_add(1),
             _ => 1,
@@ -154,7 +171,7 @@ impl Client {
         ticks
     }
 
-    /// Whether its connection is to end.
+    /// Whether `CLIENT KILL` has selected this connection.
     pub fn is_killed(&self) -> bool {
         self.is_killed.get()
     }
@@ -178,7 +195,7 @@ impl Client {
         }
     }
 
-    /// Appends its `CLIENT LIST` line.
+    /// Appends the client's `CLIENT LIST` line to `out`.
     pub fn describe(&self, out: &mut String) {
         let Self {
             id,
@@ -186,12 +203,14 @@ impl Client {
             own_address,
             ..
         } = self;
-        let (since, active) = (self.since.elapsed(), self.active.get().elapsed());
-        let (age, idle) = (since.as_secs(), active.as_secs());
-        let (command, names) = (self.command.get(), self.names.borrow());
+        let age = self.since.elapsed().as_secs();
+        let idle = self.active.get().elapsed().as_secs();
+        let command = self.command.get();
+        let names = self.names.borrow();
         let (multi, watch) = self.transaction.get();
         let [sub, psub, ssub] = self.subscriptions();
         let flags = if self.is_subscriber() { 'P' } else { 'N' };
+
         // Writing into a string cannot fail.
         let _ = writeln!(
             out,
@@ -200,7 +219,7 @@ impl Client {
         );
     }
 
-    /// Whether it has any subscription.
+    /// Whether the client has any subscription.
     pub fn is_subscriber(&self) -> bool {
         self.subscriptions() != [0; 3]
     }
@@ -210,18 +229,20 @@ impl Client {
         subscriber.as_ref().map_or([0; 3], Subscriber::counts)
     }
 
-    fn is_meant(&self, selection: &Selection<'_>, own: &Client) -> bool {
-        let is = |address: SocketAddr, wanted: Option<&[u8]>| {
+    /// Whether this client passes all filters of `selection`. `own` is the caller.
+    fn is_selected(&self, selection: &Selection<'_>, own: &Client) -> bool {
+        let address_matches = |address: SocketAddr, wanted: Option<&[u8]>| {
             wanted.is_none_or(|wanted| address.to_string().as_bytes() == wanted)
         };
-        let is_its_kind = match self.is_subscriber() {
-            true => selection.is_subscriber,
-            false => selection.is_normal,
+        let kind_matches = if self.is_subscriber() {
+            selection.is_subscriber
+        } else {
+            selection.is_normal
         };
-        is_its_kind
+        kind_matches
             && selection.has_id(self.id)
-            && is(self.address, selection.address)
-            && is(self.own_address, selection.own_address)
+            && address_matches(self.address, selection.address)
+            && address_matches(self.own_address, selection.own_address)
             && self.since.elapsed().as_secs() >= selection.age_min
             && !(selection.skips_self && self.id == own.id)
     }

@@ -1,22 +1,28 @@
-//! Finds where a RESP reply ends, in linear time however it is cut into reads.
+//! Finds where a RESP reply ends, in linear time however it is split into reads.
+//!
+//! A reply is a sequence of items. Each has a header line, which may announce a payload or further
+//! items. Counting the items finds the end of a nested reply without a stack.
 
 use resp::reply::ReplyError;
 
-/// The progress through one reply.
+/// The progress through one reply, kept between reads.
 #[derive(Debug, Default)]
 pub(crate) struct Framer {
-    /// Where the next item begins. That may be beyond what has arrived.
+    /// The offset of the next item. It may be beyond the bytes that have arrived.
     next: usize,
     /// How many bytes of that item are known to hold no line end.
     searched: usize,
-    /// Items that were announced by aggregates, and items that were passed.
+    /// The number of items that arrays, sets and maps have announced so far.
     announced: usize,
+    /// The number of items whose header line has been parsed.
     passed: usize,
 }
 
 impl Framer {
-    /// The length of the reply with which `bytes` begins, once all of it has arrived.
+    /// The length of the reply at the start of `bytes`, or `None` if it is incomplete. After
+    /// `None`, call this again with the same bytes and those that have arrived since.
     pub(crate) fn measure(&mut self, bytes: &[u8]) -> Result<Option<usize>, ReplyError> {
+        // The outermost item is the only one that is not announced.
         while self.passed <= self.announced {
             let rest = bytes.get(self.next..).unwrap_or_default();
             let Some(found) = memchr::memchr(b'\n', &rest[self.searched..]) else {
@@ -27,10 +33,14 @@ impl Framer {
             let [tag, text @ .., b'\r', b'\n'] = line else {
                 return Err(ReplyError);
             };
+
             let count = || {
-                let count = str::from_utf8(text).ok().and_then(|it| it.parse().ok());
+                let count = str::from_utf8(text)
+                    .ok()
+                    .and_then(|digits| digits.parse().ok());
                 count.ok_or(ReplyError)
             };
+            // The payload's length includes its final CRLF.
             let (payload, items) = match tag {
                 b'+' | b'-' | b':' | b',' | b'(' | b'_' | b'#' => (0, 0),
                 b'$' | b'*' if text == b"-1" => (0, 0),
@@ -39,10 +49,13 @@ impl Framer {
                 b'%' => (0, usize::saturating_mul(count()?, 2)),
                 _ => return Err(ReplyError),
             };
+
             self.next = (self.next + line.len()).saturating_add(payload);
             self.announced = self.announced.saturating_add(items);
             self.passed += 1;
         }
+
+        // The last payload may still be incomplete. If it is complete, reset for the next reply.
         Ok((self.next <= bytes.len()).then(|| core::mem::take(self).next))
     }
 }

@@ -1,7 +1,8 @@
 //! Whether a node may be stopped or emptied now: `kv ok-to-stop`, and the route `/ok-to-stop`.
 //!
-//! It asks as a client does, so it also works while members run earlier releases. The leader commits
-//! an empty entry, and a voter counts once it says itself that it has stored and applied that entry.
+//! The check uses only client commands, so it also works while members run earlier releases. The
+//! leader commits an empty entry. A voter counts as sound once it reports, itself, that it has
+//! stored and applied that entry.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// without that member itself. Returns the node's id.
 ///
 /// # Errors
-/// Any error means no.
+/// The node must not be stopped, or the check failed. Treat both as a refusal.
 pub async fn ask(
     member: &Endpoint,
     access: &Access,
@@ -36,6 +37,8 @@ pub async fn ask(
     let id = id.or(first.number("id")).context("the node has no id")?;
     let address = leader_address(&first).ok_or(Objection::Unknown)?;
     commit_empty_entry(&address, access).await?;
+
+    // Read after the commit, so that the leader's last index covers the empty entry.
     let leader = Status::of(&address, access).await?;
     ensure!(
         leader.field("role") == Some("leader"),
@@ -47,31 +50,40 @@ pub async fn ask(
         .any(|member| member.id == id.to_string());
     ensure!(is_member, "node {id} is not a member; check the id");
 
-    let (mut asking, mut confirmed) = (JoinSet::new(), BTreeMap::new());
+    let mut confirmations = JoinSet::new();
+    let mut confirmed = BTreeMap::new();
     for (voter, address) in leader.voters() {
         let confirmation = confirm(address, access.clone(), leader.clone(), voter.to_owned());
-        asking.spawn(confirmation);
+        confirmations.spawn(confirmation);
     }
+
+    // Succeed as soon as enough voters have confirmed, without waiting for the others.
     let deadline = Instant::now() + CONFIRMATION_TIME;
     loop {
-        let verdict = judge(&leader, &confirmed, id).ok_to_stop(NodeId::new(id), small_groups);
+        let verdict =
+            group_health(&leader, &confirmed, id).ok_to_stop(NodeId::new(id), small_groups);
         if verdict.is_ok() {
             return Ok(id);
         }
-        match timeout_at(deadline, asking.join_next()).await {
+        match timeout_at(deadline, confirmations.join_next()).await {
             Ok(Some(confirmation)) => confirmed.extend([confirmation?]),
+            // No further confirmation will arrive in time, so the objection stands.
             Ok(None) | Err(_) => return Ok(verdict.map(|()| id)?),
         }
     }
 }
 
+/// The client address of the leader that `status` names.
 fn leader_address(status: &Status) -> Option<Endpoint> {
     let leader = status.field("leader")?;
     let member = status.members.iter().find(|member| member.id == leader)?;
     member.field("client")?.parse().ok()
 }
 
-/// A leader of commit 639d299d or earlier lacks the command. Then the voters count by their progress.
+/// Has the leader commit an empty entry.
+///
+/// A leader of commit 639d299d or earlier lacks the command. That is not an error: the voters are
+/// then judged by their progress through the existing log.
 async fn commit_empty_entry(leader: &Endpoint, access: &Access) -> anyhow::Result<()> {
     let refusal = |reply: &Reply<'_>| match reply {
         Reply::Error(text) if !text.starts_with(b"ERR unknown command") => {
@@ -86,7 +98,8 @@ async fn commit_empty_entry(leader: &Endpoint, access: &Access) -> anyhow::Resul
     }
 }
 
-/// Ends when a voter has all of the leader's log, with its status then.
+/// Polls a voter until it has stored and applied all of the leader's log. Returns its id and its
+/// status at that time.
 async fn confirm(
     address: Endpoint,
     access: Access,
@@ -94,6 +107,7 @@ async fn confirm(
     voter: String,
 ) -> (String, Status) {
     let last = leader.number("last").unwrap_or(u64::MAX);
+    // Another group's node, or another incarnation of the voter, may answer at the same address.
     let identity = |status: &Status| {
         let member = status.members.iter().find(|member| member.id == voter)?;
         Some([status.field("group")?, member.field("incarnation")?].map(str::to_owned))
@@ -111,10 +125,11 @@ async fn confirm(
     }
 }
 
-/// The health of the leader's group, by the voters that have confirmed the entry.
-fn judge(leader: &Status, confirmed: &BTreeMap<String, Status>, stopping: u64) -> Health {
-    // The others must also reach each other, which a stale address in a DNS cache can prevent.
-    let is_missed = |peer: &Member| {
+/// The health of the leader's group, in which only voters that have confirmed the entry are sound.
+fn group_health(leader: &Status, confirmed: &BTreeMap<String, Status>, stopping: u64) -> Health {
+    // The voters that remain must also reach each other, which a stale address in a DNS cache can
+    // prevent.
+    let is_unreachable = |peer: &Member| {
         peer.id != stopping.to_string()
             && confirmed.contains_key(&peer.id)
             && peer.field("connected") == Some("0")
@@ -123,8 +138,9 @@ fn judge(leader: &Status, confirmed: &BTreeMap<String, Status>, stopping: u64) -
         let status = confirmed
             .get(&member.id)
             .filter(|_| member.standing == "Voter");
-        status.is_some_and(|status| !status.members.iter().any(is_missed))
+        status.is_some_and(|status| !status.members.iter().any(is_unreachable))
     };
+
     let voters = leader
         .members
         .iter()
@@ -151,7 +167,7 @@ fn voters_that_do_not_reach_each_other_are_no_majority() {
             ("3", leader.clone()),
         ];
         let confirmed = confirmed.map(|(id, status)| (id.to_owned(), status)).into();
-        let health = judge(&leader, &confirmed, 1);
+        let health = group_health(&leader, &confirmed, 1);
         health
             .ok_to_stop(NodeId::new(1), SmallGroups::Protect)
             .is_ok()

@@ -1,5 +1,8 @@
 //! Limits on the cost of one connection's replies, alone and together with all other connections.
 //!
+//! Cost is counted in the steps of `base::budget`: a step is one byte of a reply, or work that
+//! takes about as long. The replies of all connections share the room of one `Backlog`.
+//!
 //! A pending reply is built later, at a moment that its client cannot delay. So its cost is
 //! measured and reserved when the request is accepted. If writes in flight make the reply larger,
 //! the excess comes from the free budget; if there is none, an error replaces the reply.
@@ -11,17 +14,18 @@ use super::{Asker, Inner, Outbox, Slot};
 use crate::base::backlog::{BACKLOG_BYTES_MAX, Backlog, KEPT_BYTES_MAX};
 use crate::base::budget::{EXCEEDED, NO_ROOM, REPLY_DROPPED, STEPS_MAX};
 
-/// A request that was taken may cost this much even if there is no room. Any one item fits.
+/// The budget that an accepted request has even if the backlog is full. Any single item fits.
 const GRANTED: usize = 2 * KEPT_BYTES_MAX;
 /// A reply may always exceed its reservation by this much. Any status or number fits.
 const SLACK: usize = 1024;
 
-/// What a reply answers. That decides what the client is told if it does not fit.
+/// The kind of request that a reply answers. It decides which error replaces a reply that does not
+/// fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// A request that has changed nothing.
     Read,
-    /// A write that has taken place.
+    /// A write that has taken effect.
     Write,
 }
 
@@ -30,12 +34,13 @@ impl Cause {
     pub const fn refusal(self, budget: usize) -> &'static str {
         match self {
             Self::Write => REPLY_DROPPED,
+            // The backlog cut the budget short, so a retry may succeed.
             Self::Read if budget < STEPS_MAX => NO_ROOM,
             Self::Read => EXCEEDED,
         }
     }
 
-    /// Writes a reply or its refusal, and returns the steps that this took.
+    /// Writes a reply, or an error if it exceeds `budget`. Returns the steps spent.
     fn write(
         self,
         budget: usize,
@@ -50,22 +55,24 @@ impl Cause {
 }
 
 impl Inner {
+    /// The bytes that the connection has buffered or reserved.
     fn kept(&self) -> usize {
         self.held + self.out.len()
     }
 
+    /// Updates the connection's share of the backlog.
     pub(super) fn weigh(&mut self) {
         self.share.set(self.kept());
     }
 }
 
 impl Outbox {
-    /// From now on it counts among the replies of all clients.
+    /// Counts this outbox against the backlog that all clients share.
     pub fn join(&self, backlog: &Backlog) {
         self.0.borrow_mut().share = backlog.share();
     }
 
-    /// What the request that is being taken may cost.
+    /// The steps that the next request may cost.
     pub fn budget(&self) -> usize {
         self.0
             .borrow()
@@ -78,15 +85,18 @@ impl Outbox {
     /// Writes a reply that is known at once, within the budget.
     pub fn answer(&self, protocol: Protocol, write: impl FnOnce(&mut Encoder<'_>)) {
         let budget = self.budget();
-        self.spend(
-            self.reply(|out| Cause::Read.write(budget, &mut Encoder::new(out, protocol), write)),
-        );
+        let steps =
+            self.reply(|out| Cause::Read.write(budget, &mut Encoder::new(out, protocol), write));
+        self.spend(steps);
     }
 
-    /// Reserves `steps` for the place that `take` [reserves](Self::reserve), if it does.
-    pub fn promise<T>(&self, steps: usize, take: impl FnOnce() -> T) -> T {
+    /// Runs `accept`. If it [reserves](Self::reserve) a slot for a pending reply, adds `steps` to
+    /// that reservation.
+    pub fn promise<T>(&self, steps: usize, accept: impl FnOnce() -> T) -> T {
         let before = self.waiting();
-        let taken = take();
+        let result = accept();
+
+        // A slot that `accept` has reserved comes right after those that were already waiting.
         let inner = &mut *self.0.borrow_mut();
         if let Some(Slot::Waiting(held)) = inner.slots.get_mut(before) {
             *held += steps;
@@ -94,7 +104,7 @@ impl Outbox {
             inner.share.backlog().spend(steps);
             inner.weigh();
         }
-        taken
+        result
     }
 
     /// Whether the reply with `before` replies [waiting](Self::waiting) ahead of it is still
@@ -110,14 +120,17 @@ impl Outbox {
 }
 
 impl Asker {
-    /// Writes the reply, within its reservation and the room that is free.
+    /// Writes the reply, within its reservation plus the free room of the backlog.
     pub fn answer(&self, cause: Cause, write: impl FnOnce(&mut Encoder<'_>)) {
         let inner = self.outbox.0.borrow();
         let index = usize::try_from(self.place.0.wrapping_sub(inner.first));
+        // The slot is no longer waiting if it was already answered, or the connection has closed.
         let Some(&Slot::Waiting(reserved)) = index.ok().and_then(|index| inner.slots.get(index))
         else {
             return;
         };
+
+        // Even if the backlog is full, each connection may keep up to `GRANTED` bytes.
         let room = inner
             .share
             .backlog()
@@ -127,7 +140,8 @@ impl Asker {
         let room = room.min(BACKLOG_BYTES_MAX.saturating_sub(inner.overdrawn));
         drop(inner);
 
-        let (budget, mut steps) = (STEPS_MAX.min(reserved + room + SLACK), 0);
+        let budget = STEPS_MAX.min(reserved + room + SLACK);
+        let mut steps = 0;
         self.outbox.fill(self.place, self.protocol, |encoder| {
             steps = cause.write(budget, encoder, write)
         });
@@ -150,7 +164,8 @@ mod tests {
             (0, Cause::Read, NO_ROOM),
             (0, Cause::Write, REPLY_DROPPED),
         ] {
-            let (backlog, outbox) = (Backlog::default(), Rc::<Outbox>::default());
+            let backlog = Backlog::default();
+            let outbox = Rc::<Outbox>::default();
             outbox.join(&backlog);
             let place = outbox.promise(reserved, || outbox.reserve(0));
             assert_eq!(backlog.used(), reserved);
