@@ -41,26 +41,26 @@ use input::Input;
 use ledger::Kill;
 use screen::Screen;
 use table::{Failover, ReadBack, Summary, grouped};
-use verify::Asking;
+use verify::ReadMode;
 use view::View;
 use writer::Load;
 
-/// The parts of the load after which a leader is killed, and its successor after it.
+/// The fractions of the load at which the leader is killed, and then its successor.
 pub const KILL_POINTS: [f64; 2] = [0.2, 0.6];
 
-/// How long a killed node stays down, so that it misses something.
+/// How long a killed node stays down, so that it falls behind.
 const DOWN_TIME: Duration = Duration::from_millis(700);
 
-/// How often the bars are drawn and the processes looked after.
+/// How often the progress bars are drawn and the processes are checked.
 const DRAW_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often to look whether something was acknowledged.
+/// How often to check, after a kill, whether writes are acknowledged again.
 const ACKNOWLEDGED_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long to wait for a node to catch up before the next kill.
-const LEVEL_TIME_MAX: Duration = Duration::from_secs(5);
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// How many times reading back is tried again because the leader changed.
+/// The number of attempts to read the data back. One can fail because the leader has changed.
 const READ_BACK_TRIES: usize = 5;
 
 /// The options of the demo.
@@ -68,7 +68,8 @@ const READ_BACK_TRIES: usize = 5;
 pub struct Options {
     /// The consensus protocol.
     pub protocol: Protocol,
-    /// The file whose lines are written; the text files around if there is none.
+    /// The file whose lines are written. By default, the Markdown files below the current
+    /// directory.
     pub input: Option<PathBuf>,
     /// The minimum number of writes.
     pub writes_min: usize,
@@ -78,15 +79,16 @@ pub struct Options {
     pub connections: usize,
     /// The maximum number of writes in flight per connection.
     pub window: usize,
-    /// An optional limit on writes per second: everything written stays in memory three times.
+    /// An optional limit on writes per second. It bounds memory, because each of the three nodes
+    /// keeps all data in memory.
     pub rate: Option<u32>,
 }
 
-/// Runs it all; `Ok(true)` if every acknowledged write was found wherever it was looked for.
+/// Runs the demo and prints its results. Returns whether they are [flawless](Summary::is_flawless).
 ///
 /// # Errors
-/// The demonstration could not be carried out: no input, no processes, no leader, or it was interrupted. All
-/// processes it started have ended and all their data is gone.
+/// The demo could not run: there was no input, no process or no leader, or it was interrupted. All
+/// processes that it started have ended, and their data is removed.
 pub async fn run(options: &Options) -> anyhow::Result<bool> {
     let input = match &options.input {
         Some(path) => Input::from_file(path)?,
@@ -124,12 +126,14 @@ async fn demonstrate(
         killed: BTreeSet::new(),
         failovers: Vec::new(),
     };
+
     let writers = run.load.start(options.connections);
     for point in KILL_POINTS {
         run.reach(point).await?;
         run.kill_leader_and_successor(point).await?;
     }
     run.reach(1.0).await?;
+
     let elapsed = run.start.elapsed();
     run.finish(writers).await?;
     run.read_everything_back(elapsed).await
@@ -142,14 +146,15 @@ struct Run<'a> {
     screen: &'a Screen,
     load: Arc<Load>,
     start: Instant,
-    /// The places of the nodes that were killed at least once.
+    /// The indexes of the nodes that were killed at least once.
     killed: BTreeSet<usize>,
-    /// Who was killed when; how long it took is in the ledger, in the same order.
+    /// For each kill, the node's id and the circumstances. The ledger has the outages, in the same
+    /// order.
     failovers: Vec<(u64, String)>,
 }
 
 impl Run<'_> {
-    /// How much of the load is done: of the time or of the writes, whichever is behind.
+    /// The completed fraction of the load: of its time or of its writes, whichever is lower.
     fn part_done(&self) -> f64 {
         let elapsed = self.start.elapsed().as_secs_f64();
         let time = elapsed / self.options.time_min.as_secs_f64().max(0.001);
@@ -161,7 +166,7 @@ impl Run<'_> {
         time.min(done / wanted)
     }
 
-    /// Waits until so much of the load is done.
+    /// Waits until the fraction `part` of the load is done.
     async fn reach(&mut self, part: f64) -> anyhow::Result<()> {
         let mut draw = interval(DRAW_INTERVAL);
         while self.part_done() < part {
@@ -171,6 +176,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Updates the display. Fails if a process has exited by itself.
     async fn draw(&mut self) -> anyhow::Result<()> {
         self.group.check()?;
         let (acknowledged, unknown) = {
@@ -185,6 +191,7 @@ impl Run<'_> {
         );
         let text = format!("{counts}, {seconds:.1} s");
         self.screen.show("writing", self.part_done(), text);
+
         let views = self.group.views().await;
         self.screen.show_nodes(self.group.nodes(), &views);
         Ok(())
@@ -196,29 +203,34 @@ impl Run<'_> {
         self.kill(first, format!("at {:.0} %", point * 100.0))
             .await?;
         self.restart(first).await?;
-        // As soon as it answers, it knows how far it is, and it is behind what others have committed.
+
+        // Wait only until the restarted node answers, so that the second kill finds it still
+        // behind.
         let views = self.group.wait(|views| views[first].is_some()).await?;
         let commit = commit_of(&views);
         let behind = views[first].as_ref().map_or(0, |view| view.behind(commit));
+
         let second = self.group.leader().await?;
         let first_id = self.group.nodes()[first].id;
         let circumstance = format!("while n{first_id} was {} entries behind", grouped(behind));
         self.kill(second, circumstance).await?;
         self.restart(second).await?;
-        self.wait_level_under_load().await
+        self.wait_for_catch_up().await
     }
 
-    /// Kills a node and waits until somebody else has acknowledged a write.
+    /// Kills a node, and waits until another node has acknowledged a write.
     async fn kill(&mut self, index: usize, circumstance: String) -> anyhow::Result<()> {
         let id = self.group.nodes()[index].id;
         self.screen
             .say(&format!("killing the leader, n{id}, {circumstance}"));
+
         let begun = Instant::now();
         self.group.kill(index).await?;
         let done = Instant::now();
         self.load.ledger().kill(Kill { begun, done });
         self.killed.insert(index);
         self.failovers.push((id, circumstance));
+
         let end = Instant::now() + WAIT_TIME_MAX;
         while self.load.ledger().is_waiting() {
             if Instant::now() > end {
@@ -229,6 +241,7 @@ impl Run<'_> {
             }
             sleep(ACKNOWLEDGED_INTERVAL).await;
         }
+
         let outage = self
             .load
             .ledger()
@@ -242,6 +255,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Restarts a killed node after `DOWN_TIME`.
     async fn restart(&mut self, index: usize) -> anyhow::Result<()> {
         let end = Instant::now() + DOWN_TIME;
         while Instant::now() < end {
@@ -254,21 +268,21 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Waits a while for every node to apply what is committed by now. Under load a node may take longer,
-    /// and nothing is wrong with that.
-    async fn wait_level_under_load(&mut self) -> anyhow::Result<()> {
+    /// Waits a while for every node to apply the entries that are committed by now. A timeout is
+    /// not an error, because under load a node may take longer.
+    async fn wait_for_catch_up(&mut self) -> anyhow::Result<()> {
         let commit = commit_of(&self.group.views().await);
-        let level = self
+        let caught_up = self
             .group
-            .wait_for(LEVEL_TIME_MAX, |views| are_level(views, commit));
-        self.screen.say(match level.await? {
+            .wait_for(CATCH_UP_TIME_MAX, |views| have_caught_up(views, commit));
+        self.screen.say(match caught_up.await? {
             Ok(_) => "all nodes have caught up while the writes go on",
             Err(_) => "not all nodes have caught up yet; the writes go on",
         });
         Ok(())
     }
 
-    /// Lets the writers finish what they have begun, and every node catch up.
+    /// Stops the writers, and waits for their writes in flight and for every node to catch up.
     async fn finish(&mut self, mut writers: JoinSet<()>) -> anyhow::Result<()> {
         self.load.stop();
         while let Some(ended) = writers.join_next().await {
@@ -277,8 +291,8 @@ impl Run<'_> {
         self.screen
             .say("no more writes; waiting for all nodes to catch up");
         let commit = commit_of(&self.group.views().await);
-        let level = self.group.wait(|views| are_level(views, commit)).await;
-        level.context("a node does not catch up").map(drop)
+        let caught_up = self.group.wait(|views| have_caught_up(views, commit)).await;
+        caught_up.context("a node does not catch up").map(drop)
     }
 
     /// Reads everything back from the nodes that were killed, and from the leader.
@@ -297,31 +311,34 @@ impl Run<'_> {
                 ..Summary::of(&ledger, elapsed, self.options.rate)
             }
         };
-        let fates = self.load.ledger().fates().to_vec();
+
+        let outcomes = self.load.ledger().outcomes().to_vec();
         for index in self.killed.clone() {
-            let found = self.read_back(Some(index), &fates).await?;
-            summary.read_back.push(found.0);
+            let (found, _) = self.read_back(Some(index), &outcomes).await?;
+            summary.read_back.push(found);
         }
-        let (found, unknown_found) = self.read_back(None, &fates).await?;
+        let (found, unknown_found) = self.read_back(None, &outcomes).await?;
         summary.read_back.push(found);
         summary.unknown_found = unknown_found;
         summary.bytes_on_disk = self.group.bytes_on_disk();
         Ok(summary)
     }
 
-    /// Reads everything back from one node, or from the leader; says also how many unknown writes it has.
+    /// Reads everything back from `node`, or from the leader if that is `None`. Also returns how
+    /// many writes of unknown outcome were found.
     async fn read_back(
         &mut self,
         node: Option<usize>,
-        fates: &[ledger::Fate],
+        outcomes: &[ledger::Outcome],
     ) -> anyhow::Result<(ReadBack, usize)> {
         let mut failure = None;
         for _ in 0..READ_BACK_TRIES {
-            let (index, asking, how) = match node {
-                Some(index) => (index, Asking::Local, "local reads, after it was killed"),
+            // Look for the leader in each attempt, because it may have changed.
+            let (index, mode, how) = match node {
+                Some(index) => (index, ReadMode::Local, "local reads, after it was killed"),
                 None => (
                     self.group.leader().await?,
-                    Asking::Linearizable,
+                    ReadMode::Linearizable,
                     "leader, linearizable",
                 ),
             };
@@ -330,13 +347,14 @@ impl Run<'_> {
                 (node.id, node.address)
             };
             let progress = |done: usize| {
-                let [part, all] = [done, fates.len().max(1)]
+                let [part, all] = [done, outcomes.len().max(1)]
                     .map(|count| u32::try_from(count).map_or(f64::MAX, f64::from));
                 let text = format!("{} from n{id}", grouped(done));
                 self.screen.show("reading", part / all, text);
             };
+
             let input = self.load.input();
-            let findings = match verify::read_back(address, asking, input, fates, progress).await {
+            let findings = match verify::read_back(address, mode, input, outcomes, progress).await {
                 Ok(findings) => findings,
                 Err(lost) => {
                     self.screen
@@ -347,6 +365,7 @@ impl Run<'_> {
                     continue;
                 }
             };
+
             for example in &findings.examples {
                 self.screen.say(&format!("n{id}: {example}"));
             }
@@ -364,6 +383,7 @@ impl Run<'_> {
             };
             return Ok((read_back, findings.unknown_found));
         }
+
         match failure {
             Some(lost) => Err(lost).context("cannot read back"),
             None => bail!("cannot read back"),
@@ -378,7 +398,9 @@ pub fn commit_of(views: &[Option<View>]) -> u64 {
 }
 
 /// Whether all nodes answer and have applied the log up to `commit`.
-pub fn are_level(views: &[Option<View>], commit: u64) -> bool {
-    let is_level = |view: &View| view.applied >= commit;
-    views.iter().all(|view| view.as_ref().is_some_and(is_level))
+pub fn have_caught_up(views: &[Option<View>], commit: u64) -> bool {
+    let has_applied = |view: &View| view.applied >= commit;
+    views
+        .iter()
+        .all(|view| view.as_ref().is_some_and(has_applied))
 }

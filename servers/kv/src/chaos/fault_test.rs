@@ -46,15 +46,15 @@ use nemesis::Nemesis;
 use network::Network;
 use shards::Shards;
 
-/// How long the last looks may take: far longer than they do.
-const LAST_LOOKS_TIME_MAX: Duration = Duration::from_secs(120);
+/// How long the final reads may go without progress. They normally take far less.
+const FINAL_READS_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The options of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The consensus protocol.
     pub protocol: Protocol,
-    /// How long it lasts.
+    /// How long faults are injected.
     pub time: Duration,
     /// The seed of the faults and requests.
     pub seed: u64,
@@ -93,16 +93,17 @@ pub struct Report {
     options: Options,
     tally: Tally,
     faults: BTreeMap<Fault, usize>,
-    /// How often the node that it happened to said so.
+    /// For each fault, how often the affected node itself reported it.
     confirmed: BTreeMap<Fault, usize>,
-    /// How often a slot of the clients was seen at a new owner.
+    /// How often one of the clients' slots was seen at a new owner.
     moves: usize,
 }
 
 /// Runs the test.
 ///
 /// # Errors
-/// The group did not come up or did not recover, or the run was interrupted. All processes have ended and all their data is gone.
+/// The group did not start or did not recover, or the run was interrupted. All processes have
+/// ended, and their data is removed.
 pub async fn run(options: &Options) -> anyhow::Result<Report> {
     let count = options.mix.shards.map_or(1, usize::from);
     let report = groups::with(count, async |groups| run_on(options, groups).await).await;
@@ -121,11 +122,13 @@ async fn start(
         group.announce(&addresses);
         networks.push(network);
     }
+
     groups::bootstrap(groups, protocol).await?;
     if groups.len() == 1 {
         screen.say("three processes agree on a leader");
         return Ok((networks, None));
     }
+
     let shards = Shards::form(groups).await?;
     screen.say(&format!(
         "{} shards of three processes share the slots",
@@ -134,19 +137,22 @@ async fn start(
     Ok((networks, Some(shards)))
 }
 
+/// Starts the groups, injects faults while the clients run, and checks the remaining histories.
 async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Report> {
-    let (screen, mix) = (Screen::new(NODES), &options.mix);
+    let screen = Screen::new(NODES);
+    let mix = &options.mix;
     let (networks, mut shards) = start(groups, options.protocol, &screen).await?;
     let guests = Guests::start(&mix.guests, &groups::addresses(groups))?;
     let clients = Arc::new(Clients::new(groups::addresses(groups), mix.stale_reads));
     if mix.check_early {
-        *clients.histories() = history::Histories::restless();
+        *clients.histories() = history::Histories::checking_early();
     }
+
     let mut nemesis = Nemesis {
         groups: Vec::new(),
         clients: &clients,
         screen: &screen,
-        chance: Random::new(options.seed, Stream::Faults),
+        rng: Random::new(options.seed, Stream::Faults),
     };
     for (index, (group, network)) in groups.iter_mut().zip(networks).enumerate() {
         let mut faults = Faults::new(group, network, Arc::clone(&clients), &screen);
@@ -162,34 +168,41 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
         clients.histories().shard();
         shards.create_markers().await?;
     }
+
+    // Inject faults until the time is up, or a client has found a violation.
     let mut tasks = clients.start(mix.clients.into(), options.seed);
     let end = Instant::now() + options.time;
-    while Instant::now() < end && clients.tally().contradiction.is_none() {
+    while Instant::now() < end && clients.tally().violation.is_none() {
         nemesis.round(shards.as_mut()).await?;
     }
+
+    // The clients read every remaining object once more, check its history, and then exit.
     screen.say("the faults have ended; reading all keys once more");
     clients.histories().finish();
-    let mut last_looks = pin!(async {
-        while clients.tally().contradiction.is_none()
+    let mut final_reads = pin!(async {
+        while clients.tally().violation.is_none()
             && let Some(ended) = tasks.join_next().await
         {
             ended.context("a client failed")?;
         }
         anyhow::Ok(())
     });
+    // A timeout is a failure only if the clients have made no progress meanwhile.
     loop {
         let was_checking = clients.is_checking();
         let explained = clients.tally().explained;
-        match timeout(LAST_LOOKS_TIME_MAX, &mut last_looks).await {
+        match timeout(FINAL_READS_TIME_MAX, &mut final_reads).await {
             Ok(ended) => break ended?,
-            // A check is bounded in steps, and its time says nothing about the group.
+            // A check is bounded in steps, and its duration says nothing about the group.
             Err(_) if was_checking || clients.is_checking() => {}
             Err(_) if clients.tally().explained > explained => {}
             Err(_) => bail!("clients are not answered after the faults have ended"),
         }
     }
-    let ended = timeout(LAST_LOOKS_TIME_MAX, guests.end()).await;
+
+    let ended = timeout(FINAL_READS_TIME_MAX, guests.end()).await;
     ended.context("a guest does not end when its standard input is closed")??;
+
     Ok(Report {
         options: options.clone(),
         tally: clients.tally().clone(),
@@ -199,6 +212,7 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
     })
 }
 
+/// Adds up the fault counts of all groups.
 fn sum<'a>(counts: impl Iterator<Item = &'a BTreeMap<Fault, usize>>) -> BTreeMap<Fault, usize> {
     let mut sum = BTreeMap::new();
     for (fault, count) in counts.flatten() {
@@ -210,7 +224,7 @@ fn sum<'a>(counts: impl Iterator<Item = &'a BTreeMap<Fault, usize>>) -> BTreeMap
 impl Report {
     /// Whether no violation of linearizability was found.
     pub const fn is_sound(&self) -> bool {
-        self.tally.contradiction.is_none()
+        self.tally.violation.is_none()
     }
 }
 
@@ -224,11 +238,13 @@ impl fmt::Display for Report {
                 clients, shards, ..
             },
         } = &self.options;
-        let (name, seconds) = (protocol.name(), time.as_secs());
+        let name = protocol.name();
+        let seconds = time.as_secs();
         writeln!(
             formatter,
             "{seconds} s with {name}, {clients} clients and --seed {seed}"
         )?;
+
         for (name, counts) in [("injected ", &self.faults), ("confirmed", &self.confirmed)] {
             let faults = counts.iter();
             let faults = faults.map(|(fault, count)| format!("{count} {fault}"));
@@ -242,6 +258,7 @@ impl fmt::Display for Report {
                 "  slot moves     at least {moves}, between {shards} shards"
             )?;
         }
+
         let Tally {
             answered,
             unknown,
@@ -261,12 +278,13 @@ impl fmt::Display for Report {
             formatter,
             "  histories      {explained} linearizable, {undecided} too long to check"
         )?;
-        match &self.tally.contradiction {
+
+        match &self.tally.violation {
             None => write!(formatter, "The history is linearizable."),
-            Some(deeds) => write!(
+            Some(counterexample) => write!(
                 formatter,
                 "These requests are not linearizable:\n{}",
-                deeds.trim_end_matches('\n')
+                counterexample.trim_end_matches('\n')
             ),
         }
     }

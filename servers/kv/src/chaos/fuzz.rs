@@ -19,19 +19,22 @@ use crate::state::command::{self, Command, Script, Write};
 use crate::state::operation::Operation;
 use crate::state::store::{Store, slot_of};
 
+/// The maximum number of log entries that are taken from one input.
 const LINES_MAX: usize = 200;
 
-/// Writes of each type, for a map that was loaded or that a script sees.
+/// Writes of each data type. They exercise a loaded map, and fill the map that a script sees.
 const WRITES: &[u8] = b"INCR n\nHSET h f 1\nXADD s * f v\nXGROUP CREATE s g 0\n\
     XREADGROUP GROUP g c STREAMS s >\nXAUTOCLAIM s g d 0 0\nXTRIM s MAXLEN 1\n\
     RPUSH l a b\nRPOPLPUSH l l\nSADD union a b\nSPOP union\n";
 
+/// The snapshot of a store.
 fn saved(store: &Store) -> Vec<u8> {
     let mut bytes = Vec::new();
     store.save(&mut bytes).expect("memory takes it");
     bytes
 }
 
+/// Saves and loads a store, and asserts that the copy has the same snapshot.
 fn reloaded(store: &Store) -> Store {
     let bytes = saved(store);
     let loaded = Store::load(&bytes).expect("a saved map loads");
@@ -39,7 +42,8 @@ fn reloaded(store: &Store) -> Store {
     loaded
 }
 
-/// Each line is a command. Behind a `|`, pairs of a position and a byte damage its log entry.
+/// Turns each line, a command, into a log entry. After a `|`, pairs of a position and a byte
+/// corrupt the entry.
 fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let lines = data.split(|byte| *byte == b'\n').take(LINES_MAX);
     lines.zip(1..).map(|(line, time)| {
@@ -54,6 +58,7 @@ fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
                 }
             },
         );
+
         for [at, byte] in parts.next().unwrap_or_default().as_chunks().0 {
             match entry.get_mut(usize::from(*at)) {
                 Some(known) => *known = *byte,
@@ -64,9 +69,11 @@ fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-/// Applies a log as a leader, and as a follower that restarts from a snapshot after each entry.
+/// Applies a log as a leader, and as a follower that restarts from a snapshot after each entry, and
+/// asserts that both end in the same state. Returns whether any entry could be decoded.
 fn apply(store: &mut Store, data: &[u8]) -> bool {
-    let (mut replica, mut has_applied) = (reloaded(store), false);
+    let mut replica = reloaded(store);
+    let mut has_applied = false;
     for entry in log(data) {
         if let Ok(operation) = Operation::decode(&entry) {
             store.apply(&operation);
@@ -79,12 +86,12 @@ fn apply(store: &mut Store, data: &[u8]) -> bool {
     has_applied
 }
 
-/// Log entries, sound or damaged, leave all replicas with the same map.
+/// Checks that log entries, intact or corrupt, leave all replicas with the same map.
 pub fn kv_entries(data: &[u8]) -> bool {
     apply(&mut Store::default(), data)
 }
 
-/// Log entries, each behind its length in two bytes.
+/// Splits `data` into log entries, each prefixed with its length as a little-endian `u16`.
 pub fn framed(mut data: &[u8]) -> impl Iterator<Item = &[u8]> {
     core::iter::from_fn(move || {
         let (len, rest) = data.split_first_chunk()?;
@@ -93,13 +100,15 @@ pub fn framed(mut data: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Any [framed] log leaves a shard with keys of its own slots only, and with a state that can be saved.
+/// Checks that any [framed] log leaves a shard with keys of its own slots only, and with a state
+/// that can be saved.
 pub fn kv_shards(data: &[u8]) -> bool {
     let mut store = Store::default();
     for operation in framed(data).take(LINES_MAX).flat_map(Operation::decode) {
         store.apply(&operation);
         store.next_step(store.clock());
     }
+
     let Some(shard) = store.shard() else {
         return false;
     };
@@ -111,27 +120,32 @@ pub fn kv_shards(data: &[u8]) -> bool {
     true
 }
 
+/// Appends the right checksum, which a fuzzer would hardly find by itself.
 fn with_checksum(data: &[u8]) -> Vec<u8> {
     [data, &crc32fast::hash(data).to_le_bytes()].concat()
 }
 
-/// A snapshot, to which the right checksum is added, is refused or gives a map that works.
+/// Checks that a snapshot, with the right checksum appended, is refused or gives a working map.
 pub fn kv_snapshots(data: &[u8]) -> bool {
+    // Without the right checksum, loading must not panic either.
     drop(Store::load(data));
     Store::load(&with_checksum(data)).is_ok_and(|mut store| apply(&mut store, WRITES))
 }
 
-/// A backup, to which the right checksum is added, is refused or exported as commands.
+/// Checks that a backup, with the right checksum appended, is refused or exported as commands.
 pub fn kv_backups(data: &[u8]) -> bool {
+    // The checksum covers the map, but not the header line before it.
     let (line, map) = data.split_at(memchr::memchr(b'\n', data).map_or(0, |end| end + 1));
     let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
     file.write_all(&[line, &with_checksum(map)].concat())
         .expect("room for it");
+
     let mut commands = Vec::new();
     let Ok(keys) = archive::export(file.path(), &mut commands) else {
         assert!(commands.is_empty(), "a refused backup was exported in part");
         return false;
     };
+
     let mut count = 0;
     accepted(&commands, |args| {
         command::find(args).expect("a command of kv");
@@ -141,12 +155,15 @@ pub fn kv_backups(data: &[u8]) -> bool {
     true
 }
 
-/// A script, with its argument behind a zero byte, ends with one reply. Its writes apply, and the
-/// next script runs.
+/// Checks that a script ends with exactly one reply, that its writes apply, and that the next
+/// script still runs. The input is the script, optionally followed by a zero byte and its argument.
 pub fn kv_scripts(data: &[u8]) -> bool {
-    let (mut store, mut scripts) = (Store::default(), Scripts::default());
+    let mut store = Store::default();
+    let mut scripts = Scripts::default();
     apply(&mut store, WRITES);
     let reply = evaluate(&mut scripts, &mut store, data);
+
+    // The script must not have damaged the interpreter for later scripts.
     let next = evaluate(
         &mut scripts,
         &mut store,
@@ -157,7 +174,7 @@ pub fn kv_scripts(data: &[u8]) -> bool {
     reply.is_some_and(|reply| !reply.starts_with(b"-"))
 }
 
-/// The reply of a script, unless it exceeds a bound.
+/// Runs a script and applies its writes. Returns its reply, or `None` if it exceeds a limit.
 fn evaluate(scripts: &mut Scripts, store: &mut Store, data: &[u8]) -> Option<Vec<u8>> {
     let mut parts = data.splitn(2, |byte| *byte == 0);
     let words = [
@@ -166,9 +183,14 @@ fn evaluate(scripts: &mut Scripts, store: &mut Store, data: &[u8]) -> Option<Vec
         b"0",
         parts.next().unwrap_or_default(),
     ];
-    let (mut bytes, mut reply, mut done) = (Vec::new(), Vec::new(), None);
+    let mut bytes = Vec::new();
+    let mut reply = Vec::new();
+    let mut done = None;
     request(&mut bytes, words.into_iter());
-    let (mut ahead, hub, now) = (Ahead::default(), Hub::new(0), store.clock().into());
+
+    let mut ahead = Ahead::default();
+    let hub = Hub::new(0);
+    let now = store.clock().into();
     let mut attempt = Attempt::new(store, &mut ahead, &hub, now);
     scripts.begin();
     accepted(&bytes, |args| {
@@ -179,9 +201,13 @@ fn evaluate(scripts: &mut Scripts, store: &mut Store, data: &[u8]) -> Option<Vec
         }
     });
     done?;
+
+    // The output must be exactly one complete reply.
     assert_eq!(Framer::default().measure(&reply), Ok(Some(reply.len())));
     if attempt.has_written() {
-        let (draft, mut entry) = (attempt.into_draft(), Vec::new());
+        // The writes reach the store as on a follower: through an encoded log entry.
+        let draft = attempt.into_draft();
+        let mut entry = Vec::new();
         Write::Transaction(draft.transaction())
             .operation(now)
             .encode(&mut entry);

@@ -11,7 +11,7 @@ use crate::chaos::demo::group::Group;
 use crate::chaos::demo::unless_interrupted;
 use crate::io::access::Access;
 
-/// No throttle.
+/// Moves slots without a rate limit.
 pub(super) const FULL_SPEED: Limits = Limits {
     rate: 0,
     large: false,
@@ -26,6 +26,8 @@ pub(super) async fn with<T>(
     let groups = (0..count).map(|_| Group::prepare(program.clone()));
     let mut groups = groups.collect::<anyhow::Result<Vec<_>>>()?;
     let mut outcome = unless_interrupted(work(&mut groups)).await;
+
+    // Clean up every group even after a failure, and report the first error.
     for group in groups {
         let cleaned_up = group.clean_up().await;
         outcome = outcome.and_then(|outcome| cleaned_up.map(|()| outcome));
@@ -46,17 +48,16 @@ pub(super) fn addresses(groups: &[Group]) -> Vec<SocketAddr> {
     groups.iter().flat_map(Group::addresses).collect()
 }
 
-/// Makes running groups the shards of a cluster, numbered in their order. The first has all slots.
+/// Makes running groups the shards of a cluster, numbered in their order. The first owns all slots.
 pub(super) async fn form_cluster<'a>(
     groups: &[Group],
     report: Report<'a>,
 ) -> anyhow::Result<Cluster<'a>> {
     let mut members = groups.iter().map(|group| group.addresses()[0].into());
-    let (first, access) = (
-        members.next().context("there is no group")?,
-        Access::default(),
-    );
+    let first = members.next().context("there is no group")?;
+    let access = Access::default();
     cluster::create(&first, &access, Consent::Withheld, &|_| ()).await?;
+
     let mut cluster = Cluster::connect(&first, &access, report).await?;
     for member in members {
         cluster.add(&member).await?;

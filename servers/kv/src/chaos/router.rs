@@ -16,10 +16,12 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Neighbouring slots mostly have one owner, so they share a cached address.
 const SLOTS_PER_ROUTE: u16 = 128;
 
-/// Connections, and the nodes that served last.
+/// A cluster client with its cached routes and connections.
 #[derive(Debug)]
 pub struct Router {
+    /// The nodes to try without a route. The list rotates, so that attempts reach each in turn.
     nodes: Vec<SocketAddr>,
+    /// The presumed owner of each run of `SLOTS_PER_ROUTE` slots.
     routes: HashMap<u16, SocketAddr>,
     connections: HashMap<SocketAddr, Connection>,
 }
@@ -40,7 +42,8 @@ impl Router {
     /// # Errors
     /// No node served the slot in time.
     pub async fn call(&mut self, words: &[&[u8]]) -> anyhow::Result<Option<String>> {
-        let (slot, start) = (slot(words[1]), Instant::now());
+        let slot = slot(words[1]);
+        let start = Instant::now();
         let mut is_first = true;
         loop {
             let address = *self
@@ -49,33 +52,36 @@ impl Router {
                 .or_insert(self.nodes[0]);
             let reply = self.send(address, words).await;
             self.nodes.rotate_left(1);
+
             let next = match Vec::from_iter(reply.splitn(3, ' '))[..] {
                 ["-MOVED", _, address] => address.parse()?,
                 ["-CLUSTERDOWN" | "-TRYAGAIN" | "-LOADING" | "-UNCERTAIN", ..] => self.nodes[0],
                 _ => return Ok(Some(reply)),
             };
             self.routes.insert(slot / SLOTS_PER_ROUTE, next);
+
+            // The request may have taken effect, so it must not be repeated.
             if reply.starts_with("-UNCERTAIN") {
                 return Ok(None);
             }
             if start.elapsed() > WAIT_TIME_MAX {
                 bail!("no node serves slot {slot}; the last reply, from {address}, is {reply}");
             }
+            // One redirect is normal. More suggest an election or a slot move, which takes time.
             if !core::mem::take(&mut is_first) {
                 sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// As [`Self::call`], for a request that may take effect more than once.
+    /// As [`Self::call`], but also retries after an unknown outcome. So the request may take effect
+    /// more than once.
     ///
     /// # Errors
     /// No node served the slot in time.
     pub async fn insist(&mut self, words: &[impl AsRef<[u8]>]) -> anyhow::Result<String> {
-        let (words, start) = (
-            Vec::from_iter(words.iter().map(AsRef::as_ref)),
-            Instant::now(),
-        );
+        let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
+        let start = Instant::now();
         while start.elapsed() < WAIT_TIME_MAX {
             if let Some(reply) = self.call(&words).await? {
                 return Ok(reply);
@@ -84,7 +90,8 @@ impl Router {
         bail!("no node answers for slot {}", slot(words[1]))
     }
 
-    /// A failure of the connection becomes the error reply with the same meaning.
+    /// Sends one request, and returns the reply as text. A connection failure becomes the error
+    /// reply with the same meaning: `CLUSTERDOWN` if nothing was sent, and otherwise `UNCERTAIN`.
     async fn send(&mut self, address: SocketAddr, words: &[&[u8]]) -> String {
         let mut connection = match self.connections.remove(&address) {
             Some(connection) => connection,

@@ -1,7 +1,8 @@
-//! `kv cluster demo`: a cluster grows from three shards to four under load, while leaders are killed.
+//! `kv cluster demo`: a cluster grows from three shards to four under load, while leaders are
+//! killed.
 //!
-//! The leaders of a source and of the new shard are killed while slots move between them. At the
-//! end, every write is read back from the shard that owns its slot by then.
+//! While slots move from shard 1 to the new shard, the leaders of both are killed. At the end,
+//! every write is read back from the shard that owns its slot by then.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -25,7 +26,7 @@ use crate::chaos::groups;
 use crate::chaos::router::Router;
 
 const CLIENTS: usize = 32;
-/// The most writes per second, because everything stays in memory.
+/// The limit on writes per second. It bounds memory, because the nodes keep all data in memory.
 const RATE: u32 = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -65,13 +66,12 @@ async fn demonstrate(
         "{CLIENTS} clients write the lines of nearby Markdown files"
     ));
     let input = Input::from_texts(&std::env::current_dir()?);
-    let (load, start) = (
-        Arc::new(Load::new(input, nodes.clone(), 1, Some(RATE))),
-        Instant::now(),
-    );
+    let load = Arc::new(Load::new(input, nodes.clone(), 1, Some(RATE)));
+    let start = Instant::now();
     let writers = (0..CLIENTS).map(|_| write(Arc::clone(&load), Router::new(nodes.clone())));
     let mut writers = JoinSet::from_iter(writers);
     while load.ledger().len() < options.writes {
+        // If a writer has failed, report that instead of waiting for ever.
         writers.try_join_next().transpose()?.transpose()?;
         sleep(POLL_INTERVAL).await;
     }
@@ -79,13 +79,15 @@ async fn demonstrate(
 
     say(&cluster.add(&groups[3].addresses()[0].into()).await?);
     let source = cluster.shard(1)?.clone();
-    // A source gives away a quarter of its data. Spread that over seconds, so that kills hit it.
+    // Each old shard gives away a quarter of its data. Spread that over seconds, so that the kills
+    // happen during the move.
     let rate = usize::try_from(source.leader().await?.1.bytes / 8)?.max(20_000);
     let (balanced, failovers) = tokio::try_join!(
         cluster.balance(Limits { rate, large: false }),
         kill_leaders(groups, &source, &screen)
     )?;
     say(&balanced);
+
     load.stop();
     writers
         .join_all()
@@ -107,6 +109,7 @@ async fn demonstrate(
         examples,
     } = read_back(&load, &nodes).await?;
     say(&examples.join("\n"));
+
     groups.iter_mut().try_for_each(Group::check)?;
     let source = "from four shards, linearizable".into();
     Ok(Summary {
@@ -122,21 +125,24 @@ async fn demonstrate(
     })
 }
 
+/// Sends one write at a time, and records its outcome, until the load is over.
 async fn write(load: Arc<Load>, mut router: Router) -> anyhow::Result<()> {
-    let (mut key, mut value) = (Vec::new(), Vec::new());
+    let mut key = Vec::new();
+    let mut value = Vec::new();
     while !load.is_over() {
         let now = Instant::now();
         if load.ledger().len() >= load.allowance(now) {
             sleep(POLL_INTERVAL).await;
             continue;
         }
+
         let pending = load.ledger().begin(now);
         load.input().key(pending.number, &mut key);
         load.input().value(pending.number, &mut value);
         match router.call(&[b"SET", &key, &value]).await?.as_deref() {
             Some("+OK") => load.ledger().acknowledge(pending, now, Instant::now()),
             Some(refusal) => load.ledger().refuse(pending, refusal.as_bytes()),
-            None => load.ledger().lose_track(pending),
+            None => load.ledger().mark_unknown(pending),
         }
     }
     Ok(())
@@ -148,20 +154,23 @@ async fn kill_leaders(
     source: &Shard,
     screen: &Screen,
 ) -> anyhow::Result<Vec<Failover>> {
+    // The shard starts with a third of the slots, so it has fewer once the first has moved.
     let third = usize::from(hashring::interop::redis::SLOTS / 3);
     while source.leader().await?.1.slots.len() >= third {
         sleep(POLL_INTERVAL).await;
     }
+
     let mut failovers = Vec::new();
     for number in [1, 4] {
         let group = &mut groups[number - 1];
-        let (index, left) = (
-            group.leader().await?,
-            source.leader().await?.1.planned.len(),
-        );
-        let (node, start) = (group.nodes()[index].id, Instant::now());
+        let index = group.leader().await?;
+        let left = source.leader().await?.1.planned.len();
+        let node = group.nodes()[index].id;
+        let start = Instant::now();
         let circumstance = format!("in shard {number}, with {left} slots to go from 1 to 4");
         screen.say(&format!("killing the leader n{node} {circumstance}"));
+
+        // The outage lasts until the shard has elected another leader.
         group.kill(index).await?;
         group.leader().await?;
         failovers.push(Failover {
@@ -174,12 +183,16 @@ async fn kill_leaders(
     Ok(failovers)
 }
 
+/// Reads all keys with `CLIENTS` concurrent readers, and compares them with the ledger.
 async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Findings> {
-    let fates = load.ledger().fates().to_vec();
+    let outcomes = load.ledger().outcomes().to_vec();
     let readers = (0..CLIENTS).map(|first| {
-        let (load, mut router, len) = (Arc::clone(load), Router::new(nodes.to_vec()), fates.len());
+        let load = Arc::clone(load);
+        let mut router = Router::new(nodes.to_vec());
+        let len = outcomes.len();
         async move {
-            let (mut key, mut replies) = (Vec::new(), Vec::new());
+            let mut key = Vec::new();
+            let mut replies = Vec::new();
             for number in (first..len).step_by(CLIENTS) {
                 load.input().key(number, &mut key);
                 replies.push((number, router.insist(&[b"GET", &key[..]]).await?));
@@ -187,18 +200,20 @@ async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Fin
             anyhow::Ok(replies)
         }
     });
-    let (mut findings, mut key, mut value) = (Findings::default(), Vec::new(), Vec::new());
+
+    let mut findings = Findings::default();
+    let mut key = Vec::new();
+    let mut value = Vec::new();
     for replies in JoinSet::from_iter(readers).join_all().await {
         for (number, reply) in replies.context("cannot read back")? {
-            // Every value begins with a digit.
+            // Every value begins with a digit, so it cannot be mistaken for an error or for null.
             ensure!(!reply.starts_with('-'), "cannot read back: {reply}");
             load.input().key(number, &mut key);
             load.input().value(number, &mut value);
-            let (expected, found) = (
-                String::from_utf8_lossy(&value),
-                (reply != "null").then_some(reply.as_bytes()),
-            );
-            findings.compare(fates[number], &key, expected.as_bytes(), found);
+            // The router returns replies as text, so compare the value as text too.
+            let expected = String::from_utf8_lossy(&value);
+            let found = (reply != "null").then_some(reply.as_bytes());
+            findings.compare(outcomes[number], &key, expected.as_bytes(), found);
         }
     }
     Ok(findings)

@@ -8,29 +8,31 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Longer lines are cut here.
+/// Longer lines are truncated to this many bytes.
 const LINE_LEN_MAX: usize = 4096;
 
-/// No more is read from the text files around.
+/// The limit on the total bytes of the Markdown files that are used.
 const TEXT_LEN_MAX: usize = 4 * 1024 * 1024;
 
-/// A larger input is refused: it is held in memory.
+/// A larger input file is refused, because it is held in memory.
 const INPUT_LEN_MAX: u64 = 256 * 1024 * 1024;
 
-/// How deep below the current directory text files are looked for.
+/// How many directory levels below the current one are searched for Markdown files.
 const DEPTH_MAX: usize = 4;
 
 const README: &str = include_str!("../../../README.md");
 
-/// One line and where it is from.
+/// One line of the input, and its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Line {
+    /// An index into `Input::files`.
     file: usize,
+    /// The line number in that file, from 1.
     number: usize,
     text: Box<[u8]>,
 }
 
-/// All lines, at least one.
+/// The lines from which writes are made. There is at least one.
 #[derive(Clone, Debug)]
 pub struct Input {
     files: Vec<String>,
@@ -50,6 +52,7 @@ impl Input {
             let text = format!("{shown}: larger than {INPUT_LEN_MAX} bytes");
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
         }
+
         let text = fs::read(path).map_err(explain)?;
         let name = path.file_name().unwrap_or(path.as_os_str());
         let mut input = Self::empty();
@@ -61,12 +64,13 @@ impl Input {
         Ok(input)
     }
 
-    /// The lines of the Markdown files below `directory`, or of this program's README if there are none.
-    /// What cannot be read is left out.
+    /// The lines of the Markdown files below `directory`, or of this program's README if there are
+    /// none. Unreadable files are skipped.
     pub fn from_texts(directory: &Path) -> Self {
         let mut paths = Vec::new();
         find_texts(directory, DEPTH_MAX, &mut paths);
         paths.sort();
+
         let mut input = Self::empty();
         let mut len = 0;
         for path in paths {
@@ -80,6 +84,7 @@ impl Input {
             let name = path.strip_prefix(directory).unwrap_or(&path);
             input.add(name.to_string_lossy().into_owned(), &text);
         }
+
         if input.lines.is_empty() {
             input.add("README.md".into(), README.as_bytes());
         }
@@ -87,13 +92,17 @@ impl Input {
     }
 
     fn empty() -> Self {
-        let (files, lines) = (Vec::new(), Vec::new());
-        Self { files, lines }
+        Self {
+            files: Vec::new(),
+            lines: Vec::new(),
+        }
     }
 
     fn add(&mut self, name: String, text: &[u8]) {
         let file = self.files.len();
         self.files.push(name);
+
+        // A final newline ends the last line, and does not begin an empty one.
         let text = text.strip_suffix(b"\n").unwrap_or(text);
         if text.is_empty() {
             return;
@@ -106,17 +115,17 @@ impl Input {
         }));
     }
 
-    /// How many files the lines are from.
+    /// The number of files that were read.
     pub fn files_len(&self) -> usize {
         self.files.len()
     }
 
-    /// How many lines there are.
+    /// The number of lines in all files.
     pub fn lines_len(&self) -> usize {
         self.lines.len()
     }
 
-    /// Puts the key of write `number` into `out`, in place of what was there.
+    /// Replaces the contents of `out` with the key of write `number`.
     pub fn key(&self, number: usize, out: &mut Vec<u8>) {
         let (line, round) = self.line(number);
         let file = self.files.get(line.file).map_or("", String::as_str);
@@ -125,7 +134,7 @@ impl Input {
         let _ = write!(out, "{file}:{}:{round}", line.number);
     }
 
-    /// Puts the value of write `number` into `out`, in place of what was there.
+    /// Replaces the contents of `out` with the value of write `number`.
     pub fn value(&self, number: usize, out: &mut Vec<u8>) {
         let (line, _) = self.line(number);
         out.clear();
@@ -133,6 +142,7 @@ impl Input {
         out.extend_from_slice(&line.text);
     }
 
+    /// The line of write `number`, and its round: how often the input has wrapped around.
     fn line(&self, number: usize) -> (&Line, usize) {
         let len = self.lines.len();
         (&self.lines[number % len], number / len)
@@ -164,7 +174,8 @@ mod tests {
     use super::*;
 
     fn entry(input: &Input, number: usize) -> (String, String) {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut value = Vec::new();
         input.key(number, &mut key);
         input.value(number, &mut value);
         (

@@ -13,50 +13,50 @@ use std::time::Instant;
 
 use hdrhistogram::Histogram;
 
-/// Latencies are told apart up to this; anything longer counts as this.
+/// The upper bound of the latency histogram. Longer latencies are recorded as this value.
 const LATENCY_MICROS_MAX: u64 = 120_000_000;
 
-/// What is known about one write.
+/// The outcome of one write, as far as its client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// Not answered yet.
+pub enum Outcome {
+    /// The write has no final reply yet.
     Open,
-    /// The server said that it is done.
+    /// The server replied `+OK`.
     Acknowledged,
-    /// The answer was lost with the connection.
+    /// The write may have taken effect: the connection broke, or the server replied `UNCERTAIN`.
     Unknown,
-    /// The server refused it for good.
+    /// The server refused the write with an error that is not worth a retry.
     Refused,
 }
 
 /// A write whose outcome is not recorded yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
-    /// Its number.
+    /// The write's sequence number, from 0.
     pub number: usize,
-    /// When it was first tried.
+    /// When the write was first sent.
     pub since: Instant,
 }
 
-/// A leader that was killed.
+/// The times at which a leader was killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kill {
-    /// Just before the signal.
+    /// Just before the signal was sent.
     pub begun: Instant,
-    /// When the process was gone for sure.
+    /// When the process had certainly exited.
     pub done: Instant,
 }
 
-/// The fates of all writes, and how long they took.
+/// The outcomes and latencies of all writes, and the outages that kills caused.
 #[derive(Debug)]
 pub struct Ledger {
-    fates: Vec<Fate>,
+    outcomes: Vec<Outcome>,
     acknowledged: usize,
     unknown: usize,
     refused: usize,
     first_refusal: Option<String>,
     latencies: Histogram<u64>,
-    /// The kill of a leader, until something sent later is acknowledged.
+    /// The latest kill of a leader, until a write sent after it is acknowledged.
     kill: Option<Kill>,
     /// How long each kill kept clients waiting.
     outages: Vec<Duration>,
@@ -66,7 +66,7 @@ impl Default for Ledger {
     fn default() -> Self {
         let latencies = Histogram::new_with_max(LATENCY_MICROS_MAX, 3);
         Self {
-            fates: Vec::new(),
+            outcomes: Vec::new(),
             acknowledged: 0,
             unknown: 0,
             refused: 0,
@@ -82,42 +82,51 @@ impl Default for Ledger {
 impl Ledger {
     /// Starts the next write.
     pub fn begin(&mut self, now: Instant) -> Pending {
-        let number = self.fates.len();
-        self.fates.push(Fate::Open);
+        let number = self.outcomes.len();
+        self.outcomes.push(Outcome::Open);
         Pending { number, since: now }
     }
 
-    /// Notes that a write last sent at `sent` is acknowledged.
+    /// Records that a write was acknowledged at `now`. `sent` is the time of its last attempt.
     pub fn acknowledge(&mut self, pending: Pending, sent: Instant, now: Instant) {
-        self.settle(pending, Fate::Acknowledged);
+        self.settle(pending, Outcome::Acknowledged);
         self.acknowledged += 1;
+
+        // The latency counts from the first attempt, so it includes redirects and retries.
         let micros = now.saturating_duration_since(pending.since).as_micros();
         let micros = u64::try_from(micros).unwrap_or(u64::MAX);
         self.latencies.saturating_record(micros.max(1));
+
+        // A write that was sent before the process exited may have been answered by the old leader.
         if let Some(kill) = self.kill.take_if(|kill| sent >= kill.done) {
             self.outages.push(now.saturating_duration_since(kill.begun));
         }
     }
 
     /// Records that the outcome of a write is unknown.
-    pub fn lose_track(&mut self, pending: Pending) {
-        self.settle(pending, Fate::Unknown);
+    pub fn mark_unknown(&mut self, pending: Pending) {
+        self.settle(pending, Outcome::Unknown);
         self.unknown += 1;
     }
 
-    /// Notes that the server refused a write for good.
+    /// Records that the server refused a write for good, with the error `text`.
     pub fn refuse(&mut self, pending: Pending, text: &[u8]) {
-        self.settle(pending, Fate::Refused);
+        self.settle(pending, Outcome::Refused);
         self.refused += 1;
         self.first_refusal
             .get_or_insert_with(|| String::from_utf8_lossy(text).into_owned());
     }
 
-    /// Each write has one fate and keeps it.
-    fn settle(&mut self, pending: Pending, fate: Fate) {
-        let place = &mut self.fates[pending.number];
-        assert_eq!(*place, Fate::Open, "write {} has two fates", pending.number);
-        *place = fate;
+    /// Sets the outcome of a write. Panics if it already has one.
+    fn settle(&mut self, pending: Pending, outcome: Outcome) {
+        let recorded = &mut self.outcomes[pending.number];
+        assert_eq!(
+            *recorded,
+            Outcome::Open,
+            "write {} has two fates",
+            pending.number
+        );
+        *recorded = outcome;
     }
 
     /// Starts to time a failover.
@@ -125,32 +134,32 @@ impl Ledger {
         self.kill = Some(kill);
     }
 
-    /// Whether nothing has been acknowledged since a leader was killed.
+    /// Whether a leader was killed, and no write sent since then has been acknowledged.
     pub fn is_waiting(&self) -> bool {
         self.kill.is_some()
     }
 
     /// How many writes were begun.
     pub fn len(&self) -> usize {
-        self.fates.len()
+        self.outcomes.len()
     }
 
     /// Whether no write was begun.
     pub fn is_empty(&self) -> bool {
-        self.fates.is_empty()
+        self.outcomes.is_empty()
     }
 
-    /// How many are acknowledged.
+    /// The number of acknowledged writes.
     pub fn acknowledged(&self) -> usize {
         self.acknowledged
     }
 
-    /// How many are unknown.
+    /// The number of writes of unknown outcome.
     pub fn unknown(&self) -> usize {
         self.unknown
     }
 
-    /// How many were refused for good, and the server's words for the first of them.
+    /// The number of refused writes, and the server's error for the first of them.
     pub fn refused(&self) -> (usize, Option<&str>) {
         (self.refused, self.first_refusal.as_deref())
     }
@@ -165,9 +174,9 @@ impl Ledger {
         &self.outages
     }
 
-    /// What is known about each write, by number.
-    pub fn fates(&self) -> &[Fate] {
-        &self.fates
+    /// The outcome of each write, by number.
+    pub fn outcomes(&self) -> &[Outcome] {
+        &self.outcomes
     }
 }
 
@@ -176,16 +185,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_write_has_one_fate() {
+    fn every_write_has_one_outcome() {
         let now = Instant::now();
         let mut ledger = Ledger::default();
         let [a, b, c, d] = [(); 4].map(|()| ledger.begin(now));
         ledger.acknowledge(a, now, now + Duration::from_millis(5));
-        ledger.lose_track(b);
+        ledger.mark_unknown(b);
         ledger.refuse(c, b"ERR no");
         assert_eq!(d.number, 3);
-        let fates = [Fate::Acknowledged, Fate::Unknown, Fate::Refused, Fate::Open];
-        assert_eq!(ledger.fates(), fates);
+        let outcomes = [
+            Outcome::Acknowledged,
+            Outcome::Unknown,
+            Outcome::Refused,
+            Outcome::Open,
+        ];
+        assert_eq!(ledger.outcomes(), outcomes);
         assert_eq!((ledger.acknowledged(), ledger.unknown()), (1, 1));
         assert_eq!(ledger.refused(), (1, Some("ERR no")));
         let median = ledger.latency(0.5).as_micros();
@@ -198,7 +212,7 @@ mod tests {
         let now = Instant::now();
         let mut ledger = Ledger::default();
         let write = ledger.begin(now);
-        ledger.lose_track(write);
+        ledger.mark_unknown(write);
         ledger.acknowledge(write, now, now);
     }
 

@@ -9,10 +9,10 @@ use super::group::Node;
 use super::table::grouped;
 use super::view::View;
 
-/// Steps of the bar.
+/// The resolution of the progress bar.
 const STEPS: u64 = 1000;
 
-/// The bars and when they began.
+/// A progress bar, a status line for each node, and a log of timed events above them.
 #[derive(Debug)]
 pub struct Screen {
     bars: MultiProgress,
@@ -25,7 +25,7 @@ impl Screen {
     /// A screen for `nodes` nodes.
     pub fn new(nodes: usize) -> Self {
         let bars = MultiProgress::new();
-        // The templates are constants; a wrong one shows the default instead.
+        // The templates are constants. An invalid one falls back to the default style.
         let style = |template: &str| {
             ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
         };
@@ -47,7 +47,7 @@ impl Screen {
     pub fn say(&self, text: &str) {
         let seconds = self.start.elapsed().as_secs_f64();
         let line = format!("{seconds:6.2} s  {text}");
-        // Bars that are not drawn swallow lines.
+        // Outside a terminal the bars are hidden, and their `println` prints nothing.
         if self.bars.is_hidden() {
             eprintln!("{line}");
         } else {
@@ -55,15 +55,16 @@ impl Screen {
         }
     }
 
-    /// Shows how far something is.
-    pub fn show(&self, what: &str, part: f64, text: String) {
-        self.progress.set_prefix(what.to_owned());
+    /// Shows that the fraction `part` of the activity `label` is done, with `text` after the bar.
+    pub fn show(&self, label: &str, part: f64, text: String) {
+        self.progress.set_prefix(label.to_owned());
+        // `Duration` only serves to scale an integer by a float without a cast.
         let steps = Duration::from_secs(STEPS).mul_f64(part.clamp(0.0, 1.0));
         self.progress.set_position(steps.as_secs());
         self.progress.set_message(text);
     }
 
-    /// Shows what each node says about itself.
+    /// Shows the status that each node reports.
     pub fn show_nodes(&self, nodes: &[Node], views: &[Option<View>]) {
         let commit = views.iter().flatten().map(|view| view.commit).max();
         for ((bar, node), view) in self.nodes.iter().zip(nodes).zip(views) {
@@ -85,7 +86,7 @@ impl Screen {
         }
     }
 
-    /// Takes the bars away; lines stay.
+    /// Removes the bars. Printed lines stay.
     pub fn clear(&self) {
         // A terminal that cannot be written to shows no bars either.
         let _ = self.bars.clear();

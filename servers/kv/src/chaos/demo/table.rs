@@ -5,32 +5,32 @@ use core::time::Duration;
 
 use super::ledger::Ledger;
 
-/// One kill of a leader and what it cost.
+/// One kill of a leader, and the outage that it caused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failover {
     /// The node that was killed.
     pub node: u64,
-    /// What the group was doing just then.
+    /// A description of the group's state at the time of the kill.
     pub circumstance: String,
     /// From the kill to the first acknowledgement of a write sent after it. With shards, to the
     /// election of a new leader.
     pub outage: Duration,
 }
 
-/// What one node had when everything was read back from it.
+/// The result of reading all writes back from one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadBack {
-    /// Which node, and how it was asked.
+    /// The node and the kind of read, as the table shows them.
     pub source: String,
     /// Acknowledged writes found.
     pub found: usize,
     /// Acknowledged writes missing.
     pub lost: usize,
-    /// Other values than were written.
+    /// Keys with a value that they should not have.
     pub wrong: usize,
 }
 
-/// Everything the table shows.
+/// The results of a demo. `Display` formats them as a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Acknowledged writes.
@@ -39,11 +39,11 @@ pub struct Summary {
     pub elapsed: Duration,
     /// The limit on writes per second, if there was one.
     pub rate: Option<u32>,
-    /// Writes whose answer was lost.
+    /// Writes of unknown outcome.
     pub unknown: usize,
-    /// How many of these took place.
+    /// Writes of unknown outcome that turned out to have taken effect.
     pub unknown_found: usize,
-    /// Writes the server refused for good, and its words for the first.
+    /// The number of refused writes, and the server's error for the first of them.
     pub refused: (usize, Option<String>),
     /// Median, 99th percentile and longest time to an acknowledgement.
     pub latency: [Duration; 3],
@@ -56,7 +56,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// What the writers saw, before anything is read back.
+    /// The writers' results, before anything is read back.
     pub fn of(ledger: &Ledger, elapsed: Duration, rate: Option<u32>) -> Self {
         let (refused, first_refusal) = ledger.refused();
         Self {
@@ -75,12 +75,13 @@ impl Summary {
         self.read_back.iter().map(|node| node.lost).sum()
     }
 
-    /// Other values than were written, over all nodes that were read back.
+    /// Keys with a wrong value, over all nodes that were read back.
     pub fn wrong(&self) -> usize {
         self.read_back.iter().map(|node| node.wrong).sum()
     }
 
-    /// Whether nothing was lost, changed or refused, and everything was looked for on every node.
+    /// Whether no write was lost, changed or refused, and each node that was read back had all
+    /// acknowledged writes.
     pub fn is_flawless(&self) -> bool {
         let complete = |node: &ReadBack| node.found == self.acknowledged;
         self.lost() == 0
@@ -103,6 +104,7 @@ impl fmt::Display for Summary {
             let line = format!("  {name:<18}{value:>12}  {note}");
             writeln!(out, "{}", line.trim_end())
         };
+
         let per_second = grouped(self.per_second());
         let seconds = self.elapsed.as_secs_f64();
         let limit = self.rate.map_or(String::new(), |rate| {
@@ -110,6 +112,7 @@ impl fmt::Display for Summary {
         });
         let rate = format!("in {seconds:.1} s: {per_second} per second{limit}");
         row(out, "acknowledged", &grouped(self.acknowledged), &rate)?;
+
         let took_place = format!(
             "answer lost with the connection; {} took place",
             grouped(self.unknown_found)
@@ -121,6 +124,7 @@ impl fmt::Display for Summary {
         if let (1.., Some(text)) = (self.refused.0, &self.refused.1) {
             row(out, "refused", &grouped(self.refused.0), text)?;
         }
+
         for (name, latency) in ["latency p50", "latency p99", "latency max"]
             .iter()
             .zip(self.latency)

@@ -1,4 +1,4 @@
-//! The demonstration's bookkeeping, against a server in this process that misbehaves on purpose.
+//! Tests the demo's bookkeeping against an in-process server that misbehaves on purpose.
 
 use super::*;
 
@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::ledger::Fate;
+use super::ledger::Outcome;
 use super::verify::{Findings, read_back};
 use crate::base::timestamp::Timestamp;
 use crate::io::session::ClientSession;
@@ -22,21 +22,21 @@ use resp::encode::Encoder;
 
 const WRITES: usize = 2000;
 
-/// What is wrong with a server.
+/// How a test server misbehaves.
 #[derive(Clone, Copy, Debug, Default)]
-enum Vice {
+enum Misbehaviour {
     #[default]
     None,
-    /// Sends its clients to another.
-    Moves(SocketAddr),
+    /// Redirects every write to this address.
+    Redirects(SocketAddr),
     /// Acknowledges every 100th write and forgets it.
     Forgets,
-    /// Acknowledges every 100th write and keeps something else.
+    /// Acknowledges every 100th write and stores a different value.
     Distorts,
-    /// Drops the connection in front of every 100th answer to a write, which took place.
-    Hangs,
-    /// Says of every 100th write that there is no leader.
-    Wavers,
+    /// Applies every 100th write, and closes the connection instead of replying.
+    Disconnects,
+    /// Replies to every 100th write that there is no leader.
+    LosesLeader,
     /// Refuses every 100th write.
     Refuses,
 }
@@ -47,33 +47,38 @@ struct Shared {
     writes: usize,
 }
 
-/// A server without anybody to agree with.
-async fn serve(vice: Vice) -> SocketAddr {
+/// Starts a single server without replication, and returns its address.
+async fn serve(misbehaviour: Misbehaviour) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let shared = Arc::new(Mutex::new(Shared::default()));
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(attend(stream, Arc::clone(&shared), vice));
+            tokio::spawn(serve_connection(stream, Arc::clone(&shared), misbehaviour));
         }
     });
     address
 }
 
-async fn attend(mut stream: TcpStream, shared: Arc<Mutex<Shared>>, vice: Vice) {
+async fn serve_connection(
+    mut stream: TcpStream,
+    shared: Arc<Mutex<Shared>>,
+    misbehaviour: Misbehaviour,
+) {
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let mut session = ClientSession::new(1, None);
-    let (mut arrived, mut out) = (Vec::new(), Vec::new());
+    let mut arrived = Vec::new();
+    let mut out = Vec::new();
     while let Ok(1..) = stream.read_buf(&mut arrived).await {
         let mut consumed = 0;
-        let mut stays = true;
+        let mut stays_open = true;
         while let Some(request) = decoder.decode(&arrived[consumed..]).unwrap() {
             consumed += request.consumed;
             let mut encoder = Encoder::new(&mut out, Protocol::Resp2);
             match command::parse(request.args).unwrap() {
                 Command::Write(write) => {
                     let shared = &mut shared.lock().unwrap();
-                    stays &= answer_write(&write, shared, vice, &mut encoder);
+                    stays_open &= answer_write(&write, shared, misbehaviour, &mut encoder);
                 }
                 Command::Read(read) => {
                     let store = &shared.lock().unwrap().store;
@@ -82,33 +87,34 @@ async fn attend(mut stream: TcpStream, shared: Arc<Mutex<Shared>>, vice: Vice) {
                 Command::Session(command) => drop(session.answer(&command, None, &mut out)),
                 other => panic!("{other:?}"),
             }
-            if !stays {
+            if !stays_open {
                 break;
             }
         }
+
         arrived.drain(..consumed);
-        if stream.write_all(&out).await.is_err() || !stays {
+        if stream.write_all(&out).await.is_err() || !stays_open {
             return;
         }
         out.clear();
     }
 }
 
-/// False if the connection breaks instead of an answer.
+/// Applies and answers a write. Returns `false` if the connection is to close without a reply.
 fn answer_write(
     write: &Write<'_>,
     shared: &mut Shared,
-    vice: Vice,
+    misbehaviour: Misbehaviour,
     encoder: &mut Encoder<'_>,
 ) -> bool {
     shared.writes += 1;
     let operation = write.operation(Timestamp(1).into());
     let mut apply = || shared.store.apply(&operation);
-    let special = shared.writes.is_multiple_of(100);
-    match vice {
-        Vice::Moves(address) => encoder.error(&format!("MOVED 1 {address}")),
-        Vice::Forgets if special => encoder.ok(),
-        Vice::Distorts if special => {
+    let is_affected = shared.writes.is_multiple_of(100);
+    match misbehaviour {
+        Misbehaviour::Redirects(address) => encoder.error(&format!("MOVED 1 {address}")),
+        Misbehaviour::Forgets if is_affected => encoder.ok(),
+        Misbehaviour::Distorts if is_affected => {
             apply();
             let Write::Set { key, .. } = *write else {
                 panic!("{write:?}");
@@ -119,12 +125,12 @@ fn answer_write(
             shared.store.apply(&Operation { stamp, change });
             encoder.ok();
         }
-        Vice::Hangs if special => {
+        Misbehaviour::Disconnects if is_affected => {
             apply();
             return false;
         }
-        Vice::Wavers if special => encoder.error("CLUSTERDOWN no leader"),
-        Vice::Refuses if special => encoder.error("MISCONF disk full"),
+        Misbehaviour::LosesLeader if is_affected => encoder.error("CLUSTERDOWN no leader"),
+        Misbehaviour::Refuses if is_affected => encoder.error("MISCONF disk full"),
         _ => answer::write(&apply(), encoder),
     }
     true
@@ -140,22 +146,22 @@ async fn write_and_read_back(nodes: Vec<SocketAddr>) -> (Arc<Load>, Findings) {
     while let Some(ended) = writers.join_next().await {
         ended.unwrap();
     }
-    let fates = load.ledger().fates().to_vec();
-    assert_eq!(fates.len(), WRITES);
-    assert!(!fates.contains(&Fate::Open));
-    let found = read_back(last, Asking::Local, load.input(), &fates, |_| ()).await;
+
+    let outcomes = load.ledger().outcomes().to_vec();
+    assert_eq!(outcomes.len(), WRITES);
+    assert!(!outcomes.contains(&Outcome::Open));
+    let found = read_back(last, ReadMode::Local, load.input(), &outcomes, |_| ()).await;
     (load, found.unwrap())
 }
 
 #[tokio::test]
 async fn writes_to_an_honest_server_are_all_found() {
-    let (load, findings) = write_and_read_back(vec![serve(Vice::None).await]).await;
+    let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::None).await]).await;
     assert_eq!(load.ledger().acknowledged(), WRITES);
-    let found = WRITES;
     assert_eq!(
         findings,
         Findings {
-            found,
+            found: WRITES,
             ..Findings::default()
         }
     );
@@ -163,13 +169,14 @@ async fn writes_to_an_honest_server_are_all_found() {
 
 #[tokio::test]
 async fn writers_follow_moved_and_skip_nodes_that_are_down() {
+    // The listener is dropped at once, so its address refuses connections.
     let down = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
         .local_addr()
         .unwrap();
-    let leader = serve(Vice::None).await;
-    let follower = serve(Vice::Moves(leader)).await;
+    let leader = serve(Misbehaviour::None).await;
+    let follower = serve(Misbehaviour::Redirects(leader)).await;
     let (load, findings) = write_and_read_back(vec![down, follower, leader]).await;
     assert_eq!(load.ledger().acknowledged(), WRITES);
     assert_eq!(findings.found, WRITES);
@@ -177,7 +184,7 @@ async fn writers_follow_moved_and_skip_nodes_that_are_down() {
 
 #[tokio::test]
 async fn forgotten_writes_are_lost() {
-    let (load, findings) = write_and_read_back(vec![serve(Vice::Forgets).await]).await;
+    let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::Forgets).await]).await;
     assert_eq!(load.ledger().acknowledged(), WRITES);
     assert_eq!((findings.lost, findings.wrong), (WRITES / 100, 0));
     assert_eq!(findings.found, WRITES - WRITES / 100);
@@ -186,13 +193,13 @@ async fn forgotten_writes_are_lost() {
 
 #[tokio::test]
 async fn distorted_writes_are_wrong() {
-    let (_, findings) = write_and_read_back(vec![serve(Vice::Distorts).await]).await;
+    let (_, findings) = write_and_read_back(vec![serve(Misbehaviour::Distorts).await]).await;
     assert_eq!((findings.lost, findings.wrong), (0, WRITES / 100));
 }
 
 #[tokio::test]
 async fn writes_without_an_answer_are_unknown_and_not_sent_again() {
-    let (load, findings) = write_and_read_back(vec![serve(Vice::Hangs).await]).await;
+    let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::Disconnects).await]).await;
     let ledger = load.ledger();
     assert!(ledger.unknown() > 0);
     assert_eq!(ledger.acknowledged() + ledger.unknown(), WRITES);
@@ -203,10 +210,10 @@ async fn writes_without_an_answer_are_unknown_and_not_sent_again() {
 
 #[tokio::test]
 async fn writes_refused_for_now_are_sent_again_and_those_for_good_are_not() {
-    let (load, findings) = write_and_read_back(vec![serve(Vice::Wavers).await]).await;
+    let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::LosesLeader).await]).await;
     assert_eq!(load.ledger().acknowledged(), WRITES);
     assert_eq!(findings.found, WRITES);
-    let (load, findings) = write_and_read_back(vec![serve(Vice::Refuses).await]).await;
+    let (load, findings) = write_and_read_back(vec![serve(Misbehaviour::Refuses).await]).await;
     let ledger = load.ledger();
     assert_eq!(ledger.refused(), (WRITES / 100, Some("MISCONF disk full")));
     assert_eq!(findings.found, WRITES - WRITES / 100);

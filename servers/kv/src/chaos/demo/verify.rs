@@ -1,4 +1,4 @@
-//! Reads back every write from one node and compares.
+//! Reads back every write from one node, and compares it with the ledger.
 //!
 //! Keys are fetched in pipelined `MGET` batches. An acknowledged write whose key is missing is
 //! lost. A key with a value other than the one written is wrong, whatever the write's outcome. A
@@ -9,53 +9,54 @@ use core::net::SocketAddr;
 use core::ops::Range;
 
 use super::input::Input;
-use super::ledger::Fate;
+use super::ledger::Outcome;
 use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
-/// Keys in one `MGET`.
+/// The number of keys in one `MGET`.
 const BATCH_LEN: usize = 100;
 
-/// Batches in flight.
+/// The maximum number of batches in flight.
 const BATCHES_MAX: usize = 8;
 
 /// How many failures are described.
 const EXAMPLES_MAX: usize = 5;
 
-/// How a node is asked.
+/// The consistency of the reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asking {
-    /// The leader, which makes sure that it still leads before it answers.
+pub enum ReadMode {
+    /// The leader confirms its leadership before it replies.
     Linearizable,
-    /// A node that answers from what it has applied.
+    /// Any node replies from the state that it has applied.
     Local,
 }
 
-/// What a node had.
+/// The result of comparing a node's keys with the ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Acknowledged writes that were there.
+    /// Acknowledged writes that were present.
     pub found: usize,
     /// Acknowledged writes that were missing.
     pub lost: usize,
-    /// Writes in whose place there was another value.
+    /// Writes whose key had a different value, or that were present although refused.
     pub wrong: usize,
-    /// Writes whose answer was lost and that did take place.
+    /// Writes of unknown outcome that were present.
     pub unknown_found: usize,
-    /// A few of the failures, for people.
+    /// Descriptions of the first few failures.
     pub examples: Vec<String>,
 }
 
 impl Findings {
+    /// Counts one write, given the value that was written and the one that was found.
     pub(super) fn compare(
         &mut self,
-        fate: Fate,
+        outcome: Outcome,
         key: &[u8],
         expected: &[u8],
         found: Option<&[u8]>,
     ) {
-        let failure = match (fate, found) {
-            (Fate::Acknowledged, None) => {
+        let failure = match (outcome, found) {
+            (Outcome::Acknowledged, None) => {
                 self.lost += 1;
                 "is missing"
             }
@@ -63,20 +64,21 @@ impl Findings {
                 self.wrong += 1;
                 "has another value"
             }
-            (Fate::Refused, Some(_)) => {
+            (Outcome::Refused, Some(_)) => {
                 self.wrong += 1;
                 "was refused and is there"
             }
-            (Fate::Acknowledged, Some(_)) => {
+            (Outcome::Acknowledged, Some(_)) => {
                 self.found += 1;
                 return;
             }
-            (Fate::Unknown, Some(_)) => {
+            (Outcome::Unknown, Some(_)) => {
                 self.unknown_found += 1;
                 return;
             }
-            (Fate::Open, _) | (Fate::Unknown | Fate::Refused, None) => return,
+            (Outcome::Open, _) | (Outcome::Unknown | Outcome::Refused, None) => return,
         };
+
         if self.examples.len() < EXAMPLES_MAX {
             let mut example = String::new();
             // Writing into a string cannot fail.
@@ -86,44 +88,51 @@ impl Findings {
     }
 }
 
-/// Reads all writes back from the node at `address`; says after each batch how many it has compared.
+/// Reads all writes back from the node at `address`. After each batch, calls `progress` with the
+/// number of writes compared so far.
 ///
 /// # Errors
-/// The connection broke, or the node refused to answer, as one does that ceased to be the leader.
+/// The connection broke, or the node refused a read, for example because it is no longer the
+/// leader.
 pub async fn read_back(
     address: SocketAddr,
-    asking: Asking,
+    mode: ReadMode,
     input: &Input,
-    fates: &[Fate],
+    outcomes: &[Outcome],
     mut progress: impl FnMut(usize),
 ) -> Result<Findings, Lost> {
     let mut connection = Connection::open(address).await?;
-    if asking == Asking::Local {
+    if mode == ReadMode::Local {
         let is_ok = |reply: &Reply<'_>| *reply == Reply::Simple(b"OK");
         if !connection.call(&[b"READONLY"], is_ok).await? {
             return Err(Lost("READONLY was refused".into()));
         }
     }
+
     let mut findings = Findings::default();
-    let starts = || (0..fates.len()).step_by(BATCH_LEN);
-    let batch = |start: usize| start..fates.len().min(start + BATCH_LEN);
-    let mut unasked = starts();
-    for start in unasked.by_ref().take(BATCHES_MAX) {
-        ask(&mut connection, input, batch(start));
+    let starts = || (0..outcomes.len()).step_by(BATCH_LEN);
+    let batch = |start: usize| start..outcomes.len().min(start + BATCH_LEN);
+
+    // Fill the pipeline, and then queue one more batch for each reply.
+    let mut unsent = starts();
+    for start in unsent.by_ref().take(BATCHES_MAX) {
+        queue_batch(&mut connection, input, batch(start));
     }
     for start in starts() {
         connection.send().await?;
-        let answer = |reply: &Reply<'_>| compare(input, fates, batch(start), reply, &mut findings);
+        let answer =
+            |reply: &Reply<'_>| compare(input, outcomes, batch(start), reply, &mut findings);
         connection.receive(answer).await??;
         progress(batch(start).end);
-        if let Some(start) = unasked.next() {
-            ask(&mut connection, input, batch(start));
+        if let Some(start) = unsent.next() {
+            queue_batch(&mut connection, input, batch(start));
         }
     }
     Ok(findings)
 }
 
-fn ask(connection: &mut Connection, input: &Input, batch: Range<usize>) {
+/// Queues an `MGET` for the keys of the writes in `batch`.
+fn queue_batch(connection: &mut Connection, input: &Input, batch: Range<usize>) {
     let key = |number| {
         let mut key = Vec::new();
         input.key(number, &mut key);
@@ -135,9 +144,10 @@ fn ask(connection: &mut Connection, input: &Input, batch: Range<usize>) {
     connection.push(args.into_iter());
 }
 
+/// Adds the reply to one `MGET` to the findings.
 fn compare(
     input: &Input,
-    fates: &[Fate],
+    outcomes: &[Outcome],
     batch: Range<usize>,
     reply: &Reply<'_>,
     findings: &mut Findings,
@@ -147,7 +157,9 @@ fn compare(
         Reply::Error(text) => return Err(Lost(String::from_utf8_lossy(text).into_owned())),
         _ => return Err(Lost("MGET was not answered with as many values".into())),
     };
-    let (mut key, mut expected) = (Vec::new(), Vec::new());
+
+    let mut key = Vec::new();
+    let mut expected = Vec::new();
     for (number, value) in batch.zip(values) {
         let found = match value {
             Reply::Bulk(value) => Some(*value),
@@ -160,7 +172,7 @@ fn compare(
         };
         input.key(number, &mut key);
         input.value(number, &mut expected);
-        findings.compare(fates[number], &key, &expected, found);
+        findings.compare(outcomes[number], &key, &expected, found);
     }
     Ok(())
 }
@@ -172,15 +184,15 @@ mod tests {
     #[test]
     fn losses_and_changes_are_told_from_what_is_unknown() {
         let mut findings = Findings::default();
-        findings.compare(Fate::Acknowledged, b"k", b"v", Some(b"v"));
-        findings.compare(Fate::Unknown, b"k", b"v", Some(b"v"));
-        findings.compare(Fate::Unknown, b"k", b"v", None);
-        findings.compare(Fate::Refused, b"k", b"v", None);
+        findings.compare(Outcome::Acknowledged, b"k", b"v", Some(b"v"));
+        findings.compare(Outcome::Unknown, b"k", b"v", Some(b"v"));
+        findings.compare(Outcome::Unknown, b"k", b"v", None);
+        findings.compare(Outcome::Refused, b"k", b"v", None);
         assert!(findings.examples.is_empty());
-        findings.compare(Fate::Acknowledged, b"a", b"v", None);
-        findings.compare(Fate::Acknowledged, b"b", b"v", Some(b"w"));
-        findings.compare(Fate::Unknown, b"c", b"v", Some(b"w"));
-        findings.compare(Fate::Refused, b"d", b"v", Some(b"v"));
+        findings.compare(Outcome::Acknowledged, b"a", b"v", None);
+        findings.compare(Outcome::Acknowledged, b"b", b"v", Some(b"w"));
+        findings.compare(Outcome::Unknown, b"c", b"v", Some(b"w"));
+        findings.compare(Outcome::Refused, b"d", b"v", Some(b"v"));
         let examples = [
             "a is missing",
             "b has another value",

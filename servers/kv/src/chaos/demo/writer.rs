@@ -23,34 +23,36 @@ use resp::reply::Reply;
 /// How long a writer waits before it tries another node.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// How long a writer waits that is ahead of the rate.
+/// How long a writer sleeps when it is ahead of the rate limit.
 const PACE_DELAY: Duration = Duration::from_millis(2);
 
-/// What all writers share.
+/// The state that all writers share.
 #[derive(Debug)]
 pub struct Load {
     input: Input,
     ledger: Mutex<Ledger>,
     nodes: Vec<SocketAddr>,
-    /// Where in `nodes` the leader was last seen.
+    /// The index in `nodes` of the presumed leader.
     leader: AtomicUsize,
     /// No write is begun from this number on.
     end: AtomicUsize,
+    /// The maximum number of requests in flight on each connection.
     window: usize,
     /// An optional limit on writes per second.
     rate: Option<u32>,
     start: Instant,
 }
 
-/// What an answer says about a write.
+/// The meaning of a reply to a write.
 enum Answer {
     Done,
-    /// Not here, and not done: the leader is said to be there.
-    Elsewhere(Option<SocketAddr>),
-    /// Not now, and not done.
-    NotNow,
-    /// Nobody knows: the node lost the leadership before it knew.
+    /// The write had no effect, and the node redirects to the leader.
+    Moved(Option<SocketAddr>),
+    /// The write had no effect, and may be retried.
+    TryAgain,
+    /// The node lost its leadership before it learned the write's outcome.
     Uncertain,
+    /// Any other error, or an unexpected reply. The write is not retried.
     Refused(Box<[u8]>),
 }
 
@@ -67,32 +69,33 @@ impl Answer {
                 let address = words
                     .nth(1)
                     .and_then(|word| core::str::from_utf8(word).ok());
-                Self::Elsewhere(address.and_then(|address| address.parse().ok()))
+                Self::Moved(address.and_then(|address| address.parse().ok()))
             }
-            b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"BUSY" => Self::NotNow,
+            b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"BUSY" => Self::TryAgain,
             b"UNCERTAIN" => Self::Uncertain,
             _ => Self::Refused(text.into()),
         }
     }
 }
 
-/// A request on its way.
+/// A request in flight, and when it was sent.
 struct Sent {
     pending: Pending,
     at: Instant,
 }
 
-/// Why a writer left a connection that worked.
-enum Left {
+/// Why a writer left a connection that still worked.
+enum Exit {
     /// There is nothing more to write.
     Finished,
-    /// The node sent it elsewhere, or said that it cannot serve just now.
+    /// The node redirected the writer to this address, or cannot serve writes now.
     Redirected(Option<SocketAddr>),
 }
 
 impl Load {
-    /// A load on these nodes; nothing is sent before [`Load::start`]. A writer keeps at most `window`
-    /// requests in flight, and all together begin at most `rate` writes per second.
+    /// A load on these nodes. Nothing is sent before [`Load::start`]. A writer keeps at most
+    /// `window` requests in flight, and all writers together begin at most `rate` writes per
+    /// second.
     pub fn new(input: Input, nodes: Vec<SocketAddr>, window: usize, rate: Option<u32>) -> Self {
         Self {
             input,
@@ -126,32 +129,36 @@ impl Load {
         self.end.store(number, Ordering::Relaxed);
     }
 
-    /// What is being written.
+    /// The source of the keys and values.
     pub fn input(&self) -> &Input {
         &self.input
     }
 
-    /// The ledger, locked; not to be held across an await.
+    /// Locks the ledger. Do not hold the guard across an await.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        // Only a failed assertion poisons it, and then the writer's task reports that.
+        // Ignore poisoning: only a failed assertion causes it, and the writer's task reports that.
         lock(&self.ledger)
     }
 
+    /// Runs one writer: connects to the presumed leader, again and again, until the load is over.
     async fn write(self: Arc<Self>) {
+        // Writes that certainly had no effect, and must be sent again.
         let mut unsent = VecDeque::new();
         loop {
             let index = self.leader.load(Ordering::Relaxed);
             let mut sent = VecDeque::new();
-            let left = match Connection::open(self.nodes[index % self.nodes.len()]).await {
+            let exit = match Connection::open(self.nodes[index % self.nodes.len()]).await {
                 Ok(mut connection) => self.pump(&mut connection, &mut unsent, &mut sent).await,
                 Err(lost) => Err(lost),
             };
-            match left {
-                Ok(Left::Finished) => return,
-                Ok(Left::Redirected(Some(address))) if self.turn_to(address) => {}
-                Ok(Left::Redirected(_)) | Err(_) => {
-                    self.lose_track(sent);
-                    self.turn_from(index);
+
+            match exit {
+                Ok(Exit::Finished) => return,
+                // A redirect to a known node is followed without a delay.
+                Ok(Exit::Redirected(Some(address))) if self.set_leader(address) => {}
+                Ok(Exit::Redirected(_)) | Err(_) => {
+                    self.mark_unknown(sent);
+                    self.try_next_node(index);
                     sleep(RETRY_DELAY).await;
                 }
             }
@@ -161,29 +168,33 @@ impl Load {
         }
     }
 
-    /// Writes over one connection until it breaks or has to be left. What is in `sent` then had no answer.
+    /// Writes over one connection until it breaks or must be left. The requests that remain in
+    /// `sent` got no reply.
     async fn pump(
         &self,
         connection: &mut Connection,
         unsent: &mut VecDeque<Pending>,
         sent: &mut VecDeque<Sent>,
-    ) -> Result<Left, Lost> {
+    ) -> Result<Exit, Lost> {
+        // Once this is set, nothing more is sent, and the outstanding replies are drained.
         let mut redirected = None;
         loop {
-            // Half a window at a time, so that requests go out in batches under load.
+            // Refill half a window at a time, so that requests go out in batches under load.
             if redirected.is_none() && sent.len() <= self.window / 2 {
                 self.refill(connection, unsent, sent);
                 connection.send().await?;
             }
             if sent.is_empty() {
                 match redirected {
-                    Some(address) => return Ok(Left::Redirected(address)),
-                    None if self.is_over() => return Ok(Left::Finished),
-                    // Ahead of the rate.
+                    Some(address) => return Ok(Exit::Redirected(address)),
+                    None if self.is_over() => return Ok(Exit::Finished),
+                    // The rate limit allows no write yet.
                     None => sleep(PACE_DELAY).await,
                 }
                 continue;
             }
+
+            // Wait for one reply, and then handle all that have arrived under one lock.
             let mut next = Some(connection.receive(Answer::of).await?);
             let now = Instant::now();
             let mut ledger = self.ledger();
@@ -193,14 +204,15 @@ impl Load {
                 };
                 match answer {
                     Answer::Done => ledger.acknowledge(pending, at, now),
-                    Answer::Uncertain => ledger.lose_track(pending),
+                    Answer::Uncertain => ledger.mark_unknown(pending),
                     Answer::Refused(text) => ledger.refuse(pending, &text),
-                    Answer::Elsewhere(address) => {
+                    Answer::Moved(address) => {
                         unsent.push_back(pending);
                         redirected = Some(address);
                     }
-                    Answer::NotNow => {
+                    Answer::TryAgain => {
                         unsent.push_back(pending);
+                        // Keep the address from an earlier `MOVED`, if there was one.
                         redirected = redirected.or(Some(None));
                     }
                 }
@@ -216,11 +228,14 @@ impl Load {
         unsent: &mut VecDeque<Pending>,
         sent: &mut VecDeque<Sent>,
     ) {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut value = Vec::new();
         let at = Instant::now();
         let end = self.end().min(self.allowance(at));
+
         let mut ledger = self.ledger();
         while sent.len() < self.window {
+            // Retries come first, and are not subject to the rate limit or to `stop`.
             let fresh = || (ledger.len() < end).then(|| ledger.begin(at));
             let Some(pending) = unsent.pop_front().or_else(fresh) else {
                 return;
@@ -232,15 +247,15 @@ impl Load {
         }
     }
 
-    /// The connection is gone, and with it the answers to what was sent.
-    fn lose_track(&self, sent: VecDeque<Sent>) {
+    /// Records an unknown outcome for the requests that were in flight on a broken connection.
+    fn mark_unknown(&self, sent: VecDeque<Sent>) {
         let mut ledger = self.ledger();
         for Sent { pending, .. } in sent {
-            ledger.lose_track(pending);
+            ledger.mark_unknown(pending);
         }
     }
 
-    /// How many writes may have begun by now.
+    /// The number of writes that the rate limit allows up to `now`.
     pub(super) fn allowance(&self, now: Instant) -> usize {
         let Some(rate) = self.rate else {
             return usize::MAX;
@@ -254,22 +269,25 @@ impl Load {
         self.end.load(Ordering::Relaxed)
     }
 
+    /// Whether no further write may begin.
     pub(super) fn is_over(&self) -> bool {
         self.ledger().len() >= self.end()
     }
 
-    /// Takes note that the leader is at `address`; false if that is none of the nodes.
-    fn turn_to(&self, address: SocketAddr) -> bool {
+    /// Records that the leader is at `address`. Returns `false` if no node has that address.
+    fn set_leader(&self, address: SocketAddr) -> bool {
         let index = self.nodes.iter().position(|node| *node == address);
         index
             .inspect(|index| self.leader.store(*index, Ordering::Relaxed))
             .is_some()
     }
 
-    /// Takes note that the leader is not at this index, unless another writer has found it meanwhile.
-    fn turn_from(&self, index: usize) {
+    /// Moves on from the node at `index` to the next, unless another writer has already changed the
+    /// presumed leader.
+    fn try_next_node(&self, index: usize) {
         let next = (index + 1) % self.nodes.len();
-        let (set, fetch) = (Ordering::Relaxed, Ordering::Relaxed);
-        let _ = self.leader.compare_exchange(index, next, set, fetch);
+        let _ = self
+            .leader
+            .compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 }

@@ -1,4 +1,4 @@
-//! The invariants of a cluster at rest, checked against what every node reports.
+//! The invariants of a cluster whose faults have ended, checked against the reports of all nodes.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -17,28 +17,30 @@ use crate::io::client::Connection;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What one node reports.
+/// The state that one node reports.
 #[derive(Clone, Debug)]
 struct Node {
     address: SocketAddr,
     status: Status,
-    /// The slots in which its map has keys.
+    /// The slots in which the node has keys.
     filled: SlotSet,
-    /// Where it redirects a read of each sample key.
+    /// For each sample key, where the node redirects a read, or `None` if it serves the read.
     redirects: Vec<Option<SocketAddr>>,
 }
 
-/// Waits until all moves have ended, each slot has one owner, no other shard holds its keys, all
-/// nodes agree on that, and every node leads a reader of the `keys` to their owner.
+/// Waits until all moves have ended, each slot has one owner, all nodes agree on the owners, and
+/// every node serves each of `keys` or redirects to a node that does. Then checks that no node
+/// holds keys of another shard's slots.
 ///
 /// # Errors
-/// The invariant that is violated.
+/// An invariant is violated, or a node cannot be queried. The message says which.
 pub async fn audit(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<()> {
     let start = Instant::now();
     loop {
         let nodes = observe(addresses, keys).await;
         let checked = nodes.and_then(|nodes| check_converged(&nodes).map(|()| nodes));
         match checked {
+            // Convergence takes time, but stray keys in a converged cluster are a failure at once.
             Ok(nodes) => return check_keys(&nodes),
             Err(error) if start.elapsed() > TIMEOUT => return Err(error),
             Err(_) => sleep(POLL_INTERVAL).await,
@@ -46,11 +48,13 @@ pub async fn audit(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<
     }
 }
 
+/// Queries every node once.
 async fn observe(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<Vec<Node>> {
     let mut nodes = Vec::new();
     for &address in addresses {
         let connection = &mut Connection::open(address).await?;
-        // First, because a leader that has answered a read is up to date.
+
+        // Read the keys before the status, because a leader that has answered a read is up to date.
         let mut redirects = Vec::new();
         for key in keys {
             let reply = call(connection, &["EXISTS", key]).await?;
@@ -60,10 +64,14 @@ async fn observe(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<Ve
                 _ => bail!("{address} answers {reply} for {key}"),
             });
         }
+
+        // The sizes can be compared with the owned slots only if those did not change meanwhile.
         let status: Status = call(connection, &["SHARD", "STATUS"]).await?.parse()?;
         let sizes = call(connection, &["SHARD", "SIZES"]).await?;
         let after: Status = call(connection, &["SHARD", "STATUS"]).await?.parse()?;
         ensure!(status.slots == after.slots, "slots still move at {address}");
+
+        // The reply has three numbers for each slot with keys. The first is the slot.
         let filled = sizes
             .lines()
             .step_by(3)
@@ -81,6 +89,7 @@ async fn observe(addresses: &[SocketAddr], keys: &[String]) -> anyhow::Result<Ve
     Ok(nodes)
 }
 
+/// Checks the invariants that hold only once moves have ended and their results have spread.
 fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
     for Node {
         address, status, ..
@@ -92,10 +101,14 @@ fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
             status.activity()
         );
     }
+
+    // Each slot has exactly one owner.
     let leaders = nodes.iter().filter(|node| node.status.leads);
     check_partition(&Vec::from_iter(
         leaders.map(|node| node.status.slots.clone()),
     ))?;
+
+    // Every node knows the slots of every shard as that shard's own nodes report them.
     for (node, other) in nodes
         .iter()
         .flat_map(|node| nodes.iter().map(move |other| (node, other)))
@@ -104,12 +117,16 @@ fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
             .status
             .identity
             .and_then(|(_, number)| node.status.shards.get(&number));
-        let (here, there, slots) = (node.address, other.address, &other.status.slots);
+        let here = node.address;
+        let there = other.address;
+        let slots = &other.status.slots;
         ensure!(
             hint.is_some_and(|hint| hint.slots == *slots),
             "views disagree: {there} has {slots}, but {here} believes {hint:?}"
         );
     }
+
+    // One redirect is enough to reach a node that serves the key.
     for node in nodes {
         for (key, next) in node.redirects.iter().enumerate() {
             let serves =
@@ -124,6 +141,7 @@ fn check_converged(nodes: &[Node]) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Checks that no node holds keys of slots that its shard does not own.
 fn check_keys(nodes: &[Node]) -> anyhow::Result<()> {
     for Node {
         address,
@@ -168,10 +186,10 @@ fn each_planted_violation_is_named() {
         )
     };
     assert_eq!(check(|_| ()), "Ok(())");
-    assert!(check(|it| *it = node(1, "0-10", None)).contains("slot 10 has 2 owners"));
-    assert!(check(|it| *it = node(1, "0-8", None)).contains("slot 9 has 0 owners"));
-    assert!(check(|it| *it = node(1, "0-9", Some(2))).contains("does not serve"));
-    assert!(check(|it| it.status.arriving = 1).contains("does not end"));
-    assert!(check(|it| drop(it.status.shards.remove(&2))).contains("views disagree"));
-    assert!(check(|it| it.filled = "10".parse().unwrap()).contains("does not own: 10"));
+    assert!(check(|first| *first = node(1, "0-10", None)).contains("slot 10 has 2 owners"));
+    assert!(check(|first| *first = node(1, "0-8", None)).contains("slot 9 has 0 owners"));
+    assert!(check(|first| *first = node(1, "0-9", Some(2))).contains("does not serve"));
+    assert!(check(|first| first.status.arriving = 1).contains("does not end"));
+    assert!(check(|first| drop(first.status.shards.remove(&2))).contains("views disagree"));
+    assert!(check(|first| first.filled = "10".parse().unwrap()).contains("does not own: 10"));
 }

@@ -16,29 +16,30 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
-use super::collections::look;
-use super::history::{Done, Errand, Histories};
-use super::model::{Request, Together};
-use super::requests::Wish;
+use super::collections::read_command;
+use super::history::{Histories, Operation, Record};
+use super::model::{Request, Transaction};
+use super::requests::Command;
 use super::shards::TAGS;
-use super::verdict::{Judgement, judge};
+use super::verdict::{Verdict, check_history};
 use crate::base::lock;
 use crate::chaos::demo::group::NODES;
 use crate::io::client::{Connection, Lost};
 
-/// After so long without an answer a client asks another node; nobody knows then what became of its request.
+/// After this long without a reply, a request's outcome is unknown, and the client tries another
+/// node.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1200);
-/// Between two tries.
+/// The delay before a client tries the next node.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The longest pause between two requests, in milliseconds.
-const REST_MILLIS: u64 = 4;
+const PAUSE_MILLIS_MAX: u64 = 4;
 
 /// The statistics of a run so far.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     /// Requests and transactions that were answered.
     pub answered: usize,
-    /// Those whose outcome is unknown.
+    /// Requests and transactions whose outcome is unknown.
     pub unknown: usize,
     /// Objects whose history is linearizable.
     pub explained: usize,
@@ -47,18 +48,20 @@ pub struct Tally {
     /// The longest time in which no client got a reply.
     pub longest_pause: Duration,
     /// A counterexample to linearizability, if one was found.
-    pub contradiction: Option<String>,
+    pub violation: Option<String>,
     last_answer: Option<Instant>,
 }
 
-/// What all clients share.
+/// The state that all clients share.
 #[derive(Debug)]
 pub struct Clients {
     nodes: Vec<SocketAddr>,
-    /// Where in `nodes` the leader for each hash tag was last seen. Without shards, only the first.
+    /// For each hash tag, the index in `nodes` of the presumed leader. Without shards, only the
+    /// first element is used.
     leaders: [AtomicUsize; TAGS],
     start: Instant,
-    reads_old: bool,
+    /// Whether some reads go to followers, to show that the checker notices stale replies.
+    stale_reads: bool,
     histories: Mutex<Histories>,
     tally: Mutex<Tally>,
     /// Allows one check for each core, so that checks do not starve the nodes.
@@ -66,31 +69,32 @@ pub struct Clients {
     cores: usize,
 }
 
-/// What became of an errand.
+/// The outcome of an operation, as far as its client knows.
 enum Outcome {
-    /// It took place, and these are the answers.
-    Done(Vec<String>),
-    /// It did not, because somebody touched a key that was watched.
-    Touched,
-    /// It did not; the leader is said to be there.
-    Elsewhere(Option<SocketAddr>),
-    /// Nobody knows.
+    /// It took effect, with these replies.
+    Executed(Vec<String>),
+    /// It had no effect, because a watched key had changed.
+    Aborted,
+    /// It had no effect, because the node refused it. A redirect gives the leader's address.
+    Refused(Option<SocketAddr>),
+    /// It may or may not have taken effect.
     Unknown,
 }
 
 impl Clients {
-    /// Clients of these nodes. With `reads_old`, some reads are served locally by any node, but are
-    /// checked as linearizable ones.
-    pub fn new(nodes: Vec<SocketAddr>, reads_old: bool) -> Self {
+    /// Clients of these nodes. With `stale_reads`, some reads are served locally by a follower, but
+    /// are checked as linearizable ones.
+    pub fn new(nodes: Vec<SocketAddr>, stale_reads: bool) -> Self {
         let cores = available_parallelism().map_or(1, usize::from);
         Self {
             nodes,
             leaders: Default::default(),
             start: Instant::now(),
-            reads_old,
-            histories: Mutex::new(match reads_old {
-                true => Histories::restless(),
-                false => Histories::default(),
+            stale_reads,
+            histories: Mutex::new(if stale_reads {
+                Histories::checking_early()
+            } else {
+                Histories::default()
             }),
             tally: Mutex::default(),
             checks: Semaphore::new(cores),
@@ -103,20 +107,20 @@ impl Clients {
     pub fn start(self: &Arc<Self>, count: usize, seed: u64) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for client in 0..count {
-            // Two seeds in a row share no clients.
+            // Spread the seeds, so that runs with consecutive seeds share no client seed.
             let seed = seed.wrapping_mul(1_000_003).wrapping_add(client as u64);
-            let chance = Random::new(seed, Stream::Workload);
-            tasks.spawn(Arc::clone(self).run(chance));
+            let rng = Random::new(seed, Stream::Workload);
+            tasks.spawn(Arc::clone(self).run(rng));
         }
         tasks
     }
 
-    /// The histories, locked; not to be held across an await.
+    /// Locks the histories. Do not hold the guard across an await.
     pub fn histories(&self) -> MutexGuard<'_, Histories> {
         lock(&self.histories)
     }
 
-    /// What happened so far.
+    /// Locks the statistics.
     pub fn tally(&self) -> MutexGuard<'_, Tally> {
         lock(&self.tally)
     }
@@ -126,26 +130,29 @@ impl Clients {
         u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    async fn run(self: Arc<Self>, mut chance: Random) {
+    /// Runs one client.
+    async fn run(self: Arc<Self>, mut rng: Random) {
+        // Each hash tag may have a different leader, so each has its own connection.
         let mut connections = [const { None }; TAGS];
-        while self.tally().contradiction.is_none() {
-            let errand = self.histories().begin(self.now(), &mut chance);
-            let Some(errand) = errand else { return };
-            let tag = self.histories().tag(errand.object).unwrap_or(0);
-            let done = self
-                .carry_out(
-                    &errand,
+        while self.tally().violation.is_none() {
+            let operation = self.histories().begin(self.now(), &mut rng);
+            let Some(operation) = operation else { return };
+            let tag = self.histories().tag(operation.object).unwrap_or(0);
+            let record = self
+                .execute(
+                    &operation,
                     &self.leaders[tag],
                     &mut connections[tag],
-                    &mut chance,
+                    &mut rng,
                 )
                 .await;
-            let history = self.histories().end(&errand, done);
+
+            let history = self.histories().end(&operation, record);
             if let Some(history) = history {
                 self.check(history).await;
             }
             if !self.histories().is_over() {
-                sleep(Duration::from_millis(chance.below(REST_MILLIS))).await;
+                sleep(Duration::from_millis(rng.below(PAUSE_MILLIS_MAX))).await;
             }
         }
     }
@@ -157,24 +164,26 @@ impl Clients {
     ///
     /// # Panics
     /// The checker has panicked.
-    pub async fn check(&self, history: Vec<Done>) {
+    pub async fn check(&self, history: Vec<Record>) {
         let _permit = self.checks.acquire().await;
-        if self.tally().contradiction.is_some() {
+        if self.tally().violation.is_some() {
             return;
         }
-        let judgement = spawn_blocking(move || judge(&history)).await;
-        let judgement = match judgement.map_err(JoinError::try_into_panic) {
-            Ok(judgement) => judgement,
+
+        let verdict = spawn_blocking(move || check_history(&history)).await;
+        let verdict = match verdict.map_err(JoinError::try_into_panic) {
+            Ok(verdict) => verdict,
             Err(Ok(panic)) => resume_unwind(panic),
             // The runtime is shutting down.
             Err(Err(_)) => return,
         };
+
         let mut tally = self.tally();
-        match judgement {
-            Judgement::Explained => tally.explained += 1,
-            Judgement::Undecided => tally.undecided += 1,
-            Judgement::Contradiction(deeds) => {
-                tally.contradiction.get_or_insert(deeds);
+        match verdict {
+            Verdict::Linearizable => tally.explained += 1,
+            Verdict::Undecided => tally.undecided += 1,
+            Verdict::Violation(counterexample) => {
+                tally.violation.get_or_insert(counterexample);
             }
         }
     }
@@ -184,58 +193,66 @@ impl Clients {
         self.checks.available_permits() < self.cores
     }
 
-    /// Returns what took place, or may have.
-    async fn carry_out(
+    /// Sends an operation to the presumed leader, and returns its record for the history. Returns
+    /// `None` if it certainly had no effect.
+    async fn execute(
         &self,
-        errand: &Errand,
+        operation: &Operation,
         leader: &AtomicUsize,
         connection: &mut Option<Connection>,
-        chance: &mut Random,
-    ) -> Option<Done> {
-        if self.reads_old && errand.is_read() && chance.chance(700) {
-            return self.read_old(errand, leader, chance).await;
+        rng: &mut Random,
+    ) -> Option<Record> {
+        if self.stale_reads && operation.is_read() && rng.chance(700) {
+            return self.read_stale(operation, leader, rng).await;
         }
-        let place = leader.load(Ordering::Relaxed) % self.nodes.len();
+
+        // The connection is put back only after a success or an abort. After a timeout, a late
+        // reply would be mistaken for that of the next request.
+        let index = leader.load(Ordering::Relaxed) % self.nodes.len();
         let mut open = match connection.take() {
             Some(open) => open,
-            None => match Connection::open(self.nodes[place]).await {
+            None => match Connection::open(self.nodes[index]).await {
                 Ok(open) => open,
                 Err(_) => {
-                    self.turn_from(leader, place, None).await;
+                    self.change_leader(leader, index, None).await;
                     return None;
                 }
             },
         };
-        let premise = match &errand.watched {
-            Some(key) => match self.watch(errand.object, key, &mut open).await {
-                Some(premise) => Some(premise),
+
+        // A transaction commits only if its watched key is unchanged. So the read of that key must
+        // still hold at the commit, and is recorded as the transaction's first request.
+        let watched_read = match &operation.watched {
+            Some(key) => match self.watch(operation.object, key, &mut open).await {
+                Some(watched_read) => Some(watched_read),
                 None => {
-                    self.turn_from(leader, place, None).await;
+                    self.change_leader(leader, index, None).await;
                     return None;
                 }
             },
             None => None,
         };
+
         let call = self.now();
-        let outcome = ask(&mut open, errand).await;
+        let outcome = ask(&mut open, operation).await;
         let end = self.now();
         let answers = match outcome {
-            Outcome::Done(answers) => answers.into_iter().map(Some).collect(),
-            Outcome::Touched => {
+            Outcome::Executed(answers) => answers.into_iter().map(Some).collect(),
+            Outcome::Aborted => {
                 *connection = Some(open);
                 return None;
             }
-            Outcome::Elsewhere(address) => {
-                self.turn_from(leader, place, address).await;
+            Outcome::Refused(address) => {
+                self.change_leader(leader, index, address).await;
                 return None;
             }
             Outcome::Unknown => {
                 self.tally().unknown += 1;
-                let requests = premise
+                let requests = watched_read
                     .into_iter()
-                    .chain(requests(errand, vec![None; errand.wishes.len()]));
-                let deed = Together(requests.collect());
-                self.turn_from(leader, place, None).await;
+                    .chain(requests(operation, vec![None; operation.commands.len()]));
+                let deed = Transaction(requests.collect());
+                self.change_leader(leader, index, None).await;
                 return Some(Timed {
                     deed,
                     call,
@@ -243,70 +260,75 @@ impl Clients {
                 });
             }
         };
+
         *connection = Some(open);
         self.note_answer();
-        let deed = Together(
-            premise
+        let deed = Transaction(
+            watched_read
                 .into_iter()
-                .chain(requests(errand, answers))
+                .chain(requests(operation, answers))
                 .collect(),
         );
         let end = Some(end);
         Some(Timed { deed, call, end })
     }
 
-    /// Watches a key and reads it. The transaction takes place only if it still holds the same then.
+    /// Watches a key and reads it. The read is recorded as an operation of its own, and returned.
     async fn watch(&self, object: u64, key: &str, connection: &mut Connection) -> Option<Request> {
         let call = self.now();
         connection.push([b"WATCH", key.as_bytes()].into_iter());
-        connection.push(look(key).into_iter().map(str::as_bytes));
+        connection.push(read_command(key).into_iter().map(str::as_bytes));
         let answers = async {
             connection.send().await?;
-            let watched = connection.receive(Outcome::of_one).await?;
-            Ok::<_, Lost>((watched, connection.receive(Outcome::of_one).await?))
+            let watched = connection.receive(Outcome::of_command).await?;
+            Ok::<_, Lost>((watched, connection.receive(Outcome::of_command).await?))
         };
         let answers = timeout(REQUEST_TIMEOUT, answers).await.ok()?.ok()?;
-        let (Outcome::Done(_), Outcome::Done(mut seen)) = answers else {
+        let (Outcome::Executed(_), Outcome::Executed(mut seen)) = answers else {
             return None;
         };
+
         let request = Request {
-            words: look(key).into_iter().map(str::to_owned).collect(),
+            words: read_command(key).into_iter().map(str::to_owned).collect(),
             answer: seen.pop(),
         };
-        let deed = Together(vec![request.clone()]);
+        let deed = Transaction(vec![request.clone()]);
         let end = Some(self.now());
         self.histories().note(object, Timed { deed, call, end });
         Some(request)
     }
 
-    /// Lets a follower answer alone, as if it knew everything.
-    async fn read_old(
+    /// Sends a read to a follower, which replies from its local state and so may be stale.
+    async fn read_stale(
         &self,
-        errand: &Errand,
+        operation: &Operation,
         leader: &AtomicUsize,
-        chance: &mut Random,
-    ) -> Option<Done> {
+        rng: &mut Random,
+    ) -> Option<Record> {
         let call = self.now();
         let leader = leader.load(Ordering::Relaxed);
-        let follower = leader / NODES * NODES + (leader + 1 + chance.index(NODES - 1)) % NODES;
+        // Choose one of the other nodes of the leader's group.
+        let follower = leader / NODES * NODES + (leader + 1 + rng.index(NODES - 1)) % NODES;
         let mut connection = Connection::open(self.nodes[follower]).await.ok()?;
+
         connection.push([&b"READONLY"[..]].into_iter());
         let answers = async {
             connection.send().await?;
             connection.receive(|_| ()).await?;
-            Ok::<_, Lost>(ask(&mut connection, errand).await)
+            Ok::<_, Lost>(ask(&mut connection, operation).await)
         };
         match timeout(REQUEST_TIMEOUT, answers).await.ok()?.ok()? {
-            Outcome::Done(answers) => {
+            Outcome::Executed(answers) => {
                 let answers = answers.into_iter().map(Some).collect();
-                let deed = Together(requests(errand, answers).collect());
+                let deed = Transaction(requests(operation, answers).collect());
                 let end = Some(self.now());
                 Some(Timed { deed, call, end })
             }
-            Outcome::Touched | Outcome::Elsewhere(_) | Outcome::Unknown => None,
+            Outcome::Aborted | Outcome::Refused(_) | Outcome::Unknown => None,
         }
     }
 
+    /// Counts a reply, and the pause since the previous reply to any client.
     fn note_answer(&self) {
         let now = Instant::now();
         let mut tally = self.tally();
@@ -318,59 +340,67 @@ impl Clients {
         tally.answered += 1;
     }
 
-    /// The leader is somewhere else, if nobody has found it meanwhile.
-    async fn turn_from(&self, leader: &AtomicUsize, place: usize, to: Option<SocketAddr>) {
-        let told = self.nodes.iter().position(|node| Some(*node) == to);
-        let next = told.unwrap_or((place + 1) % self.nodes.len());
-        let (relaxed, found) = (Ordering::Relaxed, told.is_some());
-        let _ = leader.compare_exchange(place, next, relaxed, relaxed);
-        if !found {
+    /// Changes the presumed leader from the node at `index` to the node at `to`, or else to the
+    /// next one, unless another client has already changed it. Without a known address, also waits.
+    async fn change_leader(&self, leader: &AtomicUsize, index: usize, to: Option<SocketAddr>) {
+        let redirect_index = self.nodes.iter().position(|node| Some(*node) == to);
+        let next = redirect_index.unwrap_or((index + 1) % self.nodes.len());
+        let _ = leader.compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed);
+        if redirect_index.is_none() {
             sleep(RETRY_DELAY).await;
         }
     }
 }
 
-/// What was asked for, with what is known of the answers.
-fn requests(errand: &Errand, answers: Vec<Option<String>>) -> impl Iterator<Item = Request> {
-    let words = errand.wishes.iter().map(|wish| wish.words.clone());
+/// Pairs the commands of an operation with their replies, where those are known.
+fn requests(operation: &Operation, answers: Vec<Option<String>>) -> impl Iterator<Item = Request> {
+    let words = operation
+        .commands
+        .iter()
+        .map(|command| command.words.clone());
     let words: Vec<_> = words.collect();
     let pairs = words.into_iter().zip(answers);
     pairs.map(|(words, answer)| Request { words, answer })
 }
 
-/// Sends an errand, as a transaction if it is one.
-async fn ask(connection: &mut Connection, errand: &Errand) -> Outcome {
-    let is_whole = errand.is_transaction();
+/// Sends an operation, inside `MULTI` and `EXEC` if it is a transaction, and waits for its outcome.
+async fn ask(connection: &mut Connection, operation: &Operation) -> Outcome {
+    let is_transaction = operation.is_transaction();
     let mut push = |words: &[&str]| connection.push(words.iter().map(|word| word.as_bytes()));
-    if is_whole {
+    if is_transaction {
         push(&["MULTI"]);
     }
-    for Wish { words, .. } in &errand.wishes {
+    for Command { words, .. } in &operation.commands {
         push(&words.iter().map(String::as_str).collect::<Vec<_>>());
     }
-    if is_whole {
+    if is_transaction {
         push(&["EXEC"]);
     }
+
     let answering = async {
         connection.send().await?;
-        let mut elsewhere = None;
-        if is_whole {
-            for _ in 0..=errand.wishes.len() {
-                let queued = connection.receive(Outcome::of_one).await?;
-                if let Outcome::Elsewhere(Some(address)) = queued {
-                    elsewhere = Some(address);
+        let mut redirect = None;
+        if is_transaction {
+            // `MULTI` and each queued command have a reply. A redirect among them aborts the
+            // transaction, and the reply to `EXEC` then lacks the address.
+            for _ in 0..=operation.commands.len() {
+                let queued = connection.receive(Outcome::of_command).await?;
+                if let Outcome::Refused(Some(address)) = queued {
+                    redirect = Some(address);
                 }
             }
         }
-        let outcome = match is_whole {
-            true => connection.receive(Outcome::of_all).await?,
-            false => connection.receive(Outcome::of_one).await?,
+        let outcome = if is_transaction {
+            connection.receive(Outcome::of_exec).await?
+        } else {
+            connection.receive(Outcome::of_command).await?
         };
         Ok::<_, Lost>(match outcome {
-            Outcome::Elsewhere(None) => Outcome::Elsewhere(elsewhere),
+            Outcome::Refused(None) => Outcome::Refused(redirect),
             outcome => outcome,
         })
     };
+
     let answered = timeout(REQUEST_TIMEOUT, answering).await;
     answered
         .ok()
@@ -379,30 +409,30 @@ async fn ask(connection: &mut Connection, errand: &Errand) -> Outcome {
 }
 
 impl Outcome {
-    /// Of a request alone.
-    fn of_one(reply: &Reply<'_>) -> Self {
+    /// Interprets the reply to a single command.
+    fn of_command(reply: &Reply<'_>) -> Self {
         let Reply::Error(error) = reply else {
-            return Self::Done(vec![reply.to_string()]);
+            return Self::Executed(vec![reply.to_string()]);
         };
         let error = String::from_utf8_lossy(error);
         let words: Vec<&str> = error.split(' ').collect();
         match words[..] {
-            ["MOVED", _, address] => Self::Elsewhere(address.parse().ok()),
+            ["MOVED", _, address] => Self::Refused(address.parse().ok()),
             ["UNCERTAIN", ..] => Self::Unknown,
-            // What a request is told that does not fit what the key holds.
+            // These errors are results of the command itself, and the model must predict them.
             ["ERR" | "NOGROUP" | "BUSYGROUP" | "CROSSSLOT", ..] => {
-                Self::Done(vec![reply.to_string()])
+                Self::Executed(vec![reply.to_string()])
             }
-            _ => Self::Elsewhere(None),
+            _ => Self::Refused(None),
         }
     }
 
-    /// Of a transaction.
-    fn of_all(reply: &Reply<'_>) -> Self {
+    /// Interprets the reply to `EXEC`.
+    fn of_exec(reply: &Reply<'_>) -> Self {
         match reply {
-            Reply::Array(answers) => Self::Done(answers.iter().map(Reply::to_string).collect()),
-            Reply::Null => Self::Touched,
-            other => Self::of_one(other),
+            Reply::Array(answers) => Self::Executed(answers.iter().map(Reply::to_string).collect()),
+            Reply::Null => Self::Aborted,
+            other => Self::of_command(other),
         }
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::model::{count, flag};
 
-/// `H` is a hash, `Q` a stream, `F` one of two fields and `U` one of two consumers. The other
+/// Templates of requests on a hash and a stream.
+///
+/// `H` is the hash, `Q` the stream, `F` one of two fields and `U` one of two consumers. The other
 /// placeholders are those of [`REQUESTS`](super::requests::REQUESTS).
 pub const COLLECTION_REQUESTS: [&str; 32] = [
     "HGETALL H",
@@ -41,30 +43,35 @@ pub const COLLECTION_REQUESTS: [&str; 32] = [
     "XSETID Q V",
 ];
 
-/// A script that gives a field a value and returns the one before.
+/// A script that sets a field and returns its previous value.
 pub const SWAP_FIELD: &str = "local old = redis.call('hget', KEYS[1], ARGV[1]) redis.call('hset', KEYS[1], ARGV[1], ARGV[2]) return old";
 
 /// The hash and the stream of one object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Collections {
+    /// The hash's fields and values, in insertion order.
     fields: Vec<(String, String)>,
     stream: Option<Stream>,
 }
 
-/// An id is its first number; the second is always 0.
+/// A stream with at most one consumer group. An id is stored as its first number, because the
+/// second is always 0. All entries have the same contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Stream {
     ids: Vec<u64>,
+    /// The last id that was added or set. A new entry must have a higher one.
     last: u64,
+    /// The highest id that `XDEL` has removed.
     deleted: u64,
-    /// How far its group has read, once there is one.
+    /// The last id delivered to the consumer group, or `None` if there is no group.
     read: Option<u64>,
     /// The consumer of each pending entry.
     pending: BTreeMap<u64, String>,
 }
 
 impl Collections {
-    /// Carries out a request and returns the answer in words, if the request is about a hash or a stream.
+    /// Executes a request and returns the reply as text, or `None` if the request is not on a hash
+    /// or a stream.
     pub(super) fn answer(&mut self, words: &[&str]) -> Option<String> {
         Some(match *words {
             ["HGETALL", _] => lines(
@@ -91,6 +98,7 @@ impl Collections {
                 self.set(field, value).unwrap_or_else(|| "null".into())
             }
             ["XSETID", ..] if self.stream.is_none() => "-ERR no such key".into(),
+            // Only these two create the stream. The others treat a missing stream as an empty one.
             ["XADD" | "XGROUP", ..] => self.stream.get_or_insert_default().answer(words),
             [name, ..] if name.starts_with('X') => self
                 .stream
@@ -101,9 +109,9 @@ impl Collections {
         })
     }
 
-    /// Removes what a key holds, and says whether that was a hash or a stream.
+    /// Deletes a key. Returns whether it held a hash or a stream.
     pub(super) fn remove(&mut self, key: &str) -> bool {
-        match look(key)[0] {
+        match read_command(key)[0] {
             "HGETALL" => !core::mem::take(&mut self.fields).is_empty(),
             "XRANGE" => self.stream.take().is_some(),
             _ => false,
@@ -115,15 +123,16 @@ impl Collections {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// Returns the value before.
+    /// Sets a field, and returns its previous value.
     fn set(&mut self, field: &str, value: &str) -> Option<String> {
-        if let Some((_, held)) = self.fields.iter_mut().find(|(name, _)| name == field) {
-            return Some(core::mem::replace(held, value.into()));
+        if let Some((_, current)) = self.fields.iter_mut().find(|(name, _)| name == field) {
+            return Some(core::mem::replace(current, value.into()));
         }
         self.fields.push((field.into(), value.into()));
         None
     }
 
+    /// Increments a field, and returns its new value.
     fn add(&mut self, field: &str, by: &str) -> String {
         let sum = (self.get(field).map_or(0, number) + number(by)).to_string();
         self.set(field, &sum);
@@ -146,7 +155,10 @@ impl Stream {
                 format!("{id}-0")
             }
             (["XDEL", _, id], _) => {
-                let was_there = self.ids.extract_if(.., |own| *own == number(id)).count();
+                let was_there = self
+                    .ids
+                    .extract_if(.., |entry_id| *entry_id == number(id))
+                    .count();
                 self.deleted = self.deleted.max(number(id) * was_there as u64);
                 count(was_there)
             }
@@ -172,10 +184,11 @@ impl Stream {
                 self.pending.insert(*id, (*consumer).into());
                 format!("{key}\n{id}-0\nf\nv")
             }
+            // All remaining commands need the consumer group.
             ([_, key, ..], None) => missing(key),
             (["XPENDING", ..], _) => self.summary(),
             (["XCLAIM", _, _, consumer, _, id, _], _) => {
-                self.claim(consumer, |own| own == number(id)).0
+                self.claim(consumer, |entry_id| entry_id == number(id)).0
             }
             (["XAUTOCLAIM", _, _, consumer, ..], _) => {
                 let (taken, gone) = self.claim(consumer, |_| true);
@@ -185,6 +198,7 @@ impl Stream {
         }
     }
 
+    /// Executes `XSETID`.
     fn set_last(&mut self, last: u64) -> &'static str {
         if last < self.deleted {
             return "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id";
@@ -196,12 +210,14 @@ impl Stream {
         "+OK"
     }
 
-    /// Returns the ids that were taken over, and those that are not in the stream any more.
+    /// Gives the wanted pending entries to `consumer`. Returns the ids that were claimed, and the
+    /// ids that were dropped because they are no longer in the stream.
     fn claim(&mut self, consumer: &str, is_wanted: impl Fn(u64) -> bool) -> (String, String) {
         let gone = self
             .pending
             .extract_if(.., |id, _| is_wanted(*id) && !self.ids.contains(id));
         let gone = lines(gone.map(|(id, _)| format!("{id}-0")));
+
         let wanted = self.pending.iter_mut().filter(|(id, _)| is_wanted(**id));
         let taken = wanted.map(|(id, owner)| {
             *owner = consumer.into();
@@ -210,26 +226,29 @@ impl Stream {
         (lines(taken), gone)
     }
 
+    /// The reply to `XPENDING`: the count, the lowest and highest id, and the count for each
+    /// consumer.
     fn summary(&self) -> String {
         let (Some(first), Some(last)) = (self.pending.keys().next(), self.pending.keys().last())
         else {
             return ":0\nnull\nnull\nnull".into();
         };
-        let mut shares = BTreeMap::<&str, usize>::new();
+
+        let mut counts = BTreeMap::<&str, usize>::new();
         self.pending
             .values()
-            .for_each(|owner| *shares.entry(owner).or_default() += 1);
-        let shares = lines(
-            shares
+            .for_each(|owner| *counts.entry(owner).or_default() += 1);
+        let counts = lines(
+            counts
                 .iter()
-                .map(|(owner, share)| format!("{owner}\n{share}")),
+                .map(|(owner, entries)| format!("{owner}\n{entries}")),
         );
-        format!(":{}\n{first}-0\n{last}-0\n{shares}", self.pending.len())
+        format!(":{}\n{first}-0\n{last}-0\n{counts}", self.pending.len())
     }
 }
 
-/// The request that shows what a key holds. The name of a key says its type.
-pub fn look(key: &str) -> Vec<&str> {
+/// The command that reads the full contents of a key. The key's name ends in its type.
+pub fn read_command(key: &str) -> Vec<&str> {
     match key.rsplit(':').next() {
         Some("hash") => vec!["HGETALL", key],
         Some("stream") => vec!["XRANGE", key, "-", "+"],
@@ -244,6 +263,7 @@ fn number(word: &str) -> u64 {
     word.parse().unwrap_or(0)
 }
 
+/// The text of an array reply: one element on each line.
 fn lines(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join("\n")
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::model::{count, flag};
 
-/// Requests about three lists.
+/// Templates of requests on three lists.
 pub const LIST_REQUESTS: &[&str] = &[
     "LRANGE A 0 -1",
     "LRANGE A 0 -1",
@@ -38,7 +38,7 @@ pub const LIST_REQUESTS: &[&str] = &[
     "SORT A STORE B",
 ];
 
-/// Requests about three sets.
+/// Templates of requests on three sets.
 pub const SET_REQUESTS: &[&str] = &[
     "SMEMBERS A",
     "SMEMBERS A",
@@ -56,7 +56,7 @@ pub const SET_REQUESTS: &[&str] = &[
     "SDIFFSTORE A B C",
 ];
 
-/// Requests about three sorted sets.
+/// Templates of requests on three sorted sets.
 pub const SORTED_SET_REQUESTS: &[&str] = &[
     "ZRANGE A 0 -1 WITHSCORES",
     "ZRANGE A 0 -1 WITHSCORES",
@@ -85,13 +85,14 @@ pub const SORTED_SET_REQUESTS: &[&str] = &[
     "ZDIFFSTORE A 2 B C",
 ];
 
-/// A script that pops a random member and adds it again. A replica that pops another one loses that.
+/// A script that pops a random member and adds it again. A replica that popped a different member
+/// than the script saw would lose that member.
 pub const PUT_BACK: &str = "local member = redis.call('spop', KEYS[1]) return member and redis.call('sadd', KEYS[1], member) or 0";
 
 /// A score and a member. In lists and sets the score is 0.
 type Item = (u64, String);
 
-/// The items of each key in order. Between requests none is empty.
+/// The items of each key, in order. Between requests, no key is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Containers(BTreeMap<String, Vec<Item>>);
 
@@ -101,21 +102,25 @@ pub(super) fn is_container(word: &str) -> bool {
 }
 
 impl Containers {
-    /// Carries out a request and returns the answer in words, if the request is about these types.
+    /// Executes a request and returns the reply as text, or `None` if the request is not on a list,
+    /// a set or a sorted set.
     pub(super) fn answer(&mut self, words: &[&str]) -> Option<String> {
         let answer = self
             .list(words)
             .or_else(|| self.set(words))
             .or_else(|| self.pop(words));
+        // As in Redis, an empty container does not exist.
         self.0.retain(|_, items| !items.is_empty());
         answer
     }
 
-    /// Says whether the key was there.
+    /// Deletes a key. Returns whether it existed.
     pub(super) fn remove(&mut self, key: &str) -> bool {
         self.0.remove(key).is_some()
     }
 
+    /// Executes the list commands other than plain pops, and the reads and removals that are alike
+    /// for all three types.
     fn list(&mut self, words: &[&str]) -> Option<String> {
         Some(match *words {
             ["LPUSHX" | "RPUSHX" | "LINSERT", key, ..] if self.items(key).is_empty() => count(0),
@@ -126,12 +131,12 @@ impl Containers {
             ] => {
                 let items = self.items(key);
                 for value in values {
-                    let place = if name.starts_with('L') {
+                    let index = if name.starts_with('L') {
                         0
                     } else {
                         items.len()
                     };
-                    items.insert(place, (0, (*value).into()));
+                    items.insert(index, (0, (*value).into()));
                 }
                 count(items.len())
             }
@@ -147,10 +152,10 @@ impl Containers {
             }
             ["LINSERT", key, _, pivot, value] => {
                 let items = self.items(key);
-                let Some(place) = items.iter().position(|item| item.1 == pivot) else {
+                let Some(index) = items.iter().position(|item| item.1 == pivot) else {
                     return Some(":-1".into());
                 };
-                items.insert(place, (0, value.into()));
+                items.insert(index, (0, value.into()));
                 count(items.len())
             }
             ["LSET", key, ..] if self.items(key).is_empty() => "-ERR no such key".into(),
@@ -173,6 +178,7 @@ impl Containers {
         })
     }
 
+    /// Executes the remaining commands on sets and sorted sets, except the pops of sorted sets.
     fn set(&mut self, words: &[&str]) -> Option<String> {
         Some(match *words {
             ["SADD", key, ref members @ ..] => count(
@@ -186,8 +192,8 @@ impl Containers {
                 count(pairs.chunks_exact(2).filter(is_new).count())
             }
             ["ZINCRBY", key, by, member] => {
-                let held = self.take(key, member).pop().map_or(0, |item| item.0);
-                let sum = held + by.parse::<u64>().ok()?;
+                let old_score = self.take(key, member).pop().map_or(0, |item| item.0);
+                let sum = old_score + by.parse::<u64>().ok()?;
                 self.add(key, sum, member);
                 sum.to_string()
             }
@@ -195,6 +201,7 @@ impl Containers {
                 let moved = self.take(from, member).pop();
                 flag(moved.map(|_| self.add(to, 0, member)).is_some())
             }
+            // The model cannot predict a random choice, so the count is chosen to pop all members.
             ["SPOP", key, "999"] => show(key, &core::mem::take(self.items(key))),
             ["EVAL", PUT_BACK, "1", key] => flag(self.0.contains_key(key)),
             ["ZREMRANGEBYLEX", key, "-", "+"] => count(self.items(key).drain(..).count()),
@@ -218,26 +225,34 @@ impl Containers {
         })
     }
 
+    /// Executes the commands that pop one item from either end of a list or a sorted set.
     fn pop(&mut self, words: &[&str]) -> Option<String> {
         let name = *words.first().filter(|name| name.contains("POP"))?;
+        // The first key that exists is popped. Without one, a blocking pop times out.
         let Some(key) = words.iter().find(|word| self.0.contains_key(**word)) else {
             return Some(if name.starts_with("ZPOP") { "" } else { "null" }.into());
         };
-        let is_last = |word: &&str| {
+
+        let means_back = |word: &&str| {
             ["RPOP", "RIGHT", "MAX"]
                 .iter()
                 .any(|end| word.ends_with(end))
         };
-        let item = match words.iter().any(is_last) {
-            true => self.items(key).pop()?,
-            false => self.items(key).remove(0),
+        let item = if words.iter().any(means_back) {
+            self.items(key).pop()?
+        } else {
+            self.items(key).remove(0)
         };
+
+        // The commands that can take several keys also reply with the key.
         Some(match name {
             "LPOP" | "RPOP" | "ZPOPMIN" | "ZPOPMAX" => show(key, &[item]),
             _ => format!("{key}\n{}", show(key, &[item])),
         })
     }
 
+    /// The union, intersection or difference of two keys, as the command `name` says. Scores are
+    /// added.
     fn combine(&mut self, name: &str, keys: [&str; 2]) -> Vec<Item> {
         let mut scores = BTreeMap::<String, [Option<u64>; 2]>::new();
         for (side, key) in keys.into_iter().enumerate() {
@@ -245,12 +260,15 @@ impl Containers {
                 scores.entry(member).or_default()[side] = Some(score);
             }
         }
+
+        // The first letter of the name only tells sets from sorted sets.
         scores.retain(|_, scores| {
             matches!(
                 (&name[1..], scores),
                 ("UNIONSTORE", _) | ("INTERSTORE", [Some(_), Some(_)]) | ("DIFFSTORE", [_, None])
             )
         });
+
         let mut items = Vec::from_iter(
             scores
                 .into_iter()
@@ -260,17 +278,19 @@ impl Containers {
         items
     }
 
+    /// The items of a key, which is created if it is missing.
     fn items(&mut self, key: &str) -> &mut Vec<Item> {
         self.0.entry(key.into()).or_default()
     }
 
+    /// Removes and returns all items with this member.
     fn take(&mut self, key: &str, member: &str) -> Vec<Item> {
         self.items(key)
             .extract_if(.., |item| item.1 == member)
             .collect()
     }
 
-    /// Says whether the member is new.
+    /// Adds a member to a set or a sorted set, or updates its score. Returns whether it is new.
     fn add(&mut self, key: &str, score: u64, member: &str) -> bool {
         let is_new = self.take(key, member).is_empty();
         self.items(key).push((score, member.into()));
@@ -278,25 +298,28 @@ impl Containers {
         is_new
     }
 
+    /// Replaces the items of a key, and returns their number as a reply.
     fn store(&mut self, key: &str, items: Vec<Item>) -> String {
         *self.items(key) = items;
         count(self.items(key).len())
     }
 }
 
+/// The text of an array reply with these items. Only sorted sets include scores.
 fn show(key: &str, items: &[Item]) -> String {
-    let lines = items
-        .iter()
-        .map(|(score, member)| match key.ends_with(":zset") {
-            true => format!("{member}\n{score}"),
-            false => member.clone(),
-        });
+    let lines = items.iter().map(|(score, member)| {
+        if key.ends_with(":zset") {
+            format!("{member}\n{score}")
+        } else {
+            member.clone()
+        }
+    });
     lines.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::chaos::fault_test::verdict::{Judgement, judge, told};
+    use crate::chaos::fault_test::verdict::{Verdict, check_history, history_of};
 
     #[test]
     fn a_job_that_is_lost_repeated_or_out_of_order_is_caught() {
@@ -314,12 +337,15 @@ mod tests {
             ("SMEMBERS a:set", "2\n1", ["1", "1\n2\n2", ""]),
             ("ZPOPMIN a:zset", "z\n6", ["", "y\n5", "x\n7"]),
         ] {
-            let verdict =
-                |answer| judge(&[told(&start), told(&[(request, answer, 4, 5)])].concat());
-            assert_eq!(verdict(right), Judgement::Explained, "{request}");
+            let verdict = |answer| {
+                check_history(
+                    &[history_of(&start), history_of(&[(request, answer, 4, 5)])].concat(),
+                )
+            };
+            assert_eq!(verdict(right), Verdict::Linearizable, "{request}");
             for wrong in planted {
                 assert!(
-                    matches!(verdict(wrong), Judgement::Contradiction(_)),
+                    matches!(verdict(wrong), Verdict::Violation(_)),
                     "{request}: {wrong}"
                 );
             }

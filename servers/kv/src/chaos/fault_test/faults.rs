@@ -15,22 +15,23 @@ use super::network::{Network, OTHER_SHARDS, Passage};
 use crate::base::watch::wall_clock;
 use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
-use crate::chaos::demo::{are_level, commit_of};
+use crate::chaos::demo::{commit_of, have_caught_up};
 use crate::io::client::Connection;
 use resp::reply::Reply;
 
-/// By how much a clock is wrong.
+/// The size of an injected clock jump.
 const DAY: Duration = Duration::from_secs(86_400);
-/// Milliseconds by which the clocks of shards are ahead. Nodes ignore a jump of more than a second.
+/// Milliseconds by which the clocks of shards are ahead. They are small, because nodes ignore a
+/// jump of more than a second.
 const SKEWS: [i64; 3] = [0, 400, 800];
-/// How long to wait for the answer to what operators ask for.
+/// The timeout for an administrative command.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(3);
-/// And before it is asked for again.
+/// The delay before such a command is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How often a removed node tries to join.
+/// The maximum number of times that a removed node tries to join.
 const JOIN_ATTEMPTS_MAX: usize = 3;
 
-/// What can happen.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Fault {
     /// Kill a node with SIGKILL.
@@ -57,7 +58,7 @@ pub enum Fault {
     Clear,
 }
 
-/// Only Linux lets a disk seem full to a process that runs.
+/// The default faults. Only Linux can make the disk appear full to a running process.
 const FAULTS: &[Fault] = &[
     Fault::Kill,
     Fault::Stop,
@@ -98,18 +99,18 @@ pub struct Faults<'a> {
     network: Network,
     clients: Arc<Clients>,
     screen: &'a Screen,
-    /// What messages about the group begin with.
+    /// The prefix of messages about this group.
     label: String,
     /// A key that the group serves, and that no client sets.
     unused_key: String,
-    /// By how many milliseconds the clocks of all its nodes are ahead.
+    /// By how many milliseconds the clocks of all the group's nodes are ahead.
     skew: i64,
-    /// What may happen.
+    /// The faults to choose from.
     possible: &'a [Fault],
-    /// What is wrong with which node.
+    /// The active fault of each affected node, by node index.
     victims: BTreeMap<usize, Fault>,
     counts: BTreeMap<Fault, usize>,
-    /// How often a node itself said so.
+    /// For each fault, how often the affected node itself reported it.
     confirmed: BTreeMap<Fault, usize>,
 }
 
@@ -148,12 +149,13 @@ impl<'a> Faults<'a> {
         &self.counts
     }
 
-    /// How often the node itself said that its clock is wrong, or its disk full.
+    /// How often the affected node itself reported a wrong clock or a full disk.
     pub const fn confirmed(&self) -> &BTreeMap<Fault, usize> {
         &self.confirmed
     }
 
-    /// Declares the group a shard, which always owns the slot of `unused_key`.
+    /// Declares the group a shard, which always owns the slot of `unused_key`, and skews its
+    /// clocks.
     ///
     /// # Errors
     /// A process has exited.
@@ -176,49 +178,56 @@ impl<'a> Faults<'a> {
     ///
     /// # Errors
     /// A process has exited by itself.
-    pub async fn strike(&mut self, chance: &mut Random) -> anyhow::Result<()> {
-        let fault = chance.pick(self.possible);
-        let any = chance.index(self.group.nodes().len());
-        let is_at_leader = chance.chance(600);
-        let leading = self.group.leading().await;
-        let victim = leading.filter(|_| is_at_leader).unwrap_or(any);
-        // What is wrong with a node already says enough of it.
+    pub async fn strike(&mut self, rng: &mut Random) -> anyhow::Result<()> {
+        let fault = rng.pick(self.possible);
+        let random_node = rng.index(self.group.nodes().len());
+        let is_at_leader = rng.chance(600);
+        let leader = self.group.leading().await;
+        let victim = leader.filter(|_| is_at_leader).unwrap_or(random_node);
+
+        // A node has at most one fault at a time. `FLUSHALL` affects the group, not one node.
         if self.victims.contains_key(&victim) && fault != Fault::Clear {
             return Ok(());
         }
         if fault == Fault::Clear && !self.clients.histories().can_clear() {
             return Ok(());
         }
-        let (label, node) = (&self.label, self.group.nodes()[victim].id);
+
+        let label = &self.label;
+        let node = self.group.nodes()[victim].id;
         self.screen.say(&match fault {
             Fault::Clear => format!("{label}FLUSHALL"),
-            _ if leading == Some(victim) => format!("{label}n{node}, the leader: {fault}"),
+            _ if leader == Some(victim) => format!("{label}n{node}, the leader: {fault}"),
             _ => format!("{label}n{node}: {fault}"),
         });
+
         match fault {
             Fault::Kill => self.group.kill(victim).await?,
             Fault::Stop => self.group.stop(victim, true)?,
             Fault::Cut | Fault::Deafen | Fault::Silence | Fault::Slow => {
-                self.trouble(fault, node);
+                self.disrupt_links(fault, node);
             }
             Fault::SetClock => {
                 let day = i64::try_from(DAY.as_millis())?;
-                let ahead = if chance.chance(500) { day } else { -day };
+                let ahead = if rng.chance(500) { day } else { -day };
                 self.group.set_clock(victim, ahead).await?;
             }
             Fault::FillDisk => self.group.fill_disk(victim, true)?,
             Fault::Remove => {
+                // A removed node exits by itself. If the removal fails now, `mend` repeats it.
                 self.group.leave(victim, true);
-                if let Some(leading) = leading {
-                    self.remove(leading, node).await;
+                if let Some(leader) = leader {
+                    self.remove(leader, node).await;
                 }
             }
             Fault::HandOver => {
-                // It may be none, or refuse.
+                // The node may not be the leader, or may refuse.
                 let _ = self.ask(victim, &["RAFT.TRANSFER_LEADER"]).await;
             }
-            Fault::Clear => self.clear(leading.unwrap_or(any)).await,
+            Fault::Clear => self.clear(leader.unwrap_or(random_node)).await,
         }
+
+        // A leadership transfer and `FLUSHALL` leave nothing to heal.
         if !matches!(fault, Fault::HandOver | Fault::Clear) {
             self.victims.insert(victim, fault);
         }
@@ -226,22 +235,24 @@ impl<'a> Faults<'a> {
         Ok(())
     }
 
-    fn trouble(&self, fault: Fault, node: u64) {
+    /// Blocks or delays the links between `node` and all other nodes, including those of other
+    /// shards.
+    fn disrupt_links(&self, fault: Fault, node: u64) {
         let ids = self.group.nodes().iter().map(|node| node.id);
         let others = ids.filter(|id| *id != node).chain([OTHER_SHARDS]);
-        let ways = others.flat_map(|other| {
-            let there = (fault != Fault::Silence).then_some((other, node));
-            let back = (fault != Fault::Deafen).then_some((node, other));
-            there.into_iter().chain(back)
+        let links = others.flat_map(|other| {
+            let inbound = (fault != Fault::Silence).then_some((other, node));
+            let outbound = (fault != Fault::Deafen).then_some((node, other));
+            inbound.into_iter().chain(outbound)
         });
         let passage = match fault {
             Fault::Slow => Passage::Slow,
             _ => Passage::Closed,
         };
-        self.network.trouble(ways, passage);
+        self.network.trouble(links, passage);
     }
 
-    /// Removes all keys, as far as this node can.
+    /// Sends `FLUSHALL` to a node, and records it in the histories.
     async fn clear(&self, index: usize) {
         self.clients.histories().begin_clear(self.clients.now());
         let answer = self.ask(index, &["FLUSHALL"]).await;
@@ -249,15 +260,15 @@ impl<'a> Faults<'a> {
         self.clients.histories().end_clear(now, answer.as_deref());
     }
 
-    /// Asks for a node to be removed. Returns whether it is.
-    async fn remove(&self, leading: usize, node: u64) -> bool {
+    /// Asks the leader to remove `node`. Returns whether the node is no longer a member.
+    async fn remove(&self, leader: usize, node: u64) -> bool {
         let answer = self
-            .ask(leading, &["RAFT.NODE", "REMOVE", &node.to_string()])
+            .ask(leader, &["RAFT.NODE", "REMOVE", &node.to_string()])
             .await;
         answer.is_some_and(|answer| answer == "OK" || answer.ends_with("is no member"))
     }
 
-    /// Asks a node for something, and returns what it says in time.
+    /// Sends a command to a node. Returns the reply as text, or `None` if none arrives in time.
     async fn ask(&self, index: usize, words: &[&str]) -> Option<String> {
         let address = self.group.nodes()[index].address;
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -275,16 +286,18 @@ impl<'a> Faults<'a> {
         timeout(OPERATOR_TIMEOUT, asking).await.ok()?
     }
 
-    /// Whether a node itself says what is wrong with it. That can be asked of clocks and disks.
+    /// Whether a node itself reports its fault, which shows that the injection works. Only clock
+    /// jumps and full disks can be confirmed.
     async fn confirms(&self, victim: usize, fault: Fault) -> bool {
-        let asked: &[&str] = match fault {
+        let command: &[&str] = match fault {
             Fault::SetClock => &["TIME"],
             Fault::FillDisk => &["INFO", "persistence"],
             _ => return false,
         };
-        let Some(answer) = self.ask(victim, asked).await else {
+        let Some(answer) = self.ask(victim, command).await else {
             return false;
         };
+
         let seconds = answer.lines().next().and_then(|line| line.parse().ok());
         let wrong_by = |seconds| Duration::from_secs(seconds).abs_diff(wall_clock());
         match fault {
@@ -300,6 +313,7 @@ impl<'a> Faults<'a> {
     pub async fn mend(&mut self) -> anyhow::Result<()> {
         self.group.check()?;
         self.network.mend();
+
         let victims = core::mem::take(&mut self.victims);
         for (victim, fault) in &victims {
             if self.confirms(*victim, *fault).await {
@@ -316,28 +330,28 @@ impl<'a> Faults<'a> {
                 _ => {}
             }
         }
+
+        // Joining needs a working group, so removed nodes come after all other faults are healed.
         for (victim, _) in victims.iter().filter(|(_, fault)| **fault == Fault::Remove) {
             self.replace(*victim).await?;
             self.group.set_clock(*victim, self.skew).await?;
         }
-        self.decide().await?;
+
+        self.commit_barrier().await?;
         let commit = commit_of(&self.group.views().await);
-        let level = self.group.wait(|views| are_level(views, commit)).await;
-        level.context("a node does not catch up")?;
+        let caught_up = self.group.wait(|views| have_caught_up(views, commit)).await;
+        caught_up.context("a node does not catch up")?;
         Ok(())
     }
 
-    /// Once a write is done all older ones are, or never will be.
-    async fn decide(&mut self) -> anyhow::Result<()> {
+    /// Commits a write that changes nothing. After that, every older write has either taken effect
+    /// or never will.
+    async fn commit_barrier(&mut self) -> anyhow::Result<()> {
         let end = Instant::now() + WAIT_TIME_MAX;
         while Instant::now() < end {
-            let leading = self.group.leader().await?;
-            if self
-                .ask(leading, &["DEL", &self.unused_key])
-                .await
-                .as_deref()
-                == Some("0")
-            {
+            let leader = self.group.leader().await?;
+            let answer = self.ask(leader, &["DEL", &self.unused_key]).await;
+            if answer.as_deref() == Some("0") {
                 return Ok(());
             }
             sleep(RETRY_DELAY).await;
@@ -357,6 +371,7 @@ impl<'a> Faults<'a> {
             let Err(error) = self.group.join_again(victim, leadership.0).await else {
                 return Ok(());
             };
+
             attempts += 1;
             let is_explained =
                 error.is::<CommandFailed>() && self.group.leadership().await != Some(leadership);
@@ -375,9 +390,10 @@ impl<'a> Faults<'a> {
         let end = Instant::now() + WAIT_TIME_MAX;
         while Instant::now() < end {
             self.group.check()?;
-            if let Some(leadership @ (leading, _)) = self.group.leadership().await
-                && self.remove(leading, node).await
-                && leading != victim
+            // The reply counts only if the leader is another node, and no election has intervened.
+            if let Some(leadership @ (leader, _)) = self.group.leadership().await
+                && self.remove(leader, node).await
+                && leader != victim
                 && self.group.leadership().await == Some(leadership)
             {
                 return Ok(leadership);

@@ -6,12 +6,12 @@ use std::process::Stdio;
 use anyhow::{Context, ensure};
 use tokio::process::{Child, Command};
 
-/// The programs that run.
+/// The running programs, each with its command line.
 #[derive(Debug)]
 pub(super) struct Guests(Vec<(String, Child)>);
 
 impl Guests {
-    /// Starts each command, with the addresses of the nodes behind its words.
+    /// Starts each command, with the addresses of the nodes as further arguments.
     pub(super) fn start(commands: &[String], nodes: &[SocketAddr]) -> anyhow::Result<Self> {
         let start = |line: &String| {
             let mut words = line.split_whitespace();
@@ -30,7 +30,8 @@ impl Guests {
             .map(Self)
     }
 
-    /// Closes their standard input, and waits until they have ended well.
+    /// Closes the standard input of all programs, and waits for them to exit. Fails if one of them
+    /// does.
     pub(super) async fn end(mut self) -> anyhow::Result<()> {
         for (_, child) in &mut self.0 {
             drop(child.stdin.take());

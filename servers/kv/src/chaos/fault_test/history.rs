@@ -2,8 +2,8 @@
 //!
 //! Some commands and all transactions change several keys, and the check gets slower as a history
 //! grows. So keys are grouped into objects of three, and only a few objects are active at a time.
-//! After `DEEDS_MAX` operations an object is retired. Much later it is read once more in full and
-//! deleted, and its history is checked. This catches late losses of acknowledged writes, keeps
+//! After `OPERATIONS_MAX` operations an object is retired. Much later it is read once more in full
+//! and deleted, and its history is checked. This catches late losses of acknowledged writes, keeps
 //! histories short, and bounds memory however long the run lasts.
 
 use std::collections::BTreeMap;
@@ -11,66 +11,70 @@ use std::collections::BTreeMap;
 use proof_kit::Random;
 use proof_kit::linear::Timed;
 
-use super::model::{EXPIRED, Request, Together, is_read};
-use super::requests::{Names, Wish};
+use super::model::{EXPIRED, Request, Transaction, is_read};
+use super::requests::{Command, Names};
 use super::shards::TAGS;
 
 /// The number of objects that are active at a time.
-const LIVE: usize = 4;
+const ACTIVE: usize = 4;
 /// The number of operations started on each object.
-const DEEDS_MAX: usize = 60;
+const OPERATIONS_MAX: usize = 60;
 /// An object is retired after this many operations of unknown outcome: each doubles the work of the
 /// check.
 const UNKNOWN_MAX: usize = 6;
 /// The number of retired objects at which the oldest is read again.
-const RESTING_MAX: usize = 1000;
-/// Clocks of servers count milliseconds, so a time may be over a little early.
-const EARLY: u64 = 2_000_000;
+const RETIRED_MAX: usize = 1000;
+/// The nanoseconds by which a key may expire early, because servers count whole milliseconds.
+const EXPIRY_TOLERANCE: u64 = 2_000_000;
 
-/// One transaction or request, timed in nanoseconds since the run began.
-pub type Done = Timed<Together>;
+/// One entry of a history: an operation with its replies, timed in nanoseconds since the run began.
+pub type Record = Timed<Transaction>;
 
-/// A client's next request or transaction.
+/// A client's next operation: a single command or a transaction.
 #[derive(Debug)]
-pub struct Errand {
-    /// With which object.
+pub struct Operation {
+    /// The object whose keys it uses.
     pub object: u64,
-    /// A key to watch and read before.
+    /// A key to watch and read before the transaction.
     pub watched: Option<String>,
-    /// The requests. Several form a transaction.
-    pub wishes: Vec<Wish>,
-    /// Nothing follows, and the history is complete.
+    /// The commands. Several form a transaction.
+    pub commands: Vec<Command>,
+    /// Whether this is the object's final read, which completes its history.
     is_last: bool,
 }
 
-impl Errand {
-    /// Whether it takes place whole or not at all.
+impl Operation {
+    /// Whether the operation is sent inside `MULTI` and `EXEC`.
     pub fn is_transaction(&self) -> bool {
-        self.watched.is_some() || self.wishes.len() > 1
+        self.watched.is_some() || self.commands.len() > 1
     }
 
-    /// Whether it only reads, so that any node would answer it.
+    /// Whether the operation only reads, so that a follower can serve it.
     pub fn is_read(&self) -> bool {
-        self.watched.is_none() && self.wishes.iter().all(|wish| is_read(&wish.words))
+        self.watched.is_none() && self.commands.iter().all(|command| is_read(&command.words))
     }
 }
 
+/// Three keys whose history is checked as a whole.
 #[derive(Debug)]
 struct Object {
-    /// Nothing was asked for before.
-    born: u64,
+    /// When the object's first operation began.
+    created: u64,
     names: Names,
-    history: Vec<Done>,
+    history: Vec<Record>,
+    /// The number of operations started.
     begun: usize,
-    open: usize,
+    /// The number of operations in flight.
+    in_flight: usize,
+    /// The number of operations that ended with an unknown outcome.
     unknown: usize,
 }
 
 /// A `FLUSHALL`, which is part of the history of every object.
 #[derive(Debug)]
 struct Clear {
-    done: Done,
-    /// From then on it takes no effect any more.
+    record: Record,
+    /// The time after which it can no longer take effect, or `u64::MAX` while that is unknown.
     over: u64,
     /// With shards, the hash tags whose keys it removed, once that is known.
     tags: Option<Vec<usize>>,
@@ -80,21 +84,23 @@ struct Clear {
 #[derive(Debug, Default)]
 pub struct Histories {
     objects: BTreeMap<u64, Object>,
-    live: Vec<u64>,
+    /// The ids of the active objects. All others are retired.
+    active: Vec<u64>,
+    /// The id of the newest object.
     next: u64,
     clears: Vec<Clear>,
     is_over: bool,
-    /// Objects are read again as soon as they are out of use.
-    is_restless: bool,
+    /// Whether objects get their final read as soon as they are retired.
+    checks_early: bool,
     is_sharded: bool,
 }
 
 impl Histories {
     /// Histories that are checked at once: wrong replies are found sooner, but later losses are
     /// missed.
-    pub fn restless() -> Self {
+    pub fn checking_early() -> Self {
         Self {
-            is_restless: true,
+            checks_early: true,
             ..Self::default()
         }
     }
@@ -111,124 +117,150 @@ impl Histories {
             .filter(|_| self.is_sharded)
     }
 
-    /// A client's next request, or `None` once the run is over and all objects were read again.
-    pub fn begin(&mut self, now: u64, chance: &mut Random) -> Option<Errand> {
-        if self.is_over || self.is_restless || self.objects.len() > RESTING_MAX + LIVE {
-            let rests =
-                |(id, object): &(&u64, &mut Object)| object.open == 0 && !self.live.contains(id);
-            if let Some((id, object)) = self.objects.iter_mut().find(rests) {
-                object.open += 1;
-                return Some(farewell(*id, &object.names));
+    /// A client's next operation, or `None` once the run is over and no final read is left to
+    /// start.
+    pub fn begin(&mut self, now: u64, rng: &mut Random) -> Option<Operation> {
+        // A final read goes to the oldest retired object that has no operation in flight.
+        if self.is_over || self.checks_early || self.objects.len() > RETIRED_MAX + ACTIVE {
+            let is_retired = |(id, object): &(&u64, &mut Object)| {
+                object.in_flight == 0 && !self.active.contains(id)
+            };
+            if let Some((id, object)) = self.objects.iter_mut().find(is_retired) {
+                object.in_flight += 1;
+                return Some(final_read(*id, &object.names));
             }
         }
         if self.is_over {
             return None;
         }
-        let place = chance.index(LIVE);
-        let in_use = self.live.get(place).copied();
+
+        // Choose an active object. If it has reached a limit, a new one takes its place.
+        let slot = rng.index(ACTIVE);
+        let in_use = self.active.get(slot).copied();
         let is_fresh = |id: &u64| {
             let object = self.objects.get(id);
-            object.is_some_and(|object| object.begun < DEEDS_MAX && object.unknown < UNKNOWN_MAX)
+            object
+                .is_some_and(|object| object.begun < OPERATIONS_MAX && object.unknown < UNKNOWN_MAX)
         };
         let id = in_use.filter(is_fresh).unwrap_or_else(|| {
             self.next += 1;
-            match self.live.get_mut(place) {
-                Some(live) => *live = self.next,
-                None => self.live.push(self.next),
+            match self.active.get_mut(slot) {
+                Some(active) => *active = self.next,
+                None => self.active.push(self.next),
             }
             self.next
         });
         let tag = self.tag(id);
         let object = self.objects.entry(id).or_insert_with(|| Object {
-            born: now,
+            created: now,
             names: Names::new(id).tagged(tag),
             history: Vec::new(),
             begun: 0,
-            open: 0,
+            in_flight: 0,
             unknown: 0,
         });
         object.begun += 1;
-        object.open += 1;
-        let is_transaction = chance.chance(200);
-        let count = if is_transaction {
-            chance.between(1, 4)
-        } else {
-            1
-        };
-        let wishes = (0..count).map(|_| object.names.wish(chance));
-        let wishes = wishes.collect();
-        let watched = object.names.keys()[chance.index(3)].clone();
-        Some(Errand {
+        object.in_flight += 1;
+
+        let is_transaction = rng.chance(200);
+        let count = if is_transaction { rng.between(1, 4) } else { 1 };
+        let commands = (0..count).map(|_| object.names.random_command(rng));
+        let commands = commands.collect();
+        let watched = object.names.keys()[rng.index(3)].clone();
+        Some(Operation {
             object: id,
-            watched: (is_transaction && chance.chance(500)).then_some(watched),
-            wishes,
+            watched: (is_transaction && rng.chance(500)).then_some(watched),
+            commands,
             is_last: false,
         })
     }
 
     /// Records an operation that took effect, or may have.
-    pub fn note(&mut self, object: u64, done: Done) {
+    pub fn note(&mut self, object: u64, record: Record) {
         if let Some(object) = self.objects.get_mut(&object) {
-            object.unknown += usize::from(done.end.is_none());
-            object.history.push(done);
+            object.unknown += usize::from(record.end.is_none());
+            object.history.push(record);
         }
     }
 
-    /// Records the end of a client's request. Returns the object's history if that is now complete.
-    pub fn end(&mut self, errand: &Errand, done: Option<Done>) -> Option<Vec<Done>> {
-        let is_last = errand.is_last && done.as_ref().is_some_and(|done| done.end.is_some());
-        if let Some(done) = done {
-            let call = done.call;
-            self.note(errand.object, done);
-            let object = self.objects.get_mut(&errand.object)?;
-            let ends = errand.wishes.iter().filter_map(|wish| expiry(wish, call));
-            object.history.extend(ends);
+    /// Records the end of an operation. `record` is `None` if it certainly had no effect. Returns
+    /// the object's history if that is now complete.
+    pub fn end(&mut self, operation: &Operation, record: Option<Record>) -> Option<Vec<Record>> {
+        // A final read without a reply leaves the object in place, so that it is read again.
+        let is_last =
+            operation.is_last && record.as_ref().is_some_and(|record| record.end.is_some());
+        if let Some(record) = record {
+            let call = record.call;
+            self.note(operation.object, record);
+            let object = self.objects.get_mut(&operation.object)?;
+            let expiries = operation
+                .commands
+                .iter()
+                .filter_map(|command| expiry(command, call));
+            object.history.extend(expiries);
         }
-        self.objects.get_mut(&errand.object)?.open -= 1;
+        self.objects.get_mut(&operation.object)?.in_flight -= 1;
         if !is_last {
             return None;
         }
+
+        // Add each `FLUSHALL` that could have taken effect during the object's lifetime.
         let Object {
-            born, mut history, ..
-        } = self.objects.remove(&errand.object)?;
-        let clears = self.clears.iter().filter(|clear| clear.over > born);
+            created,
+            mut history,
+            ..
+        } = self.objects.remove(&operation.object)?;
+        let clears = self.clears.iter().filter(|clear| clear.over > created);
         history.extend(clears.filter_map(|clear| {
-            let done = clear.done.clone();
-            match (self.tag(errand.object), &clear.tags) {
-                (None, _) => Some(done),
-                (Some(_), None) => Some(Timed { end: None, ..done }),
-                (Some(tag), Some(tags)) => tags.contains(&tag).then_some(done),
+            let record = clear.record.clone();
+            match (self.tag(operation.object), &clear.tags) {
+                (None, _) => Some(record),
+                // It is not known yet which slots were emptied, so it may have missed this object.
+                (Some(_), None) => Some(Timed {
+                    end: None,
+                    ..record
+                }),
+                (Some(tag), Some(tags)) => tags.contains(&tag).then_some(record),
             }
         }));
         Some(history)
     }
 
-    /// Notes a `FLUSHALL` before it is sent: a history that is checked meanwhile may show it already.
+    /// Records a `FLUSHALL` before it is sent, because a history that is checked before the reply
+    /// may already show its effect.
     pub fn begin_clear(&mut self, call: u64) {
-        let (deed, end) = (together(&["FLUSHALL"], "+OK"), None);
-        let (done, over) = (Timed { deed, call, end }, u64::MAX);
+        let deed = single_request(&["FLUSHALL"], "+OK");
         self.clears.push(Clear {
-            done,
-            over,
+            record: Timed {
+                deed,
+                call,
+                end: None,
+            },
+            over: u64::MAX,
             tags: None,
         });
     }
 
-    /// The latest `FLUSHALL` was answered, or will not be.
+    /// Records the reply to the latest `FLUSHALL`, or `None` if there was none.
     pub fn end_clear(&mut self, now: u64, answer: Option<&str>) {
         match (answer, self.clears.last_mut()) {
-            (Some("OK"), Some(clear)) => (clear.done.end, clear.over) = (Some(now), now),
+            (Some("OK"), Some(clear)) => {
+                clear.record.end = Some(now);
+                clear.over = now;
+            }
+            // A refused `FLUSHALL` had no effect.
             (Some(refusal), _) if !refusal.starts_with("UNCERTAIN") => drop(self.clears.pop()),
             _ => {}
         }
     }
 
-    /// With shards, the effect of one `FLUSHALL` has to be known before the next is sent.
+    /// Whether a `FLUSHALL` may be sent. With shards, the effect of the previous one must be known.
     pub fn can_clear(&self) -> bool {
         !self.is_sharded || self.clears.iter().all(|clear| clear.tags.is_some())
     }
 
-    /// Notes the hash tags that the pending `FLUSHALL` has emptied. Returns whether there is one.
+    /// Records the hash tags that the pending `FLUSHALL` has emptied. Returns whether one was
+    /// pending.
     pub fn locate_clear(&mut self, tags: &[usize]) -> bool {
         let pending = self.clears.last_mut().filter(|clear| clear.tags.is_none());
         pending
@@ -241,7 +273,9 @@ impl Histories {
         for clear in &mut self.clears {
             clear.over = clear.over.min(now);
         }
-        let oldest = self.objects.values().map(|object| object.born).min();
+
+        // A `FLUSHALL` that was over before the oldest object began is in no remaining history.
+        let oldest = self.objects.values().map(|object| object.created).min();
         self.clears
             .retain(|clear| clear.over > oldest.unwrap_or(now));
     }
@@ -254,39 +288,40 @@ impl Histories {
     /// Ends the run: only the final reads are still started.
     pub fn finish(&mut self) {
         self.is_over = true;
-        self.live.clear();
+        self.active.clear();
     }
 }
 
-/// Reads and removes all keys of an object.
-fn farewell(object: u64, names: &Names) -> Errand {
-    let mut wishes = names.looks();
-    wishes.push(Wish {
+/// The transaction that reads and deletes all keys of an object.
+fn final_read(object: u64, names: &Names) -> Operation {
+    let mut commands = names.full_reads();
+    commands.push(Command {
         words: ["DEL".to_owned()].into_iter().chain(names.keys()).collect(),
-        lifetime: None,
+        ttl: None,
     });
-    Errand {
+    Operation {
         object,
         watched: None,
-        wishes,
+        commands,
         is_last: true,
     }
 }
 
-/// A request alone.
-pub fn together(words: &[&str], answer: &str) -> Together {
-    Together(vec![Request {
+/// A transaction of one request with a known reply.
+pub fn single_request(words: &[&str], answer: &str) -> Transaction {
+    Transaction(vec![Request {
         words: words.iter().map(|word| (*word).to_owned()).collect(),
         answer: Some(answer.to_owned()),
     }])
 }
 
-/// The key of a request goes away after its time, if it was given that; nobody knows when exactly.
-fn expiry(wish: &Wish, call: u64) -> Option<Done> {
-    let millis = wish.lifetime?;
+/// The expiry that a command with a TTL may cause. It is recorded with an unknown outcome: it
+/// happens at any time after the TTL has passed, or never.
+fn expiry(command: &Command, call: u64) -> Option<Record> {
+    let millis = command.ttl?;
     Some(Timed {
-        deed: together(&[EXPIRED, &wish.words[1], &millis.to_string()], ":1"),
-        call: (call + millis * 1_000_000).saturating_sub(EARLY),
+        deed: single_request(&[EXPIRED, &command.words[1], &millis.to_string()], ":1"),
+        call: (call + millis * 1_000_000).saturating_sub(EXPIRY_TOLERANCE),
         end: None,
     })
 }
@@ -294,60 +329,64 @@ fn expiry(wish: &Wish, call: u64) -> Option<Done> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chaos::fault_test::verdict::{Judgement, judge, told};
+    use crate::chaos::fault_test::verdict::{Verdict, check_history, history_of};
 
     #[test]
     fn a_lock_is_not_given_away_before_its_time_is_over() {
         let mut histories = Histories::default();
-        let mut chance = Random::new(1, proof_kit::random::Stream::Workload);
-        let errand = histories.begin(0, &mut chance).unwrap();
-        let lock = Wish {
+        let mut rng = Random::new(1, proof_kit::random::Stream::Workload);
+        let operation = histories.begin(0, &mut rng).unwrap();
+        let lock = Command {
             words: ["SET", "a", "1", "NX", "PX", "50"]
                 .map(str::to_owned)
                 .into(),
-            lifetime: Some(50),
+            ttl: Some(50),
         };
-        let errand = Errand {
-            wishes: vec![lock],
-            ..errand
+        let operation = Operation {
+            commands: vec![lock],
+            ..operation
         };
-        let [done] = <[Done; 1]>::try_from(told(&[("SET a 1 NX PX 50", "+OK", 0, 1)])).unwrap();
-        assert_eq!(histories.end(&errand, Some(done)), None);
-        let object = &histories.objects[&errand.object];
+        let [record] =
+            <[Record; 1]>::try_from(history_of(&[("SET a 1 NX PX 50", "+OK", 0, 1)])).unwrap();
+        assert_eq!(histories.end(&operation, Some(record)), None);
+        let object = &histories.objects[&operation.object];
         let taken_at = |time| {
-            let again = told(&[("SET a 2 NX PX 51", "+OK", time, time + 1)]);
-            judge(&[object.history.clone(), again].concat())
+            let again = history_of(&[("SET a 2 NX PX 51", "+OK", time, time + 1)]);
+            check_history(&[object.history.clone(), again].concat())
         };
-        assert_eq!(taken_at(60), Judgement::Explained);
-        assert!(matches!(taken_at(20), Judgement::Contradiction(_)));
+        assert_eq!(taken_at(60), Verdict::Linearizable);
+        assert!(matches!(taken_at(20), Verdict::Violation(_)));
     }
 
     #[test]
     fn a_flushall_on_its_way_explains_a_missing_key_and_a_refused_one_does_not() {
         const MILLISECOND: u64 = 1_000_000;
-        // What became of it, if that is known when the history is checked.
-        let is_explained = |outcome: Option<(u64, Option<&str>)>| {
+        // `outcome` is the time and reply of the `FLUSHALL`, if it has ended before the check.
+        let is_linearizable = |outcome: Option<(u64, Option<&str>)>| {
             let mut histories = Histories::default();
-            let mut chance = Random::new(1, proof_kit::random::Stream::Workload);
-            let errand = Errand {
-                wishes: Vec::new(),
+            let mut rng = Random::new(1, proof_kit::random::Stream::Workload);
+            let operation = Operation {
+                commands: Vec::new(),
                 is_last: true,
-                ..histories.begin(0, &mut chance).unwrap()
+                ..histories.begin(0, &mut rng).unwrap()
             };
-            let deeds = told(&[("SET a 1", "+OK", 10, 11), ("EXISTS a", ":0", 20, 21)]);
-            let [set, look] = <[Done; 2]>::try_from(deeds).unwrap();
-            histories.note(errand.object, set);
+            let records = history_of(&[("SET a 1", "+OK", 10, 11), ("EXISTS a", ":0", 20, 21)]);
+            let [set, read] = <[Record; 2]>::try_from(records).unwrap();
+            histories.note(operation.object, set);
             histories.begin_clear(5 * MILLISECOND);
             if let Some((now, answer)) = outcome {
                 histories.end_clear(now * MILLISECOND, answer);
             }
-            judge(&histories.end(&errand, Some(look)).unwrap()) == Judgement::Explained
+            check_history(&histories.end(&operation, Some(read)).unwrap()) == Verdict::Linearizable
         };
-        assert!(is_explained(None));
+        assert!(is_linearizable(None));
         for answer in [None, Some("OK"), Some("UNCERTAIN whether")] {
-            assert!(is_explained(Some((15, answer))), "{answer:?}");
+            assert!(is_linearizable(Some((15, answer))), "{answer:?}");
         }
-        assert!(!is_explained(Some((15, Some("MOVED 0 elsewhere:1")))));
-        assert!(!is_explained(Some((6, Some("OK")))), "over before the SET");
+        assert!(!is_linearizable(Some((15, Some("MOVED 0 elsewhere:1")))));
+        assert!(
+            !is_linearizable(Some((6, Some("OK")))),
+            "over before the SET"
+        );
     }
 }

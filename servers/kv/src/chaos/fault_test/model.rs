@@ -11,15 +11,15 @@ use proof_kit::linear::Deed;
 use super::collections::Collections;
 use super::containers::{Containers, is_container};
 
-/// What happens to a key when its time is over: `EXPIRED key time`.
+/// The pseudo-command for the expiry of a key: `EXPIRED key ttl`.
 pub const EXPIRED: &str = "EXPIRED";
 
 /// A script that does what `GETSET` does, in two steps.
 pub const SWAP: &str =
     "local old = redis.call('get', KEYS[1]) redis.call('set', KEYS[1], ARGV[1]) return old";
 
-/// Requests that change nothing.
-const IDLE: [&str; 10] = [
+/// The read-only commands that the test uses.
+const READS: [&str; 10] = [
     "GET", "MGET", "EXISTS", "STRLEN", "HGETALL", "XRANGE", "XPENDING", "LRANGE", "SMEMBERS",
     "ZRANGE",
 ];
@@ -28,20 +28,21 @@ const IDLE: [&str; 10] = [
 pub fn is_read(words: &[String]) -> bool {
     words
         .first()
-        .is_some_and(|name| IDLE.contains(&name.as_str()))
+        .is_some_and(|name| READS.contains(&name.as_str()))
 }
 
-/// A request, and what its client was told.
+/// A command, and the reply that its client received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Its words.
+    /// The command's name and arguments.
     pub words: Vec<String>,
-    /// The answer, if one came.
+    /// The reply as text, if one arrived.
     pub answer: Option<String>,
 }
 
 impl Request {
-    /// Whether it ties the history of a key to that of another one.
+    /// Whether the request makes the history of `key` depend on another key, so that it cannot be
+    /// checked alone.
     pub fn entangles(&self, key: &str) -> bool {
         let has_several = match self.words[0].as_str() {
             "RENAME" | "RENAMENX" | "COPY" | "BITOP" => true,
@@ -51,40 +52,44 @@ impl Request {
         has_several && self.words.iter().any(|word| word == key)
     }
 
-    /// Whether its client was told nothing but this. A set has no order, and the model sorts it.
-    fn fits(&self, answer: &str) -> bool {
+    /// Whether the client's reply, if it got one, equals the model's `answer`.
+    fn agrees_with(&self, answer: &str) -> bool {
         match (self.words[0].as_str(), &self.answer) {
             (_, None) => true,
-            ("SMEMBERS" | "SPOP", Some(told)) => {
-                let mut members: Vec<&str> = told.lines().collect();
+            // A set has no order, and the model returns it sorted.
+            ("SMEMBERS" | "SPOP", Some(received)) => {
+                let mut members: Vec<&str> = received.lines().collect();
                 members.sort_unstable();
                 answer.lines().eq(members)
             }
-            (_, Some(told)) => told == answer,
+            (_, Some(received)) => received == answer,
         }
     }
 
-    /// Its projection onto one key, if it concerns that key. For an unanswered `MSETNX`, it assumes
-    /// that the other keys were absent.
-    pub fn of_key(&self, key: &str) -> Option<Self> {
+    /// The request's projection onto one key, if it concerns that key. For an unanswered `MSETNX`,
+    /// it assumes that the other keys were absent.
+    pub fn project(&self, key: &str) -> Option<Self> {
         let (name, keys) = self.words.split_first()?;
-        let place = keys.iter().position(|word| word == key);
+        let position = keys.iter().position(|word| word == key);
         let only = |words: &[&str], answer: Option<&str>| {
             Some(Self {
                 words: words.iter().map(|word| (*word).to_owned()).collect(),
                 answer: answer.map(str::to_owned),
             })
         };
-        match (name.as_str(), place, self.answer.as_deref()) {
+
+        match (name.as_str(), position, self.answer.as_deref()) {
             ("FLUSHALL", ..) => Some(self.clone()),
+            // The replies of `EXISTS` and of a failed `MSETNX` may be due to the other keys.
             (_, None, _) | ("EXISTS", ..) | ("MSETNX", _, Some(":0")) => None,
-            ("MGET", Some(place), answer) => only(
+            ("MGET", Some(position), answer) => only(
                 &["GET", key],
-                answer.and_then(|answer| answer.lines().nth(place)),
+                answer.and_then(|answer| answer.lines().nth(position)),
             ),
+            // The reply may count other keys too, so it is dropped.
             ("DEL" | "UNLINK", ..) => only(&["DEL", key], None),
-            ("MSET" | "MSETNX", Some(place), answer) => {
-                only(&[name, key, keys.get(place + 1)?], answer)
+            ("MSET" | "MSETNX", Some(position), answer) => {
+                only(&[name, key, keys.get(position + 1)?], answer)
             }
             _ => Some(self.clone()),
         }
@@ -93,16 +98,16 @@ impl Request {
 
 /// Requests that took effect atomically.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Together(pub Vec<Request>);
+pub struct Transaction(pub Vec<Request>);
 
-impl Deed for Together {
+impl Deed for Transaction {
     type State = Map;
 
     fn apply(&self, map: &Map) -> Option<Map> {
         let mut map = map.clone();
         let mut answers = self.0.iter().map(|request| {
             let words: Vec<&str> = request.words.iter().map(String::as_str).collect();
-            request.fits(&map.answer(&words))
+            request.agrees_with(&map.answer(&words))
         });
         answers.all(|is_right| is_right).then_some(map)
     }
@@ -112,23 +117,33 @@ impl Deed for Together {
     }
 }
 
-/// What the keys hold.
+/// The state of one object's keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Map(BTreeMap<String, Entry>, Collections, Containers);
+pub struct Map {
+    strings: BTreeMap<String, Entry>,
+    collections: Collections,
+    containers: Containers,
+}
 
+/// The value of a string key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Entry {
     value: String,
-    /// The time to live that it was given.
-    lifetime: Option<String>,
+    /// The TTL as the command spelled it. It only serves to identify the matching `EXPIRED`.
+    ttl: Option<String>,
 }
 
 impl Map {
     /// Executes a request, and returns the reply as text.
     pub fn answer(&mut self, words: &[&str]) -> String {
-        if let Some(answer) = self.1.answer(words).or_else(|| self.2.answer(words)) {
+        if let Some(answer) = self
+            .collections
+            .answer(words)
+            .or_else(|| self.containers.answer(words))
+        {
             return answer;
         }
+
         match *words {
             ["GET", key] => self.value(key),
             ["MGET", ref keys @ ..] => {
@@ -136,7 +151,7 @@ impl Map {
                 values.join("\n")
             }
             ["EXISTS", ref keys @ ..] => count(keys.iter().filter(|key| self.has(key)).count()),
-            ["STRLEN", key] => count(self.0.get(key).map_or(0, |entry| entry.value.len())),
+            ["STRLEN", key] => count(self.strings.get(key).map_or(0, |entry| entry.value.len())),
             ["SET", key, value, ref options @ ..] => self.set(key, value, options),
             ["SETNX", key, value] => flag(self.set(key, value, &["NX"]) == "+OK"),
             ["SETEX" | "PSETEX", key, time, value] => self.set(key, value, &["PX", time]),
@@ -149,14 +164,14 @@ impl Map {
                 flag(is_new && self.set_all(pairs) == "+OK")
             }
             ["APPEND", key, more] => {
-                let value = self.0.get(key).map(|entry| entry.value.clone());
+                let value = self.strings.get(key).map(|entry| entry.value.clone());
                 let value = value.unwrap_or_default() + more;
                 self.set(key, &value, &["KEEPTTL"]);
                 count(value.len())
             }
             ["SETRANGE", key, "0", part] => {
                 let rest = self
-                    .0
+                    .strings
                     .get(key)
                     .and_then(|entry| entry.value.get(part.len()..));
                 let value = part.to_owned() + rest.unwrap_or_default();
@@ -165,8 +180,8 @@ impl Map {
             }
             ["INCRBYFLOAT", key, by] => {
                 // All values are whole numbers.
-                let held = self.0.get(key).map_or("0", |entry| &entry.value);
-                let sum: f64 = [held, by]
+                let current = self.strings.get(key).map_or("0", |entry| &entry.value);
+                let sum: f64 = [current, by]
                     .iter()
                     .filter_map(|text| text.parse::<f64>().ok())
                     .sum();
@@ -187,11 +202,10 @@ impl Map {
                     .into_iter()
                     .flatten();
                 let letter = letters.reduce(|one, other| one | other);
-                self.0.remove(to);
-                flag(
-                    letter
-                        .is_some_and(|it| self.set(to, &char::from(it).to_string(), &[]) == "+OK"),
-                )
+                self.strings.remove(to);
+                flag(letter.is_some_and(|letter| {
+                    self.set(to, &char::from(letter).to_string(), &[]) == "+OK"
+                }))
             }
             ["INCR", key] => self.add(key, Some(1)),
             ["DECR", key] => self.add(key, Some(-1)),
@@ -199,56 +213,59 @@ impl Map {
             ["DECRBY", key, by] => self.add(key, by.parse().ok().and_then(i64::checked_neg)),
             ["DEL" | "UNLINK", ref keys @ ..] => {
                 let gone = keys.iter().filter(|key| {
-                    self.0.remove(**key).is_some() || self.1.remove(key) || self.2.remove(key)
+                    self.strings.remove(**key).is_some()
+                        || self.collections.remove(key)
+                        || self.containers.remove(key)
                 });
                 count(gone.count())
             }
             ["GETDEL", key] => {
                 let value = self.value(key);
-                self.0.remove(key);
+                self.strings.remove(key);
                 value
             }
             ["DELEX", key, "IFNE", value] => {
                 let is_met = self.has(key) && self.value(key) != value;
-                flag(is_met && self.0.remove(key).is_some())
+                flag(is_met && self.strings.remove(key).is_some())
             }
+            // The only script that is left here releases a lock.
             ["DELEX", key, "IFEQ", value]
             | ["DELIFEQ", key, value]
             | ["EVAL", _, "1", key, value] => {
-                flag(self.value(key) == value && self.0.remove(key).is_some())
+                flag(self.value(key) == value && self.strings.remove(key).is_some())
             }
             [
                 "EXPIRE" | "PEXPIRE" | "EXPIREAT" | "PEXPIREAT",
                 key,
                 time,
                 ref when @ ..,
-            ] => flag(self.0.get_mut(key).is_some_and(|entry| {
+            ] => flag(self.strings.get_mut(key).is_some_and(|entry| {
                 let is_met = match when {
-                    ["NX"] => entry.lifetime.is_none(),
-                    ["XX"] => entry.lifetime.is_some(),
+                    ["NX"] => entry.ttl.is_none(),
+                    ["XX"] => entry.ttl.is_some(),
                     _ => true,
                 };
                 if is_met {
-                    entry.lifetime = Some(time.to_owned());
+                    entry.ttl = Some(time.to_owned());
                 }
                 is_met
             })),
             ["PERSIST", key] => {
-                let entry = self.0.get_mut(key);
-                flag(entry.is_some_and(|entry| entry.lifetime.take().is_some()))
+                let entry = self.strings.get_mut(key);
+                flag(entry.is_some_and(|entry| entry.ttl.take().is_some()))
             }
             ["GETEX", key, ref time @ ..] => {
-                if let Some(entry) = self.0.get_mut(key) {
-                    entry.lifetime = time.get(1).map(|time| (*time).to_owned());
+                if let Some(entry) = self.strings.get_mut(key) {
+                    entry.ttl = time.get(1).map(|time| (*time).to_owned());
                 }
                 self.value(key)
             }
-            // The time may have moved to other keys with the value.
+            // The key is ignored, because `RENAME` and `COPY` carry the TTL to other keys.
             [EXPIRED, _, time] => {
-                let len = self.0.len();
-                self.0
-                    .retain(|_, entry| entry.lifetime.as_deref() != Some(time));
-                flag(self.0.len() < len)
+                let len = self.strings.len();
+                self.strings
+                    .retain(|_, entry| entry.ttl.as_deref() != Some(time));
+                flag(self.strings.len() < len)
             }
             ["FLUSHALL"] => {
                 *self = Self::default();
@@ -258,17 +275,19 @@ impl Map {
         }
     }
 
+    /// Executes `RENAME`, `RENAMENX` or `COPY … REPLACE`.
     fn transfer(&mut self, name: &str, from: &str, to: &str) -> String {
-        let entry = match (name, self.0.get(from)) {
+        let entry = match (name, self.strings.get(from)) {
             ("COPY", None) => return flag(false),
             (_, None) => return "-ERR no such key".into(),
             ("RENAMENX", _) if self.has(to) => return flag(false),
             (_, Some(entry)) => entry.clone(),
         };
+
         if name != "COPY" {
-            self.0.remove(from);
+            self.strings.remove(from);
         }
-        self.0.insert(to.to_owned(), entry);
+        self.strings.insert(to.to_owned(), entry);
         if name == "RENAME" {
             "+OK".into()
         } else {
@@ -276,30 +295,35 @@ impl Map {
         }
     }
 
+    /// The first byte of a value. The bit commands keep each value a single letter.
     fn letter(&self, key: &str) -> Option<u8> {
-        self.0.get(key)?.value.bytes().next()
+        self.strings.get(key)?.value.bytes().next()
     }
 
-    /// Adds to the two lowest bits of a letter. Returns whether there was one, and the sum.
+    /// Adds `by` to the counter in the two lowest bits of a letter. Returns whether the key
+    /// existed, and the new counter.
     fn count_bits(&mut self, key: &str, by: u8) -> (bool, u8) {
-        let held = self.letter(key);
-        let counter = (held.unwrap_or(0) + by) % 4;
+        let current = self.letter(key);
+        let counter = (current.unwrap_or(0) + by) % 4;
         self.set(key, &char::from(b'@' + counter).to_string(), &[]);
-        (held.is_some(), counter)
+        (current.is_some(), counter)
     }
 
     fn has(&self, key: &str) -> bool {
-        self.0.contains_key(key)
+        self.strings.contains_key(key)
     }
 
     fn value(&self, key: &str) -> String {
-        let entry = self.0.get(key);
+        let entry = self.strings.get(key);
         entry.map_or_else(|| "null".into(), |entry| entry.value.clone())
     }
 
+    /// Executes `SET` with its options.
     fn set(&mut self, key: &str, value: &str, mut options: &[&str]) -> String {
         let before = self.value(key);
-        let (mut is_met, mut wants_before, mut lifetime) = (true, false, None);
+        let mut is_met = true;
+        let mut wants_before = false;
+        let mut ttl = None;
         loop {
             options = match options {
                 ["NX", rest @ ..] => {
@@ -323,19 +347,21 @@ impl Map {
                     rest
                 }
                 ["KEEPTTL", rest @ ..] => {
-                    lifetime = self.0.get(key).and_then(|entry| entry.lifetime.clone());
+                    ttl = self.strings.get(key).and_then(|entry| entry.ttl.clone());
                     rest
                 }
+                // `EX`, `PX`, `EXAT` or `PXAT`.
                 [_, time, rest @ ..] => {
-                    lifetime = Some((*time).to_owned());
+                    ttl = Some((*time).to_owned());
                     rest
                 }
                 [_] | [] => break,
             };
         }
+
         if is_met {
             let value = value.to_owned();
-            self.0.insert(key.to_owned(), Entry { value, lifetime });
+            self.strings.insert(key.to_owned(), Entry { value, ttl });
         }
         match (wants_before, is_met) {
             (true, _) => before,
@@ -351,13 +377,14 @@ impl Map {
         "+OK".into()
     }
 
+    /// Executes `INCRBY`. `by` is `None` if the increment is not a valid integer.
     fn add(&mut self, key: &str, by: Option<i64>) -> String {
-        let held = self.0.get(key).map_or("0", |entry| &entry.value);
-        // The same number is not written in two ways.
-        let number = held
+        let current = self.strings.get(key).map_or("0", |entry| &entry.value);
+        // Only the canonical spelling is an integer: no leading zeros, and no plus sign.
+        let number = current
             .parse()
             .ok()
-            .filter(|number: &i64| number.to_string() == held);
+            .filter(|number: &i64| number.to_string() == current);
         let (Some(number), Some(by)) = (number, by) else {
             return "-ERR value is not an integer or out of range".into();
         };
@@ -369,12 +396,14 @@ impl Map {
     }
 }
 
+/// The text of an integer reply.
 pub(super) fn count(count: usize) -> String {
     format!(":{count}")
 }
 
-pub(super) fn flag(is_so: bool) -> String {
-    count(is_so.into())
+/// The text of the integer reply 1 or 0.
+pub(super) fn flag(condition: bool) -> String {
+    count(condition.into())
 }
 
 #[cfg(test)]
@@ -383,23 +412,23 @@ mod tests {
 
     #[test]
     fn requests_that_took_place_together_have_to_fit_as_a_whole() {
-        let together = |told: &[(&str, &str)]| {
+        let transaction = |pairs: &[(&str, &str)]| {
             let request = |(words, answer): &(&str, &str)| Request {
                 words: words.split(' ').map(str::to_owned).collect(),
                 answer: Some((*answer).to_owned()),
             };
-            Together(told.iter().map(request).collect())
+            Transaction(pairs.iter().map(request).collect())
         };
         let map = Map::default();
-        let map = together(&[("SET a 7 PX 90", "+OK"), ("INCR a", ":8")]).apply(&map);
+        let map = transaction(&[("SET a 7 PX 90", "+OK"), ("INCR a", ":8")]).apply(&map);
         let map = map.expect("that can happen");
         assert_eq!(
-            together(&[("GET a", "8"), ("GET b", "8")]).apply(&map),
+            transaction(&[("GET a", "8"), ("GET b", "8")]).apply(&map),
             None
         );
-        assert!(together(&[("GET a", "8"), ("GET b", "null")]).is_idle());
-        assert_eq!(together(&[("EXPIRED a 91", ":1")]).apply(&map), None);
-        let gone = together(&[("EXPIRED a 90", ":1"), ("SET a 9 NX", "+OK")]).apply(&map);
+        assert!(transaction(&[("GET a", "8"), ("GET b", "null")]).is_idle());
+        assert_eq!(transaction(&[("EXPIRED a 91", ":1")]).apply(&map), None);
+        let gone = transaction(&[("EXPIRED a 90", ":1"), ("SET a 9 NX", "+OK")]).apply(&map);
         assert!(gone.is_some());
     }
 }

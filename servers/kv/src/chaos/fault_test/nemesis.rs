@@ -14,32 +14,39 @@ use super::faults::Faults;
 use super::shards::Shards;
 use crate::chaos::demo::screen::Screen;
 
-/// The delay of the second fault, in milliseconds.
-const SECOND: (u64, u64) = (20, 900);
-/// How long both then last: longer than an election, and sometimes than the clients' timeout.
-const BOTH: (u64, u64) = (200, 2200);
-/// The time without faults.
-const QUIET: (u64, u64) = (100, 500);
+/// The range of the delay before the second fault, in milliseconds.
+const SECOND_FAULT_DELAY: (u64, u64) = (20, 900);
+/// How long both faults then last: longer than an election, and sometimes than the clients'
+/// timeout.
+const FAULT_DURATION: (u64, u64) = (200, 2200);
+/// The time without faults before each round.
+const QUIET_TIME: (u64, u64) = (100, 500);
 
-/// Injects faults into one group, or into all shards.
+/// Injects faults into one group, or into all shards. The name is Jepsen's.
 pub(super) struct Nemesis<'a> {
     pub(super) groups: Vec<Faults<'a>>,
     pub(super) clients: &'a Clients,
     pub(super) screen: &'a Screen,
-    pub(super) chance: Random,
+    pub(super) rng: Random,
 }
 
 impl Nemesis<'_> {
+    /// Injects two faults, heals them, and waits for recovery. With shards, slots move during the
+    /// faults.
+    ///
     /// Fails if a group does not recover, a process exits, or an invariant of shards is violated.
     pub(super) async fn round(&mut self, shards: Option<&mut Shards>) -> anyhow::Result<()> {
-        let mut chance = Random::new(self.chance.below(u64::MAX), Stream::Workload);
+        // The number of moves depends on timing. With an RNG of their own, they do not shift the
+        // sequence of faults.
+        let mut rng = Random::new(self.rng.below(u64::MAX), Stream::Workload);
         match shards.as_deref() {
             None => self.inject(None).await?,
             Some(shards) => tokio::select! {
                 injected = self.inject(Some(shards)) => injected?,
-                never = shards.keep_moving(&mut chance) => match never {},
+                never = shards.keep_moving(&mut rng) => match never {},
             },
         }
+
         let start = Instant::now();
         for group in &mut self.groups {
             group.mend().await?;
@@ -47,6 +54,8 @@ impl Nemesis<'_> {
         if let Some(shards) = shards {
             shards.check_at_rest(self.clients).await?;
         }
+
+        // Every group has now committed a write, so no earlier `FLUSHALL` can still take effect.
         self.clients.histories().settle(self.clients.now());
         self.screen.say(&format!(
             "recovered after {:.1} s",
@@ -56,12 +65,14 @@ impl Nemesis<'_> {
     }
 
     async fn inject(&mut self, shards: Option<&Shards>) -> anyhow::Result<()> {
-        self.wait(QUIET).await;
-        for time in [SECOND, BOTH] {
-            let index = self.chance.index(self.groups.len());
-            self.groups[index].strike(&mut self.chance).await?;
+        self.wait(QUIET_TIME).await;
+        for time in [SECOND_FAULT_DELAY, FAULT_DURATION] {
+            let index = self.rng.index(self.groups.len());
+            self.groups[index].strike(&mut self.rng).await?;
             self.wait(time).await;
         }
+
+        // While the faults are still active, the shards without one must accept writes.
         for (index, group) in self.groups.iter().enumerate() {
             if let Some(shards) = shards.filter(|_| group.is_healthy()) {
                 shards.check_serves(index).await?;
@@ -70,7 +81,8 @@ impl Nemesis<'_> {
         Ok(())
     }
 
+    /// Sleeps for a random number of milliseconds in this range.
     async fn wait(&mut self, (min, max): (u64, u64)) {
-        sleep(Duration::from_millis(self.chance.between(min, max))).await;
+        sleep(Duration::from_millis(self.rng.between(min, max))).await;
     }
 }

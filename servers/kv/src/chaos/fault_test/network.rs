@@ -18,22 +18,26 @@ mod tests {
     use std::time::Instant;
 
     #[tokio::test]
-    async fn what_meets_a_closed_way_arrives_when_it_opens() {
+    async fn data_on_a_blocked_link_arrives_when_it_reopens() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let node = (2, listener.local_addr().unwrap());
         let (network, addresses) = Network::between(&[node]).await.unwrap();
+
+        // The proxy learns the sender's id from the peer handshake, so send a real one.
         let mut identity = Identity::new("kv", NodeId::new(1)).unwrap();
         identity.cluster = Some(ClusterId::new(7));
         let peers = Peers::new(identity, Settings::new("a:1"), History::default(), 1).unwrap();
         let mut handshake = Dialer::new(&peers, Some(NodeId::new(2)));
         let handshake = handshake.connect(Instant::now(), addresses[0], &[]);
         let hello = handshake.poll_output();
+
         let mut dialer = TcpStream::connect(addresses[0]).await.unwrap();
         dialer.write_all(hello).await.unwrap();
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut arrived = vec![0; hello.len()];
         stream.read_exact(&mut arrived).await.unwrap();
         assert_eq!(arrived, hello);
+
         dialer.write_all(b"early").await.unwrap();
         let mut bytes = [0; 5];
         stream.read_exact(&mut bytes).await.unwrap();

@@ -1,14 +1,22 @@
 //! The generated requests: every command that changes keys, and some that read them.
+//!
+//! A request is made from a random template, whose placeholders are filled with an object's keys
+//! and with generated numbers. A template that is listed several times is chosen more often.
 
 use proof_kit::Random;
 
-use super::collections::{COLLECTION_REQUESTS, SWAP_FIELD, look};
+use super::collections::{COLLECTION_REQUESTS, SWAP_FIELD, read_command};
 use super::containers::{LIST_REQUESTS, PUT_BACK, SET_REQUESTS, SORTED_SET_REQUESTS};
 use super::model::SWAP;
 
-/// `A`, `B` and `C` are different keys, `V` is a value that nobody has, `W` one that a key may have, `N` a small number, `T` a time
-/// that is over soon, in milliseconds, and `L`, `S` and `M` are times far away: in seconds from now, and in seconds and
-/// milliseconds since 1970.
+/// Templates of requests on strings.
+///
+/// - `A`, `B` and `C` are different keys.
+/// - `V` is a new value, and `W` a recent one, which a key may have.
+/// - `N` is a small number.
+/// - `T` is a short TTL in milliseconds.
+/// - `L`, `S` and `M` are distant times: in seconds from now, and in seconds and milliseconds
+///   since 1970.
 pub const REQUESTS: [&str; 63] = [
     "GET A",
     "GET A",
@@ -75,7 +83,8 @@ pub const REQUESTS: [&str; 63] = [
     "EVAL SWAP 1 A V",
 ];
 
-/// These keep each string one letter: its two lowest bits are a counter.
+/// Templates of bit commands. They keep each string a single letter, whose two lowest bits are a
+/// counter, because the model handles only text.
 const BIT_REQUESTS: [&str; 7] = [
     "GET A",
     "GET A",
@@ -86,11 +95,11 @@ const BIT_REQUESTS: [&str; 7] = [
     "BITOP OR A B C",
 ];
 
-/// The names of an object's keys, which end in their type, and the requests about them.
+/// A kind of object: the names of its keys, which end in their type, and its request templates.
 type Kind = ([&'static str; 3], &'static [&'static str]);
 
 const STRINGS: Kind = (["a", "b", "c"], &REQUESTS);
-/// Objects take these in turn.
+/// Successive objects cycle through these kinds.
 const KINDS: [Kind; 8] = [
     STRINGS,
     STRINGS,
@@ -107,36 +116,39 @@ const RELEASE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redi
 
 /// The number of values remembered for use in later requests.
 const VALUES: usize = 4;
-/// Values lie so far apart, because some are counted up.
+/// The distance between new values. It leaves room for increments, so that values stay distinct.
 const VALUE_STEP: u64 = 100;
-const SOON_MILLIS: u64 = 40;
+/// The base of a short TTL.
+const SHORT_TTL_MILLIS: u64 = 40;
 
-/// A request that was not sent yet.
+/// A generated command that has not been sent yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wish {
-    /// Its words.
+pub struct Command {
+    /// The command's name and arguments.
     pub words: Vec<String>,
-    /// The key's time to live, in milliseconds.
-    pub lifetime: Option<u64>,
+    /// The TTL that it gives its key, in milliseconds, if that is short enough to expire in the
+    /// run.
+    pub ttl: Option<u64>,
 }
 
-/// The names of an object's keys, and what was drawn for them.
+/// Generates the key names and the commands of one object.
 #[derive(Clone, Debug)]
 pub struct Names {
     object: u64,
     tag: Option<usize>,
-    /// No number is drawn twice.
-    drawn: u64,
+    /// A counter that makes each generated value and TTL unique.
+    counter: u64,
+    /// The most recent values, for the placeholder `W`.
     values: [u64; VALUES],
 }
 
 impl Names {
-    /// Those of a new object.
+    /// The generator for a new object.
     pub const fn new(object: u64) -> Self {
         Self {
             object,
             tag: None,
-            drawn: 0,
+            counter: 0,
             values: [0; VALUES],
         }
     }
@@ -148,7 +160,7 @@ impl Names {
         self
     }
 
-    /// The keys.
+    /// The object's three keys.
     pub fn keys(&self) -> [String; 3] {
         let (names, _) = self.kind();
         let tag = self
@@ -157,71 +169,74 @@ impl Names {
         names.map(|key| format!("{tag}{}:{key}", self.object))
     }
 
-    /// The requests that read the full contents of the keys.
-    pub fn looks(&self) -> Vec<Wish> {
+    /// The commands that read the full contents of the keys.
+    pub fn full_reads(&self) -> Vec<Command> {
         let keys = self.keys();
         let streams = keys.iter().filter(|key| key.ends_with(":stream"));
-        let looks = keys
+        let reads = keys
             .iter()
-            .map(|key| look(key))
+            .map(|key| read_command(key))
             .chain(streams.map(|key| vec!["XPENDING", key, "g"]));
-        let wish = |words: Vec<&str>| Wish {
+        let command = |words: Vec<&str>| Command {
             words: words.into_iter().map(str::to_owned).collect(),
-            lifetime: None,
+            ttl: None,
         };
-        looks.map(wish).collect()
+        reads.map(command).collect()
     }
 
-    /// Generates a random request.
-    pub fn wish(&mut self, chance: &mut Random) -> Wish {
-        self.fill(chance.pick(self.kind().1), chance)
+    /// Generates a random command.
+    pub fn random_command(&mut self, rng: &mut Random) -> Command {
+        self.fill(rng.pick(self.kind().1), rng)
     }
 
     fn kind(&self) -> Kind {
         KINDS[(self.object % KINDS.len() as u64) as usize]
     }
 
-    fn fill(&mut self, line: &str, chance: &mut Random) -> Wish {
+    /// Replaces the placeholders of a template.
+    fn fill(&mut self, template: &str, rng: &mut Random) -> Command {
         let [hash, stream, _] = self.keys();
+        // `A`, `B` and `C` are a random permutation of the keys.
         let mut keys = self.keys();
-        keys.rotate_left(chance.index(3));
-        if chance.chance(500) {
+        keys.rotate_left(rng.index(3));
+        if rng.chance(500) {
             keys.swap(1, 2);
         }
-        let mut lifetime = None;
+
+        let mut ttl = None;
         let mut word = |word: &str| {
-            self.drawn += 1;
+            self.counter += 1;
             let number = match word {
                 "A" => return keys[0].clone(),
                 "B" => return keys[1].clone(),
                 "C" => return keys[2].clone(),
                 "H" => return hash.clone(),
                 "Q" => return stream.clone(),
-                "F" => return chance.pick(&["x", "y"]).to_owned(),
-                "U" => return chance.pick(&["ann", "bob"]).to_owned(),
+                "F" => return rng.pick(&["x", "y"]).to_owned(),
+                "U" => return rng.pick(&["ann", "bob"]).to_owned(),
                 "SWAP_FIELD" => return SWAP_FIELD.to_owned(),
                 "PUT_BACK" => return PUT_BACK.to_owned(),
-                "E" => chance.between(1, 4),
+                "E" => rng.between(1, 4),
                 "RELEASE" => return RELEASE.to_owned(),
                 "SWAP" => return SWAP.to_owned(),
                 "V" => {
-                    let value = self.drawn * VALUE_STEP;
+                    let value = self.counter * VALUE_STEP;
                     self.values.rotate_left(1);
                     self.values[0] = value;
                     value
                 }
-                "W" => chance.pick(&self.values),
-                "N" => chance.between(1, 9),
-                "T" => *lifetime.insert(SOON_MILLIS + self.drawn),
-                "L" => 100_000 + self.drawn,
-                "S" => 4_000_000_000 + self.drawn,
-                "M" => 4_000_000_000_000 + self.drawn,
-                as_it_is => return as_it_is.to_owned(),
+                "W" => rng.pick(&self.values),
+                "N" => rng.between(1, 9),
+                "T" => *ttl.insert(SHORT_TTL_MILLIS + self.counter),
+                "L" => 100_000 + self.counter,
+                "S" => 4_000_000_000 + self.counter,
+                "M" => 4_000_000_000_000 + self.counter,
+                literal => return literal.to_owned(),
             };
             number.to_string()
         };
-        let words = line.split(' ').map(&mut word).collect();
-        Wish { words, lifetime }
+        let words = template.split(' ').map(&mut word).collect();
+        Command { words, ttl }
     }
 }
 
@@ -230,9 +245,12 @@ mod tests {
     use super::*;
     use crate::state::command::table::{Access, Group, commands};
 
-    /// `FLUSHALL` is a fault, `FLUSHDB` the same, and `EVALSHA` is `EVAL` for scripts that the node happens to know.
-    /// `GEOADD` is `ZADD` with computed scores, and the payload of `RESTORE` is no text.
-    const ELSEWHERE: [&str; 8] = [
+    /// The writes that have no template.
+    ///
+    /// `FLUSHALL` is injected as a fault, and `FLUSHDB` is the same command. `EVALSHA` is `EVAL`
+    /// for scripts that the node happens to know. `GEOADD` is `ZADD` with computed scores, and the
+    /// payload of `RESTORE` is not text.
+    const EXEMPT: [&str; 8] = [
         "flushall",
         "flushdb",
         "evalsha",
@@ -248,13 +266,13 @@ mod tests {
         let writes = commands().iter().filter(|row| row.access == Access::Write);
         // HyperLogLogs share their kind of entry with bitmaps, and the model has only text.
         let writes = writes.filter(|row| ![Group::PubSub, Group::HyperLogLog].contains(&row.group));
-        for row in writes.filter(|row| !ELSEWHERE.contains(&row.name)) {
-            let is_it = |line: &&str| {
-                let name = line.split(' ').next();
+        for row in writes.filter(|row| !EXEMPT.contains(&row.name)) {
+            let uses_command = |template: &&str| {
+                let name = template.split(' ').next();
                 name.is_some_and(|name| name.eq_ignore_ascii_case(row.name))
             };
             assert!(
-                KINDS.iter().flat_map(|kind| kind.1).any(is_it),
+                KINDS.iter().flat_map(|kind| kind.1).any(uses_command),
                 "{}",
                 row.name
             );

@@ -1,4 +1,5 @@
-//! `kv storm --shards`: moves the clients' slots during the faults, and checks a cluster's invariants.
+//! `kv storm --shards`: moves the clients' slots during the faults, and checks the cluster's
+//! invariants.
 //!
 //! | invariant | check |
 //! |---|---|
@@ -33,13 +34,17 @@ use crate::chaos::router::Router;
 
 /// The number of hash tags. It is prime, so that each tag gets objects of every kind.
 pub const TAGS: usize = 7;
-const ORDER_INTERVAL: Duration = Duration::from_millis(60);
-/// A shard that takes longer is left for later, so that moves between the others go on.
-const ORDER_TIMEOUT: Duration = Duration::from_millis(500);
-/// Far in the future, so that a marker's next id depends only on its last one.
+/// The pause between two requests to move slots.
+const MOVE_INTERVAL: Duration = Duration::from_millis(60);
+/// The timeout for such a request. A slower shard is skipped, so that moves between the others go
+/// on.
+const MOVE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time part of a marker's ids. It is far in the future, so that the next id depends only on
+/// the last one.
 const MARKER_TIME: &str = "9000000000000-";
 const MARKER_TTL_MILLIS: u128 = 1_000_000_000;
-/// Half the skew between two shards. A node's time drifts a little while its wall clock is wrong.
+/// How early a marker may expire: half the skew between two shards. A node's time drifts a little
+/// while its wall clock is wrong.
 const DRIFT_MILLIS_MAX: u128 = 200;
 
 /// The shards under test.
@@ -56,6 +61,7 @@ pub(super) struct Shards {
     pub(super) moves: Cell<usize>,
 }
 
+/// The key of a tag's marker: a stream whose last id and expiry must survive every move.
 fn marker(tag: usize) -> String {
     format!("{{{tag}}}marker")
 }
@@ -69,9 +75,12 @@ fn slot_of(tag: usize) -> u16 {
 }
 
 impl Shards {
+    /// Forms a cluster of the groups. Each shard gets the slot of its home key, and a share of the
+    /// tags.
     pub(super) async fn form(groups: &[Group]) -> anyhow::Result<Self> {
         let mut cluster = groups::form_cluster(groups, &|_| ()).await?;
-        let (mut shards, mut home_keys) = (Vec::new(), Vec::new());
+        let mut shards = Vec::new();
+        let mut home_keys = Vec::new();
         for number in (1..).take(groups.len()) {
             let key = home_key(number);
             let tags = (0..TAGS).filter(|tag| tag % groups.len() == shards.len());
@@ -82,6 +91,7 @@ impl Shards {
             home_keys.push(key);
             shards.push(cluster.shard(number)?.clone());
         }
+
         let nodes = groups::addresses(groups);
         Ok(Self {
             shards,
@@ -99,30 +109,34 @@ impl Shards {
         self.renew_markers().await.map(drop)
     }
 
-    /// Orders random moves until it is dropped.
-    pub(super) async fn keep_moving(&self, chance: &mut Random) -> Infallible {
+    /// Requests random moves until the future is dropped.
+    pub(super) async fn keep_moving(&self, rng: &mut Random) -> Infallible {
         loop {
-            // Under faults, any order may fail.
-            let _ = timeout(ORDER_TIMEOUT, self.order_move(chance)).await;
-            sleep(ORDER_INTERVAL).await;
+            // Under faults, any request may fail.
+            let _ = timeout(MOVE_TIMEOUT, self.request_move(rng)).await;
+            sleep(MOVE_INTERVAL).await;
         }
     }
 
-    async fn order_move(&self, chance: &mut Random) -> anyhow::Result<()> {
+    /// Asks a random shard to move some of its tags' slots to another shard.
+    async fn request_move(&self, rng: &mut Random) -> anyhow::Result<()> {
         let count = self.shards.len();
-        let source = chance.index(count);
-        let target = (source + 1 + chance.index(count - 1)) % count;
+        let source = rng.index(count);
+        let target = (source + 1 + rng.index(count - 1)) % count;
         let (mut leader, status) = self.shards[source].find_leader().await?;
         let tags = Vec::from_iter((0..TAGS).filter(|tag| status.slots.contains(slot_of(*tag))));
+
+        // Count moves by their result, because a requested move may never happen.
         for tag in &tags {
             let has_moved = self.owners[*tag]
                 .replace(Some(source))
                 .is_some_and(|old| old != source);
             self.moves.set(self.moves.get() + usize::from(has_moved));
         }
+
         let slots: SlotSet = tags
             .into_iter()
-            .filter(|_| chance.chance(600))
+            .filter(|_| rng.chance(600))
             .map(slot_of)
             .collect();
         if !slots.is_empty() {
@@ -166,11 +180,14 @@ impl Shards {
         Ok(())
     }
 
-    /// Checks the id and expiry of each marker. Returns the tags whose marker had to be created.
+    /// Checks the id and expiry of each marker, and renews its TTL. Returns the tags whose marker
+    /// was missing and had to be created.
     async fn renew_markers(&mut self) -> anyhow::Result<Vec<usize>> {
-        let (mut router, mut missing) = (Router::new(self.nodes.clone()), Vec::new());
+        let mut router = Router::new(self.nodes.clone());
+        let mut missing = Vec::new();
         for (tag, (last, renewed)) in self.markers.iter_mut().enumerate() {
             let key = marker(tag);
+            // `MAXLEN 0` keeps the stream empty, so the new id depends on the stored last id alone.
             let id = router
                 .insist(&["XADD", &key, "NOMKSTREAM", "MAXLEN", "0", "*", "f", "v"])
                 .await?;
@@ -184,6 +201,8 @@ impl Shards {
                 *last = later_sequence(&id, *last).with_context(|| {
                     format!("the stream {key} gave the id {id} after {MARKER_TIME}{last}")
                 })?;
+
+                // The remaining TTL and the time since the renewal must add up to the full TTL.
                 let left: u128 = router
                     .insist(&["PTTL", &key])
                     .await?
@@ -196,12 +215,14 @@ impl Shards {
                     "{key} would expire {early} ms early"
                 );
             }
+
             *renewed = Instant::now();
             router
                 .insist(&["PEXPIRE", &key, &MARKER_TTL_MILLIS.to_string()])
                 .await?;
         }
-        // One slot is too large for a single chunk.
+
+        // Make one slot too large for a single chunk, so that moves of several chunks are tested.
         router
             .insist(&["SETRANGE", "{0}ballast", "550000", "x"])
             .await?;
@@ -209,6 +230,7 @@ impl Shards {
     }
 }
 
+/// The sequence number of a marker's `id`, if the id has the marker's time and comes after `last`.
 fn later_sequence(id: &str, last: u64) -> Option<u64> {
     id.strip_prefix(MARKER_TIME)?
         .parse()

@@ -3,118 +3,130 @@
 use proof_kit::linear::search::explain;
 use proof_kit::linear::{Deed, Timed};
 
-use super::history::Done;
+use super::history::Record;
 #[cfg(test)]
-use super::history::together;
+use super::history::single_request;
 use super::model::EXPIRED;
 
 /// The step limit for checking one object.
 const STEPS_MAX: u64 = 300_000;
 /// The step limit for each check while a counterexample is shrunk.
-const SHORTENING_STEPS_MAX: u64 = 5_000;
+const SHRINKING_STEPS_MAX: u64 = 5_000;
 
 /// The result of a linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
-    /// One order explains all answers.
-    Explained,
-    /// None does; these deeds suffice to see it.
-    Contradiction(String),
-    /// The steps were used up.
+pub enum Verdict {
+    /// Some order of the operations explains all replies.
+    Linearizable,
+    /// No order does. The text is a counterexample.
+    Violation(String),
+    /// The search reached its step limit.
     Undecided,
 }
 
 /// Checks the history of one object.
-pub fn judge(history: &[Done]) -> Judgement {
+pub fn check_history(history: &[Record]) -> Verdict {
     match explain(history.to_vec(), STEPS_MAX) {
-        Some(true) => Judgement::Explained,
-        Some(false) => Judgement::Contradiction(print(shorten(history))),
-        None => Judgement::Undecided,
+        Some(true) => Verdict::Linearizable,
+        Some(false) => Verdict::Violation(format_history(shrink(history))),
+        None => Verdict::Undecided,
     }
 }
 
-/// The history up to the first answer that contradicts the others, without what does not matter.
-fn shorten(history: &[Done]) -> Vec<Done> {
-    let is_wrong = |history: Vec<Done>| explain(history, SHORTENING_STEPS_MAX) == Some(false);
-    let first = history
+/// Shrinks a history that is not linearizable: to one key if possible, then to the shortest prefix
+/// that fails, and then by removing single operations.
+fn shrink(history: &[Record]) -> Vec<Record> {
+    let fails = |history: Vec<Record>| explain(history, SHRINKING_STEPS_MAX) == Some(false);
+
+    // First, look for a key whose history fails by itself.
+    let first_arguments = history
         .iter()
-        .filter_map(|done| done.deed.0[0].words.get(1));
-    // A script is no key.
-    let mut keys: Vec<&String> = first.filter(|word| !word.contains(' ')).collect();
+        .filter_map(|record| record.deed.0[0].words.get(1));
+    // The first argument is usually a key. If it has spaces, it is a script.
+    let mut keys: Vec<&String> = first_arguments.filter(|word| !word.contains(' ')).collect();
     keys.sort_unstable();
     keys.dedup();
-    let requests = || history.iter().flat_map(|done| &done.deed.0);
+    let requests = || history.iter().flat_map(|record| &record.deed.0);
     keys.retain(|key| !requests().any(|request| request.entangles(key)));
-    let mut alone = keys.into_iter().map(|key| of_key(history, key));
-    let alone = alone.find(|history| is_wrong(history.clone()));
-    let history = alone.as_deref().unwrap_or(history);
-    let mut ends: Vec<u64> = history.iter().filter_map(|done| done.end).collect();
+    let mut single_key = keys.into_iter().map(|key| project(history, key));
+    let single_key = single_key.find(|history| fails(history.clone()));
+    let history = single_key.as_deref().unwrap_or(history);
+
+    // Second, find the first reply that contradicts the earlier ones, and cut the history there.
+    let mut ends: Vec<u64> = history.iter().filter_map(|record| record.end).collect();
     ends.sort_unstable();
-    let first = ends.partition_point(|end| !is_wrong(until(history, *end)));
-    let end = ends.get(first).copied().unwrap_or(u64::MAX);
+    let first_failure = ends.partition_point(|end| !fails(until(history, *end)));
+    let end = ends.get(first_failure).copied().unwrap_or(u64::MAX);
     let mut history = until(history, end);
-    // Reads first, or they would stay without what they read; then what is long past, which matters least.
-    history.sort_by_key(|done| (!done.deed.is_idle(), done.call));
-    let (mut place, mut left_out) = (0, Vec::new());
-    while let Some(done) = history.get(place).cloned() {
-        let mut less = history.clone();
-        less.remove(place);
-        // What may have changed something is left out only if nothing is explained by it either way.
-        let either_way = (!done.deed.is_idle()).then(|| forgotten(done));
-        let whole = less.iter().chain(&left_out).chain(&either_way);
-        match is_wrong(whole.cloned().collect()) {
-            true => {
-                history = less;
-                left_out.extend(either_way);
-            }
-            false => place += 1,
+
+    // Third, remove operations one by one. Reads come first, or they would remain without the
+    // writes that they saw. Then come the oldest operations, which matter least.
+    history.sort_by_key(|record| (!record.deed.is_idle(), record.call));
+    let mut index = 0;
+    let mut removed_writes = Vec::new();
+    while let Some(record) = history.get(index).cloned() {
+        let mut smaller = history.clone();
+        smaller.remove(index);
+        // Simply removing a write could create a new violation. So removed writes stay in the check
+        // with an unknown outcome: the history must fail whether or not they took effect.
+        let optional_write = (!record.deed.is_idle()).then(|| without_outcome(record));
+        let whole = smaller.iter().chain(&removed_writes).chain(&optional_write);
+        if fails(whole.cloned().collect()) {
+            history = smaller;
+            removed_writes.extend(optional_write);
+        } else {
+            index += 1;
         }
     }
-    history.sort_by_key(|done| done.call);
+
+    history.sort_by_key(|record| record.call);
     history
 }
 
-/// What was done to one key, and what was told of it alone.
-fn of_key(history: &[Done], key: &str) -> Vec<Done> {
+/// The projection of a history onto one key.
+fn project(history: &[Record], key: &str) -> Vec<Record> {
     let mut history = history.to_vec();
-    for done in &mut history {
-        let requests = core::mem::take(&mut done.deed.0);
-        done.deed.0 = requests
+    for record in &mut history {
+        let requests = core::mem::take(&mut record.deed.0);
+        record.deed.0 = requests
             .iter()
-            .filter_map(|request| request.of_key(key))
+            .filter_map(|request| request.project(key))
             .collect();
     }
-    history.retain(|done| !done.deed.0.is_empty());
+    history.retain(|record| !record.deed.0.is_empty());
     history
 }
 
-/// What was known at that time.
-fn until(history: &[Done], time: u64) -> Vec<Done> {
-    let begun = history.iter().filter(|done| done.call <= time);
-    let known = begun.map(|done| match done.end {
-        Some(end) if end > time => forgotten(done.clone()),
-        _ => done.clone(),
+/// The history as it was known at `time`. Operations in flight then have an unknown outcome.
+fn until(history: &[Record], time: u64) -> Vec<Record> {
+    let begun = history.iter().filter(|record| record.call <= time);
+    let known = begun.map(|record| match record.end {
+        Some(end) if end > time => without_outcome(record.clone()),
+        _ => record.clone(),
     });
     known.collect()
 }
 
-/// The same if nobody had heard of it any more. That a time was over is no answer.
-fn forgotten(mut done: Done) -> Done {
-    for request in &mut done.deed.0 {
+/// The same operation with an unknown outcome. `EXPIRED` keeps its result, which is part of its
+/// meaning and not a reply to a client.
+fn without_outcome(mut record: Record) -> Record {
+    for request in &mut record.deed.0 {
         if request.words[0] != EXPIRED {
             request.answer = None;
         }
     }
-    done.end = None;
-    done
+    record.end = None;
+    record
 }
 
-fn print(history: Vec<Done>) -> String {
-    let start = history.iter().map(|done| done.call).min().unwrap_or(0);
+/// Formats a history as a table, in milliseconds since its first call.
+fn format_history(history: Vec<Record>) -> String {
+    let start = history.iter().map(|record| record.call).min().unwrap_or(0);
     let millis = |time: u64| {
         let micros = (time - start) / 1000;
         format!("{:>5}.{:03}", micros / 1000, micros % 1000)
     };
+
     let mut lines = String::from("      from       to ms\n");
     for Timed { deed, call, end } in history {
         let requests = deed.0.iter().map(|request| {
@@ -132,15 +144,15 @@ fn print(history: Vec<Done>) -> String {
     lines
 }
 
-/// Requests with their answers, and when they were called and answered in milliseconds.
+/// Builds a history from requests, their replies, and their call and return times in milliseconds.
 #[cfg(test)]
-pub fn told(lines: &[(&str, &str, u64, u64)]) -> Vec<Done> {
-    let done = |(words, answer, call, end): &(&str, &str, u64, u64)| Timed {
-        deed: together(&words.split(' ').collect::<Vec<_>>(), answer),
+pub fn history_of(lines: &[(&str, &str, u64, u64)]) -> Vec<Record> {
+    let record = |(words, answer, call, end): &(&str, &str, u64, u64)| Timed {
+        deed: single_request(&words.split(' ').collect::<Vec<_>>(), answer),
         call: call * 1_000_000,
         end: Some(end * 1_000_000),
     };
-    lines.iter().map(done).collect()
+    lines.iter().map(record).collect()
 }
 
 #[cfg(test)]
@@ -149,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_lost_write_is_shown_without_what_does_not_matter() {
-        let mut seen = told(&[
+        let mut seen = history_of(&[
             ("SET a 1", "+OK", 0, 1),
             ("GET a", "1", 2, 3),
             ("SET b 1", "+OK", 2, 3),
@@ -157,12 +169,15 @@ mod tests {
             ("GET a", "1", 5, 7),
             ("GET b", "1", 8, 9),
         ]);
-        assert_eq!(judge(&seen), Judgement::Explained);
-        seen.extend(told(&[("GET a", "1", 10, 11), ("GET a", "2", 12, 13)]));
+        assert_eq!(check_history(&seen), Verdict::Linearizable);
+        seen.extend(history_of(&[
+            ("GET a", "1", 10, 11),
+            ("GET a", "2", 12, 13),
+        ]));
         let shown = "      from       to ms
      0.000     1.000  SET a 1 -> +OK
      4.000     6.000  SET a 2 -> +OK
     10.000    11.000  GET a -> 1\n";
-        assert_eq!(judge(&seen), Judgement::Contradiction(shown.into()));
+        assert_eq!(check_history(&seen), Verdict::Violation(shown.into()));
     }
 }
