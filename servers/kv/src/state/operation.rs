@@ -44,11 +44,11 @@
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //! | 254 | `Shard` | a [`ShardChange`] |
 //!
-//! A comparison is 0 for equal or 1 for different, and the value with its length.
+//! A comparison is one byte, 0 for equal or 1 for different, and then the value with its length.
 //!
-//! Counts and lengths are LEB128 of at most 5 bytes in their shortest form. Every operation has exactly
-//! one encoding, and decoding is total: any bytes are an operation or a typed error. A kind is never used
-//! again for something else, and whatever is new gets a kind of its own, which begins a [`Version`].
+//! Counts and lengths are LEB128 of at most 5 bytes, in their shortest form. Every operation has
+//! exactly one encoding, and decoding is total: any bytes give an operation or a typed error. A
+//! kind is never reused. A new change gets a new kind, which begins a new [`Version`].
 
 mod encoding;
 mod error;
@@ -81,106 +81,107 @@ pub use strings::Strings;
 pub use transaction::{Draft, TimePlace, Transaction};
 pub use value::ValueChange;
 
-/// One change and when the leader accepted it.
+/// One change, and the time at which the leader accepted it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation<'a> {
     /// The leader's clock when it accepted the command.
     pub stamp: Timestamp,
-    /// What to do.
+    /// The change to apply.
     pub change: Change<'a>,
 }
 
 /// What an operation does to the map or to the list of nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change<'a> {
-    /// Gives a key a value.
+    /// Sets a key's string.
     Set {
         /// The key.
         key: &'a [u8],
         /// Its new value.
         value: &'a [u8],
-        /// Whether to do it at all.
+        /// The condition under which the change is made.
         condition: Condition<'a>,
-        /// When the key goes away.
+        /// The key's new expiry.
         expiry: Expiry,
-        /// What the client wants to hear.
+        /// The form of the reply.
         answer: Answer,
     },
-    /// Gives several keys values: key, value, key, value. A last key without a value is ignored.
+    /// Sets several keys, given as alternating keys and values. A last key without a value is
+    /// ignored.
     SetMany(Strings<'a>),
-    /// The same, unless one of the keys has a value.
+    /// Like `SetMany`, but does nothing if any of the keys exists.
     SetManyNew(Strings<'a>),
-    /// Adds to the end of what a key holds.
+    /// Appends to a key's string.
     Append {
         /// The key.
         key: &'a [u8],
-        /// What to add.
+        /// The bytes to append.
         value: &'a [u8],
     },
     /// Removes keys.
     Delete(Strings<'a>),
-    /// Removes a key if what it holds compares like that.
+    /// Removes a key if its value satisfies a comparison.
     DeleteIf {
         /// The key.
         key: &'a [u8],
-        /// With what to compare it.
+        /// The comparison that the value must satisfy.
         comparison: Comparison<'a>,
     },
-    /// Adds to the whole number a key holds; a missing key counts as 0.
+    /// Adds to the integer that a key holds. A missing key counts as 0.
     Add {
         /// The key.
         key: &'a [u8],
-        /// What to add.
+        /// The amount to add.
         by: i64,
     },
-    /// Makes a key go away at a time; at once if that is not later than the stamp.
+    /// Sets a key's expiry. The key expires at once if that is not later than the stamp.
     Expire {
         /// The key.
         key: &'a [u8],
-        /// When it goes away.
+        /// The time at which it expires.
         at: Timestamp,
-        /// Whether to do it at all.
+        /// The condition under which the change is made.
         condition: ExpireCondition,
     },
-    /// Makes a key stay.
+    /// Removes a key's expiry.
     Persist {
         /// The key.
         key: &'a [u8],
     },
-    /// Removes a key that holds a string, and comes to that string.
+    /// Removes a key that holds a string, and returns the string.
     Take {
         /// The key.
         key: &'a [u8],
     },
-    /// Sets how long a key stays that holds a string, and comes to that string.
+    /// Sets or removes the expiry of a key that holds a string, and returns the string.
     GetAndExpire {
         /// The key.
         key: &'a [u8],
-        /// When it goes away, if it does.
+        /// The new expiry. `None` removes the expiry.
         at: Option<Timestamp>,
     },
-    /// Changes a collection, given by its first key. A stream goes by the time in the change,
-    /// whatever the stamps before it were. For other types that time is zero.
+    /// Changes a collection: the first key, a time, and the change. A stream uses that time,
+    /// whatever the earlier stamps were. For other types the time is zero.
     Typed(&'a [u8], Timestamp, TypedChange<'a>),
-    /// Hands entries of streams to a consumer, at this time.
+    /// Delivers stream entries to a consumer of a group, at the given time.
     ReadGroup(Timestamp, GroupRead<'a>),
     /// Edits the string of a key, or renames or copies the key.
     Value(&'a [u8], ValueChange<'a>),
     /// Changes the string of a key as a bitmap or a HyperLogLog.
     Bits(&'a [u8], BitChange<'a>),
-    /// Adds places to a sorted set.
+    /// Adds geographic locations to a sorted set.
     Places(&'a [u8], Places<'a>),
-    /// Gives a key a dumped value, and perhaps an expiry.
+    /// Sets a key to a value from `DUMP`, with an optional expiry.
     Restore(&'a [u8], Option<Timestamp>, Dump<'a>),
-    /// Does nothing but bring the log to [`Version::FOURTH`].
+    /// Only raises the log to [`Version::FOURTH`], from which entries have a budget.
     EnforceBudget,
-    /// Does nothing but bring the log to [`Version::SEVENTH`].
+    /// Only raises the log to [`Version::SEVENTH`], which allows longer strings.
     RaiseBounds,
     /// A part of an operation that is too long for one entry.
     Part(Part<'a>),
     /// Removes every key.
     Clear,
-    /// Hands a message to the subscribers of a channel, on every node.
+    /// Delivers a message to the subscribers of a channel, on every node.
     Publish {
         /// The channel.
         channel: &'a [u8],
@@ -198,27 +199,28 @@ pub enum Change<'a> {
         /// Where it listens for clients.
         client: &'a str,
     },
-    /// Says whether a node whose address is known gets a vote once it has caught up.
+    /// Sets whether a node with a known address becomes a voter once it has caught up.
     Vote {
         /// The node's id.
         node: u64,
-        /// Whether it does.
+        /// `true` for a voter, `false` for a learner.
         is_wanted: bool,
     },
-    /// Forgets where a removed node listened.
+    /// Deletes the address of a removed node.
     Forget {
         /// The node's id.
         node: u64,
     },
-    /// Changes that take place together, or not at all.
+    /// Changes that are applied together, or not at all.
     Transaction(Transaction<'a>),
-    /// Changes this group's part in a cluster.
+    /// Changes this group's sharding state.
     Shard(ShardChange<'a>),
-    /// Does nothing. It stands for whatever a later release brings.
+    /// Does nothing. In tests of upgrades, it represents an operation of a later release.
     #[cfg(feature = "trial")]
     Trial,
 }
 
+// The kinds: the first byte of an encoded operation. The module's documentation has their layouts.
 const SET: u8 = 1;
 const SET_MANY: u8 = 2;
 const DELETE: u8 = 3;
@@ -248,6 +250,7 @@ const PART: u8 = 33;
 const BITS: u8 = 34;
 const PLACES: u8 = 35;
 const RESTORE: u8 = 36;
+/// The last of the kinds that are reserved for [`Version::SEVENTH`].
 const SEVENTH_LAST: u8 = 63;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
@@ -263,10 +266,10 @@ impl<'a> Operation<'a> {
         self.change.encode(out);
     }
 
-    /// Reads an operation that takes all of `bytes`.
+    /// Decodes an operation, which must fill all of `bytes`.
     ///
     /// # Errors
-    /// The bytes are no operation; see [`DecodeError`].
+    /// The bytes are not a valid operation; see [`DecodeError`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut rest = bytes;
         let kind = take_byte(&mut rest)?;
@@ -333,7 +336,7 @@ impl<'a> Change<'a> {
 pub fn version_of(operation: &[u8]) -> Version {
     match operation.first() {
         None => Version::FIRST,
-        // What is in it counts too.
+        // A transaction needs the latest version among its changes.
         Some(&TRANSACTION) => Operation::decode(operation)
             .map_or(Version::LATEST, |operation| operation.change.version()),
         Some(kind) => version(*kind),
@@ -344,14 +347,15 @@ pub fn version_of(operation: &[u8]) -> Version {
 pub fn first_keys_of(operation: &[u8]) -> impl Iterator<Item = &[u8]> {
     let operation = Operation::decode(operation).ok();
     let change = operation.map(|operation| operation.change);
-    let several = change.and_then(|change| match change {
+    let nested = change.and_then(|change| match change {
         Change::Transaction(transaction) => Some(transaction.changes()),
         _ => None,
     });
-    let all = change.into_iter().chain(several.into_iter().flatten());
+    let all = change.into_iter().chain(nested.into_iter().flatten());
     all.filter_map(|change| change.own_keys().next())
 }
 
+/// The version that introduced a kind.
 const fn version(kind: u8) -> Version {
     match kind {
         #[cfg(feature = "trial")]

@@ -10,10 +10,13 @@
 //! then, but change nothing, so a read on one replica cannot make it diverge.
 //!
 //! # Bounds
-//! Each call of `apply` removes at most [`SWEEP_MAX`] expired keys besides what it is asked to do. A key
-//! costs its bytes, those of its string, 1 besides, and one table slot; with an expiry, 8 more and its bytes once more in the index.
-//! The table hashes with SipHash under a random key: clients choose the keys, and must not be able to
-//! choose collisions.
+//! Each call of `apply` removes at most [`SWEEP_MAX`] expired keys besides its own work.
+//!
+//! A key costs its own bytes, those of its string, one more byte, and one table slot. An expiry
+//! adds 8 bytes, and a second copy of the key in the expiry index.
+//!
+//! The table hashes with SipHash under a random key: clients choose the keys, and must not be able
+//! to choose collisions.
 
 mod address;
 mod changes;
@@ -23,6 +26,7 @@ mod entry;
 mod expiring;
 mod footprint;
 mod input;
+mod lookup;
 pub(crate) mod member;
 mod news;
 mod order;
@@ -81,7 +85,7 @@ pub use value::WrongType;
 pub use watch::Mark;
 use watch::Watches;
 
-/// How many expired keys one operation removes from memory.
+/// The maximum number of expired keys that one operation removes from memory.
 pub const SWEEP_MAX: usize = 16;
 
 /// A key's remaining time to live.
@@ -89,13 +93,13 @@ pub const SWEEP_MAX: usize = 16;
 pub enum Lifetime {
     /// There is no such key.
     Absent,
-    /// For ever.
+    /// The key has no expiry.
     Persistent,
     /// Milliseconds remaining from the given `now`.
     Millis(u64),
 }
 
-/// The replicated map and the list of where nodes listen.
+/// The replicated state: the key-value map, and the addresses of the group's nodes.
 ///
 /// ```
 /// use kv::state::operation::{Change, Operation};
@@ -111,18 +115,21 @@ pub enum Lifetime {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     entries: Table,
-    /// The keys that go away some time, soonest first: exactly the entries with an expiry.
+    /// The expiry index: exactly the entries with an expiry, soonest first.
     expiring: Expiring,
     /// The highest stamp applied.
     clock: Timestamp,
     addresses: BTreeMap<u64, Address>,
     /// The latest version of an operation applied.
     version: Version,
+    /// The keys that clients of this node watch.
     watches: Watches,
+    /// The notifications that applied operations have produced, and the steps that they cost.
     news: News,
-    /// The first parts of an operation.
+    /// The parts received so far of an operation that spans several log entries.
     staged: Vec<u8>,
     untidy: Untidy,
+    /// The sharding state, if this group is a shard of a cluster.
     shard: Option<Box<Shard>>,
 }
 
@@ -135,10 +142,10 @@ pub(crate) enum Audience {
 
 /// Observes the changes of a transaction as they are applied.
 pub trait Observer {
-    /// A change is about to take place.
+    /// Called before each change, with the map as the earlier changes left it.
     fn before(&mut self, store: &Store, change: &Change<'_>);
 
-    /// It came to this.
+    /// Called after each change, with its outcome.
     fn after(&mut self, outcome: &Outcome);
 }
 
@@ -149,17 +156,17 @@ impl Observer for () {
 }
 
 impl Store {
-    /// Applies a committed operation. The result depends on nothing but the operations applied so far.
+    /// Applies a committed operation. The result depends only on the operations applied so far.
     pub fn apply(&mut self, operation: &Operation<'_>) -> Outcome {
         self.apply_before(operation, &mut ())
     }
 
-    /// The same for an operation that no client of this node waits for: no reply is gathered.
+    /// Applies a committed operation that no client of this node waits for, so no reply is built.
     pub fn replay(&mut self, operation: &Operation<'_>) {
         self.apply_for(Audience::Nobody, operation, &mut ());
     }
 
-    /// Applies an operation with a read-only observer.
+    /// Like [`apply`](Self::apply), but reports each change of a transaction to `observer`.
     pub fn apply_before(
         &mut self,
         operation: &Operation<'_>,
@@ -175,35 +182,48 @@ impl Store {
         observer: &mut impl Observer,
     ) -> Outcome {
         self.version = self.version.max(operation.change.version());
+        // A part of a long operation is only buffered. The last part applies the whole operation.
         if let Some(outcome) = self.stage(audience, &operation.change, observer) {
             return outcome;
         }
+
         self.clock = self.clock.max(operation.stamp);
         self.sweep();
-        let slot = match self
+
+        // A shard checks each entry as it applies it: a slot may have been frozen or moved since
+        // the entry was proposed.
+        let admission = self
             .shard()
-            .map(|shard| shard.admit_entry(&operation.change))
-        {
+            .map(|shard| shard.admit_entry(&operation.change));
+        let slot = match admission {
             Some(Err(error)) => return Outcome::Diverted(error.into()),
             Some(Ok(slot)) => slot,
             None => None,
         };
+
+        // The leader checked the cost, but entries in flight may have enlarged the keys since.
         let steps = self.cost(operation).steps;
         self.news.steps = self.news.steps.saturating_add(steps);
-        // Earlier releases have applied the entries before that version, whatever they cost.
+        // The budget holds only from the fourth version on. Earlier releases applied older entries
+        // whatever their cost, and all replicas must reach the same result.
         if self.version >= Version::FOURTH && steps > STEPS_MAX {
             return Outcome::TooCostly;
         }
+
         let Change::Transaction(transaction) = operation.change else {
+            // If the key's slot is already known, the table need not compute it again.
             self.entries.focus = slot;
             let outcome = self.change(&operation.change, audience);
             self.entries.focus = None;
             return outcome;
         };
-        let is_kept = |(key, held)| self.fingerprint(key, self.clock) == held;
-        if !transaction.watched().all(is_kept) {
+
+        // A transaction is aborted if a watched key no longer has the expected value.
+        let is_unchanged = |(key, expected)| self.fingerprint(key, self.clock) == expected;
+        if !transaction.watched().all(is_unchanged) {
             return Outcome::Refused;
         }
+
         for change in transaction.changes() {
             observer.before(self, &change);
             observer.after(&self.change(&change, audience));
@@ -219,14 +239,15 @@ impl Store {
             .fetch(operations.take(FETCHED_MAX).flat_map(keys));
     }
 
-    /// Takes over the map of another node.
+    /// Replaces the whole state with `other`, such as a snapshot from another node.
     pub fn replace(&mut self, other: Self) {
-        let mut own = core::mem::replace(self, other);
-        // Nobody can say what was touched meanwhile, so all marks are set at once.
-        own.watches = Watches::default();
-        discard(own);
+        let mut old = core::mem::replace(self, other);
+        // Any key may differ in the new map. Dropping the watches sets all their marks at once.
+        old.watches = Watches::default();
+        discard(old);
     }
 
+    /// Applies one change, which is either a whole operation or one step of a transaction.
     fn change(&mut self, change: &Change<'_>, audience: Audience) -> Outcome {
         self.news.begin(change.event());
         match *change {
@@ -244,8 +265,8 @@ impl Store {
                 Outcome::Done
             }
             Change::SetManyNew(strings) => {
-                let is_there = |(key, _)| self.live(key, self.clock).is_some();
-                if strings.pairs().any(is_there) {
+                let exists = |(key, _)| self.live(key, self.clock).is_some();
+                if strings.pairs().any(exists) {
                     return Outcome::Integer(0);
                 }
                 for (key, value) in strings.pairs() {
@@ -272,11 +293,14 @@ impl Store {
             Change::Shard(ref change) => self.change_shard(change),
             Change::EnforceBudget | Change::RaiseBounds => Outcome::Done,
             Change::Clear => {
-                let (entries, clock) = (&self.entries, self.clock);
-                let is_there =
+                // Clearing counts as a change only for the watched keys that exist.
+                let entries = &self.entries;
+                let clock = self.clock;
+                let exists =
                     |key: &[u8]| entries.find(key).is_some_and(|entry| entry.is_live(clock));
-                self.watches.touch_if(is_there);
+                self.watches.touch_if(exists);
                 self.news.add(Item::Cleared);
+
                 self.entries.clear();
                 discard(core::mem::take(&mut self.expiring));
                 Outcome::Done
@@ -287,8 +311,11 @@ impl Store {
                 is_sharded,
             } => {
                 if let Some(shard) = &mut self.shard {
-                    let counts = !is_sharded && self.version >= Version::SEVENTH;
-                    shard.relays.published = shard.relays.published.saturating_add(counts.into());
+                    // Messages are numbered for relaying to other shards. Those on sharded channels
+                    // are not relayed.
+                    let is_numbered = !is_sharded && self.version >= Version::SEVENTH;
+                    shard.relays.published =
+                        shard.relays.published.saturating_add(is_numbered.into());
                 }
                 self.news.add(Item::Published {
                     channel,
@@ -298,6 +325,7 @@ impl Store {
                 Outcome::Done
             }
             Change::Address { node, peer, client } => {
+                // A node keeps its role when its address changes.
                 let known = self.addresses.get(&node);
                 let address = Address {
                     peer: peer.into(),
@@ -320,127 +348,33 @@ impl Store {
                 self.shard.iter_mut().for_each(|shard| shard.revise());
                 Outcome::Done
             }
-            // There is none within another.
+            // `apply_for` handles these itself, and a transaction cannot contain them.
             Change::Transaction(_) | Change::Part(_) => Outcome::Refused,
             #[cfg(feature = "trial")]
             Change::Trial => Outcome::Done,
         }
     }
 
-    /// The string that a key holds at `now`; none if it holds something else.
-    pub fn value(&self, key: &[u8], now: Timestamp) -> Option<&[u8]> {
-        self.held(key, now)?.string()
-    }
-
-    /// Whether a key holds anything at `now`.
-    pub fn contains(&self, key: &[u8], now: Timestamp) -> bool {
-        self.live(key, now).is_some()
-    }
-
-    /// A key's expiry, if any; the outer `None` if the key is absent at `now`.
-    pub fn expiry(&self, key: &[u8], now: Timestamp) -> Option<Option<Timestamp>> {
-        self.live(key, now).map(Entry::expiry)
-    }
-
-    /// Visits about `count` keys, and returns the next cursor, or 0 at the end. The map may change
-    /// between calls; a key that exists throughout is visited once.
-    pub fn scan<'a>(
-        &'a self,
-        start: usize,
-        count: usize,
-        now: Timestamp,
-        mut show: impl FnMut(&'a [u8]),
-    ) -> usize {
-        let now = now.max(self.clock);
-        self.entries.scan(start, count, |entry| {
-            if entry.is_live(now) {
-                show(entry.key());
-            }
-        })
-    }
-
-    /// A hash of a key's value and expiry at `now`; `None` if the key is absent.
-    pub fn fingerprint(&self, key: &[u8], now: Timestamp) -> Option<u64> {
-        let entry = self.live(key, now)?;
-        let expiry = entry.expiry().unwrap_or_default();
-        Some(entry.value().fingerprint(expiry.0))
-    }
-
-    /// Sets the mark at the next change of a key, or of how long it stays.
+    /// Watches a key: `mark` is set at the next change to its value or expiry.
     pub fn watch(&mut self, key: &[u8], mark: &Mark) {
         self.watches.add(key, mark);
     }
 
-    /// A key's time to live at `now`.
-    pub fn lifetime(&self, key: &[u8], now: Timestamp) -> Lifetime {
-        match self.live(key, now).map(Entry::expiry) {
-            None => Lifetime::Absent,
-            Some(None) => Lifetime::Persistent,
-            Some(Some(expiry)) => Lifetime::Millis(expiry.millis_since(now.max(self.clock))),
-        }
-    }
-
-    /// How many keys are in memory, those included that expired and were not removed yet.
-    pub fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    /// Whether there are no keys.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// The number of keys with an expiry.
-    pub fn expiring_len(&self) -> usize {
-        self.expiring.len()
-    }
-
-    /// The keys in memory that have expired at `now`.
-    pub fn expired(&self, now: Timestamp) -> impl Iterator<Item = &[u8]> {
-        self.expiring.due(now)
-    }
-
-    /// The highest stamp applied. A leader stamps no lower, even if its clock says so.
-    pub fn clock(&self) -> Timestamp {
-        self.clock
-    }
-
-    /// The latest version of an applied operation. A node must support it to use this map.
-    pub fn version(&self) -> Version {
-        self.version
-    }
-
-    /// The live keys with their values and expiries, in no order.
-    pub fn entries(&self) -> impl Iterator<Item = (&[u8], Value<'_>, Option<Timestamp>)> {
-        let live = self.entries.iter();
-        let live = live.filter(|entry| entry.is_live(self.clock));
-        live.map(|entry| (entry.key(), entry.value(), entry.expiry()))
-    }
-
-    /// Where every node listens, by id.
-    pub fn addresses(&self) -> impl Iterator<Item = (u64, &Address)> {
-        self.addresses
-            .iter()
-            .map(|(node, address)| (*node, address))
-    }
-
-    /// Where a node listens.
-    pub fn address(&self, node: u64) -> Option<&Address> {
-        self.addresses.get(&node)
-    }
-
+    /// A key's entry, unless it has expired at `now` or by the store's clock.
     fn live(&self, key: &[u8], now: Timestamp) -> Option<&Entry> {
         let now = now.max(self.clock);
         self.entries.find(key).filter(|entry| entry.is_live(now))
     }
 
-    /// Gives a key a value and an expiry, whatever it had before.
+    /// Sets a key's string and expiry, replacing any previous value.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8], expiry: Option<Timestamp>) {
         self.touch(key);
         let mut before = None;
-        match self.change_entry(key, |entry| before = entry.put(value, expiry)) {
-            true => self.index(key, before, expiry),
-            false => self.insert_entry(Entry::new(key, value, expiry)),
+        let has_entry = self.change_entry(key, |entry| before = entry.put(value, expiry));
+        if has_entry {
+            self.index(key, before, expiry);
+        } else {
+            self.insert_entry(Entry::new(key, value, expiry));
         }
     }
 
@@ -451,20 +385,21 @@ impl Store {
         self.index(key, before, expiry);
     }
 
-    /// Removes a key and says whether it was still alive.
+    /// Removes a key. Returns whether it existed and had not expired.
     pub(crate) fn remove(&mut self, key: &[u8]) -> bool {
         let Some(entry) = self.remove_entry(key) else {
             return false;
         };
-        let was_there = entry.is_live(self.clock);
-        match was_there {
-            true => self.touch_as(key, "del"),
-            false => self.tell(key, "expired"),
+        let was_live = entry.is_live(self.clock);
+        if was_live {
+            self.touch_as(key, "del");
+        } else {
+            self.tell(key, "expired");
         }
-        was_there
+        was_live
     }
 
-    /// Keeps the index of expiring keys equal to the entries.
+    /// Updates the expiry index after a key's expiry has changed from `before` to `after`.
     fn index(&mut self, key: &[u8], before: Option<Timestamp>, after: Option<Timestamp>) {
         if before == after {
             return;
@@ -477,7 +412,7 @@ impl Store {
         });
     }
 
-    /// Frees some of what has expired. Nobody can see a difference except in memory.
+    /// Removes up to [`SWEEP_MAX`] expired keys from memory. Lookups already treat them as absent.
     fn sweep(&mut self) {
         for _ in 0..SWEEP_MAX {
             let Some(key) = self.expiring.pop(self.clock) else {

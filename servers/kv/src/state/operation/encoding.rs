@@ -14,9 +14,10 @@ use super::{push_time, strings, take_array, take_byte, take_time};
 use crate::state::types::TypedChange;
 
 impl<'a> Change<'a> {
-    /// Appends what follows its kind. Returns where its time stands, if it has one.
+    /// Appends the change without its kind. If it contains a time, returns that time's offset in
+    /// `out`, so that a `Draft` can overwrite it later.
     pub(super) fn encode(&self, out: &mut Vec<u8>) -> Option<usize> {
-        let mut place = None;
+        let mut time_offset = None;
         match *self {
             Change::Set {
                 key,
@@ -30,7 +31,7 @@ impl<'a> Change<'a> {
                 }
                 out.push(set_flags(condition, expiry, answer));
                 if let Expiry::At(at) = expiry {
-                    place = Some(out.len());
+                    time_offset = Some(out.len());
                     push_time(out, at);
                 }
                 strings::push(out, key);
@@ -53,33 +54,34 @@ impl<'a> Change<'a> {
             }
             Change::Expire { key, at, condition } => {
                 out.push(expire_flags(condition));
-                place = Some(out.len());
+                time_offset = Some(out.len());
                 push_time(out, at);
                 out.extend_from_slice(key);
             }
             Change::Persist { key } | Change::Take { key } => out.extend_from_slice(key),
             Change::GetAndExpire { key, at } => {
-                place = at.map(|_| out.len() + 1);
+                // The time follows the byte that says whether there is one.
+                time_offset = at.map(|_| out.len() + 1);
                 at.put(out);
                 out.extend_from_slice(key);
             }
             Change::Typed(key, now, change) => {
                 if change.is_timed() {
-                    place = Some(out.len());
+                    time_offset = Some(out.len());
                     now.put(out);
                 }
                 key.put(out);
                 change.put(out);
             }
             Change::ReadGroup(now, read) => {
-                place = Some(out.len());
+                time_offset = Some(out.len());
                 (now, read).put(out);
             }
             Change::Value(key, change) => (key, change).put(out),
             Change::Bits(key, change) => (key, change).put(out),
             Change::Places(key, places) => (key, places).put(out),
             Change::Restore(key, at, dump) => {
-                place = at.map(|_| out.len() + 1);
+                time_offset = at.map(|_| out.len() + 1);
                 (at, (key, dump)).put(out);
             }
             Change::Shard(change) => change.put(out),
@@ -105,11 +107,13 @@ impl<'a> Change<'a> {
             #[cfg(feature = "trial")]
             Change::Trial => {}
         }
-        place
+        time_offset
     }
 
-    /// Reads a change of this kind that takes all of `rest`.
+    /// Decodes a change of this kind, which must fill all of `rest`.
     pub(super) fn decode(kind: u8, mut rest: &'a [u8]) -> Result<Self, DecodeError> {
+        // Each field consumes the front of `rest`, so the order of the fields below is the order of
+        // the format. `core::mem::take` consumes all remaining bytes.
         let change = match kind {
             SET => decode_set(&mut rest)?,
             SET_IF => {
@@ -180,10 +184,12 @@ impl<'a> Change<'a> {
             #[cfg(feature = "trial")]
             TRIAL => Change::Trial,
             other => {
+                // The collection types decode their own kinds, and reject unknown ones.
                 let (now, key, change) = TypedChange::take(other, &mut rest)?;
                 Change::Typed(key, now, change)
             }
         };
+
         if !rest.is_empty() {
             return Err(DecodeError::Trailing);
         }

@@ -3,18 +3,19 @@
 use core::error::Error;
 use core::fmt;
 
-/// Why bytes are no operation: an entry of a newer release, or damage that no checksum caught.
+/// Why an operation cannot be decoded. The entry is from a newer release, or has corruption that no
+/// checksum caught.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
     /// The bytes end too early.
     Truncated,
     /// No operation has this kind.
     Kind(u8),
-    /// No option has these bits.
+    /// A byte of flags, or the number of an enum's variant, has this unknown value.
     Flags(u8),
     /// A length or count is not in its shortest form or exceeds 32 bits.
     Length,
-    /// Something follows the operation.
+    /// Extra bytes follow the operation.
     Trailing,
     /// An address is not UTF-8.
     Address,

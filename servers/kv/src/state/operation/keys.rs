@@ -3,21 +3,24 @@
 use super::{Change, Strings, ValueChange};
 
 impl<'a> Change<'a> {
-    /// Shows each key that it looks at or changes. [`Change::Clear`] names none.
-    pub fn keys(&self, show: &mut dyn FnMut(&'a [u8])) {
-        self.own_keys().for_each(&mut *show);
+    /// Calls `visit` with each key that the change reads or writes. [`Change::Clear`] names none.
+    pub fn keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+        self.own_keys().for_each(&mut *visit);
         if let Change::Typed(_, _, change) = self {
-            change.other_keys(show);
+            change.other_keys(visit);
         }
         if let Change::Transaction(transaction) = self {
-            transaction.watched().for_each(|(key, _)| show(key));
-            transaction.changes().for_each(|change| change.keys(show));
+            transaction.watched().for_each(|(key, _)| visit(key));
+            transaction.changes().for_each(|change| change.keys(visit));
         }
     }
 
-    /// The keys that it names itself, without those in a typed change or in a transaction.
+    /// The keys that the change names directly, without those nested in a typed change or a
+    /// transaction.
     pub(super) fn own_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let none = Strings::from(&[][..]);
+        // A change names a single key, a list of keys, or both. A step of 2 skips the values in a
+        // list of alternating keys and values.
         let (key, strings, step) = match *self {
             Change::Set { key, .. }
             | Change::Append { key, .. }
@@ -48,6 +51,7 @@ impl<'a> Change<'a> {
             #[cfg(feature = "trial")]
             Change::Trial => (None, none, 1),
         };
+
         let target = match *self {
             Change::Value(_, ValueChange::Rename { to, .. } | ValueChange::Copy { to, .. }) => {
                 Some(to)
@@ -59,7 +63,8 @@ impl<'a> Change<'a> {
             .chain(strings.iter().step_by(step))
     }
 
-    /// What Redis calls it in the notifications of the keys that it changes; empty if it changes none by itself.
+    /// The event name in Redis's keyspace notifications. It is empty if the change modifies no key
+    /// by itself.
     pub fn event(&self) -> &'static str {
         match self {
             Change::Set { .. } | Change::SetMany(_) | Change::SetManyNew(_) => "set",

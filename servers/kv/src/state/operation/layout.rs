@@ -12,11 +12,12 @@ pub(crate) trait Layout<'a>: Sized {
     /// Appends the encoding.
     fn put(&self, out: &mut Vec<u8>);
 
-    /// Takes a value off the front.
+    /// Decodes a value from the front of `rest`, and advances `rest` past it.
     fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError>;
 }
 
-/// States the order of a type's fields, and the numbers of its variants, once for both directions.
+/// Implements [`Layout`] from one list of a type's fields and variant numbers, so that encoding and
+/// decoding cannot disagree. The list defines the stored format.
 macro_rules! layout {
     (struct $type:ty { $($field:ident),* }) => {
         impl<'a> Layout<'a> for $type {

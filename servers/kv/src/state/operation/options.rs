@@ -3,31 +3,31 @@
 use super::{Change, DecodeError, EXPIRE_BOTH, strings, take_byte, take_time};
 use crate::base::timestamp::Timestamp;
 
-/// When a `Set` takes place.
+/// The condition under which a `Set` writes its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Condition<'a> {
-    /// Always.
+    /// No condition.
     #[default]
     Always,
     /// Only if the key has no value (`NX`).
     IfAbsent,
     /// Only if the key has a value (`XX`).
     IfPresent,
-    /// Only if its value compares like that (`IFEQ`, `IFNE`).
+    /// Only if the key's value satisfies the comparison (`IFEQ`, `IFNE`).
     If(Comparison<'a>),
 }
 
-/// A value, and how another one has to compare with it.
+/// A test of a key's current value against a given value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Comparison<'a> {
-    /// It has to be the same.
+    /// The key must hold this value.
     Equal(&'a [u8]),
-    /// It must not be the same; no value is not the same.
+    /// The key must not hold this value. A missing key passes the test.
     Different(&'a [u8]),
 }
 
 impl<'a> Comparison<'a> {
-    /// Whether what a key holds compares like that.
+    /// Whether a key's value passes the test. `held` is `None` for a missing key.
     pub fn is_met(&self, held: Option<&[u8]>) -> bool {
         match *self {
             Self::Equal(value) => held == Some(value),
@@ -56,12 +56,12 @@ impl<'a> Comparison<'a> {
 /// The expiry of a `Set`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Expiry {
-    /// Never.
+    /// The key does not expire.
     #[default]
     Never,
-    /// When it would have gone away anyhow (`KEEPTTL`).
+    /// The key keeps its current expiry (`KEEPTTL`).
     Keep,
-    /// At this time.
+    /// The key expires at this time.
     At(Timestamp),
 }
 
@@ -71,32 +71,32 @@ pub enum Answer {
     /// `OK`, or null if the condition failed.
     #[default]
     Status,
-    /// The value before (`SET … GET`).
+    /// The previous value (`SET … GET`).
     Previous,
     /// 1 or 0 (`SETNX`).
     Count,
 }
 
-/// When an `Expire` takes place.
+/// The condition under which an `Expire` sets the expiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExpireCondition {
-    /// Always.
+    /// No condition.
     #[default]
     Always,
-    /// Only if the key would stay for ever (`NX`).
+    /// Only if the key has no expiry (`NX`).
     IfPersistent,
-    /// Only if the key goes away some time (`XX`).
+    /// Only if the key has an expiry (`XX`).
     IfExpiring,
-    /// Only if that makes it go away later (`GT`).
+    /// Only if the new expiry is later than the current one (`GT`).
     IfLater,
-    /// Only if that makes it go away earlier (`LT`).
+    /// Only if the new expiry is earlier than the current one, or the key has none (`LT`).
     IfEarlier,
-    /// Only if it goes away some time, and that makes it go away earlier (`XX` and `LT`).
+    /// Only if the key has an expiry, and the new one is earlier (`XX` and `LT`).
     IfExpiringEarlier,
 }
 
 impl<'a> Change<'a> {
-    /// The same `Set`, if what the key holds compares like that.
+    /// Adds a comparison to a decoded `Set`. Fails if the `Set` already has a condition.
     pub(super) fn only_if(mut self, comparison: Comparison<'a>) -> Result<Self, DecodeError> {
         match &mut self {
             Change::Set { condition, .. } if *condition == Condition::Always => {
@@ -110,6 +110,7 @@ impl<'a> Change<'a> {
 }
 
 impl Condition<'_> {
+    /// The condition's bits in the flags of a `Set`. A comparison is encoded separately.
     const fn bits(&self) -> u8 {
         match self {
             Condition::Always | Condition::If(_) => 0,
@@ -119,6 +120,7 @@ impl Condition<'_> {
     }
 }
 
+/// Decodes a `Set` from its flags on. [`set_flags`] describes their bits.
 pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeError> {
     let flags = take_byte(rest)?;
     let unknown = DecodeError::Flags(flags);
@@ -140,6 +142,7 @@ pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeEr
         2 => Expiry::At(take_time(rest)?),
         _ => return Err(unknown),
     };
+
     Ok(Change::Set {
         key: strings::take(rest)?,
         value: core::mem::take(rest),
@@ -149,7 +152,8 @@ pub(super) fn decode_set<'a>(rest: &mut &'a [u8]) -> Result<Change<'a>, DecodeEr
     })
 }
 
-/// Condition in bits 0 and 1, answer in 2 and 3, expiry in 4 and 5.
+/// The flags of a `Set`: the condition in bits 0 and 1, the answer in 2 and 3, the expiry in 4 and
+/// 5.
 pub(super) const fn set_flags(condition: Condition<'_>, expiry: Expiry, answer: Answer) -> u8 {
     let answer = match answer {
         Answer::Status => 0,
@@ -175,6 +179,8 @@ pub(super) const fn expire_flags(condition: ExpireCondition) -> u8 {
     }
 }
 
+/// The inverse of [`expire_flags`]. `IfExpiringEarlier` came in a later version, so it has a kind
+/// of its own, which allows no other condition.
 pub(super) const fn expire_condition(kind: u8, flags: u8) -> Result<ExpireCondition, DecodeError> {
     Ok(match flags {
         5 if kind == EXPIRE_BOTH => ExpireCondition::IfExpiringEarlier,

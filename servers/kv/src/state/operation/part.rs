@@ -5,15 +5,15 @@ use hashring::hash::xx64;
 use super::layout::{Layout, layout};
 use super::{Change, Comparison, Condition, DecodeError, ValueChange};
 
-/// Some bytes of an encoded operation, which takes place when its last part is applied.
+/// A slice of an encoded operation. The operation is applied together with its last part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part<'a> {
-    /// Where in the operation they stand.
+    /// The offset of `bytes` in the encoded operation.
     pub offset: u64,
-    /// In the last part, the [checksum](Self::checksum_of) of the operation. Parts that different
-    /// leaders have written fail it.
+    /// In the last part, the [checksum](Self::checksum_of) of the whole operation. It detects a mix
+    /// of parts from different leaders.
     pub checksum: Option<u64>,
-    /// The bytes.
+    /// This part's share of the encoded operation.
     pub bytes: &'a [u8],
 }
 
@@ -27,10 +27,11 @@ impl Part<'_> {
 }
 
 impl Change<'_> {
-    /// The bytes that it gives to strings or compares with them. Only these may exceed one entry:
-    /// the costs of all else rest on that bound.
+    /// The total length of the string values that the change writes or compares. Only these may
+    /// make an operation exceed one entry: all other cost estimates rely on that bound.
     pub fn string_bytes(&self) -> usize {
-        let compared = |(Comparison::Equal(it) | Comparison::Different(it))| <[u8]>::len(it);
+        let compared =
+            |(Comparison::Equal(value) | Comparison::Different(value))| <[u8]>::len(value);
         match *self {
             Change::Set {
                 value,
@@ -43,7 +44,10 @@ impl Change<'_> {
             Change::SetMany(pairs) | Change::SetManyNew(pairs) => {
                 pairs.pairs().map(|(_, value)| value.len()).sum()
             }
-            Change::Transaction(all) => all.changes().map(|it| it.string_bytes()).sum(),
+            Change::Transaction(transaction) => transaction
+                .changes()
+                .map(|change| change.string_bytes())
+                .sum(),
             _ => 0,
         }
     }

@@ -9,9 +9,9 @@ use crate::base::timestamp::Timestamp;
 /// Slots that a shard is to move to another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The slots.
+    /// The slots to move.
     pub slots: Slots,
-    /// The shard that gets them.
+    /// The id of the shard that receives them.
     pub target: u16,
     /// Bytes per second, or 0 for no limit.
     pub rate: u64,
@@ -19,10 +19,10 @@ pub struct Plan {
     pub allows_large: bool,
 }
 
-/// A change to a group's part in a cluster. Each may be repeated.
+/// A change to a group's sharding state. Each is safe to repeat.
 ///
 /// `cluster` is the id of the sender's cluster, `group` the id of a replicated group, `view` an
-/// encoded [`View`](crate::state::store::View), and `number` that of a move of this shard.
+/// encoded [`View`](crate::state::store::View), and `number` identifies one of this shard's moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the fields recur, and are explained above")]
 pub enum ShardChange<'a> {
@@ -40,17 +40,17 @@ pub enum ShardChange<'a> {
         group: u64,
         view: &'a [u8],
     },
-    /// Takes in what another shard knows.
+    /// Merges another shard's view of the cluster into this shard's.
     Learn { view: &'a [u8] },
     /// Removes this shard once it is empty, or another one that is lost for good.
     Remove { shard: u16 },
     /// Replaces the plans for those of the slots that this shard owns.
     Plan { plan: Plan },
-    /// Ends the plans for some slots.
+    /// Cancels the plans for some slots.
     Stop { slots: Slots },
     /// Takes a slot out of its plan, because it is too large.
     Skip { slot: u16 },
-    /// Lets no move begin for so long.
+    /// Prevents moves from beginning for this many milliseconds.
     Pause { millis: u64 },
     /// Begins a move of planned slots.
     Freeze {
@@ -76,20 +76,21 @@ pub enum ShardChange<'a> {
         of: Move,
         given_at: Timestamp,
     },
-    /// Makes the target drop its pieces.
+    /// Makes the target discard the chunks that it has received for a move.
     Drop { cluster: u64, of: Move },
     /// Ends a move whose decision the target has confirmed.
     Done { number: u64 },
-    /// This shard goes on as another group, and may have forgotten moves.
+    /// Continues this shard as another group, which may have forgotten moves.
     Recover { group: u64 },
     /// Makes this shard the owner of slots whose data is lost.
     Adopt { slots: Slots },
     /// Sets a decided move aside until its `Done`. It may only follow an entry of
     /// [`Version::SEVENTH`](crate::base::version::Version::SEVENTH).
     Park { number: u64 },
-    /// Publishes another shard's messages, each a channel and a text. `origin` is their group and
-    /// the number of the first. Unless numbers tell, `has_gap` says that earlier ones are missing.
-    /// It too may only follow an entry of that version.
+    /// Publishes another shard's messages, each a channel and a text. `origin` is the group that
+    /// they come from, and the sequence number of the first. Where the numbers do not show it,
+    /// `has_gap` says that earlier messages are missing. Like `Park`, it may only follow an entry
+    /// of the seventh version.
     Relay {
         origin: Option<(u64, u64)>,
         has_gap: bool,
@@ -98,17 +99,17 @@ pub enum ShardChange<'a> {
 }
 
 impl<'a> ShardChange<'a> {
-    /// Its encoding, as one shard sends it to another.
+    /// Encodes the change, for one shard to send to another.
     pub fn to_bytes(self) -> Vec<u8> {
         let mut out = Vec::new();
         self.put(&mut out);
         out
     }
 
-    /// Reads a change that takes all of `bytes`.
+    /// Decodes a change, which must fill all of `bytes`.
     ///
     /// # Errors
-    /// The bytes are no such change.
+    /// The bytes are not a valid `ShardChange`.
     pub fn from_bytes(mut bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let change = Self::take(&mut bytes)?;
         bytes

@@ -1,7 +1,7 @@
-//! A list of byte strings, wherever it comes from: the arguments of a request or an encoded operation.
+//! A list of byte strings, borrowed from the arguments of a request or from an encoded operation.
 //!
-//! `DEL` with a thousand keys should neither copy them into a vector to be encoded nor into another one to
-//! be applied. [`Strings`] is a view over either form.
+//! `DEL` with a thousand keys should not copy them into one vector to be encoded, and into another
+//! to be applied. [`Strings`] is a view over either form.
 
 use core::fmt;
 
@@ -16,7 +16,7 @@ pub struct Strings<'a>(Source<'a>);
 enum Source<'a> {
     Args(Args<'a>),
     Slices(&'a [&'a [u8]]),
-    /// As many strings with their lengths, already checked.
+    /// `bytes` begins with `count` length-prefixed strings, which are known to be well formed.
     Encoded {
         count: u32,
         bytes: &'a [u8],
@@ -36,7 +36,7 @@ impl<'a> From<&'a [&'a [u8]]> for Strings<'a> {
 }
 
 impl<'a> Strings<'a> {
-    /// How many there are.
+    /// The number of strings.
     pub fn len(&self) -> usize {
         match self.0 {
             Source::Args(args) => args.len(),
@@ -45,12 +45,12 @@ impl<'a> Strings<'a> {
         }
     }
 
-    /// Whether there are none.
+    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// All of them in order.
+    /// Iterates over the strings in order.
     pub fn iter(&self) -> Iter<'a> {
         Iter {
             source: self.0,
@@ -58,7 +58,7 @@ impl<'a> Strings<'a> {
         }
     }
 
-    /// All of them in order, two at a time.
+    /// Iterates over the strings two at a time. An odd last string is left out.
     pub fn pairs(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
         let mut strings = self.iter();
         core::iter::from_fn(move || Some((strings.next()?, strings.next()?)))
@@ -69,7 +69,8 @@ impl<'a> Strings<'a> {
         self.iter().for_each(|string| push(out, string));
     }
 
-    /// Checks every length, so that iterating cannot fail.
+    /// Decodes a list from the front of `rest`. It checks every length, so that iterating cannot
+    /// fail.
     pub(super) fn decode(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
         let count = take_length(rest)?;
         let bytes = *rest;
@@ -95,15 +96,15 @@ impl fmt::Debug for Strings<'_> {
     }
 }
 
-/// Strings that are gathered one after the other.
+/// An owned list of strings, which is built by appending and kept in encoded form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Gathered {
+pub(super) struct OwnedStrings {
     count: u32,
-    /// Each behind its length.
+    /// The strings, each prefixed with its length.
     bytes: Vec<u8>,
 }
 
-impl Gathered {
+impl OwnedStrings {
     pub(super) fn clear(&mut self) {
         self.count = 0;
         self.bytes.clear();
@@ -114,16 +115,21 @@ impl Gathered {
         self.count += 1;
     }
 
-    /// Adds what `write` appends. That may say where in it something stands; returned is where that is now.
+    /// Adds the bytes that `write` appends as one string.
+    ///
+    /// `write` may return the offset of something that it wrote. That offset is returned, corrected
+    /// for the final size of the length prefix.
     pub(super) fn push_with(
         &mut self,
         write: impl FnOnce(&mut Vec<u8>) -> Option<usize>,
     ) -> Option<usize> {
         let start = self.bytes.len();
-        // Most lengths take one byte.
+        // The length is not known yet. Reserve one byte, which is enough for most strings.
         self.bytes.push(0);
-        let place = write(&mut self.bytes);
+        let offset = write(&mut self.bytes);
         let end = self.bytes.len();
+
+        // Fill in the length. If it needs more than one byte, the string shifts to the right.
         match (u8::try_from(end - start - 1), self.bytes.get_mut(start)) {
             (Ok(short @ ..0x80), Some(byte)) => *byte = short,
             _ => {
@@ -132,8 +138,9 @@ impl Gathered {
                 self.bytes.splice(start..=start, length);
             }
         }
+
         self.count += 1;
-        place.map(|place| place + self.bytes.len() - end)
+        offset.map(|offset| offset + self.bytes.len() - end)
     }
 
     /// Reserves capacity for `len` bytes.
@@ -146,7 +153,8 @@ impl Gathered {
     }
 
     pub(super) fn strings(&self) -> Strings<'_> {
-        let (count, bytes) = (self.count, &*self.bytes);
+        let count = self.count;
+        let bytes = &*self.bytes;
         Strings(Source::Encoded { count, bytes })
     }
 }
@@ -155,6 +163,7 @@ impl Gathered {
 #[derive(Clone)]
 pub struct Iter<'a> {
     source: Source<'a>,
+    /// The index of the next string. An encoded source advances itself instead.
     next: usize,
 }
 
@@ -187,7 +196,7 @@ pub(super) fn push(out: &mut Vec<u8>, string: &[u8]) {
     out.extend_from_slice(string);
 }
 
-/// Takes a string and its length off the front.
+/// Decodes a length-prefixed string from the front of `rest`.
 #[inline]
 pub(super) fn take<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], DecodeError> {
     let len = take_length(rest)?;
@@ -197,7 +206,8 @@ pub(super) fn take<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], DecodeError> {
     Ok(string)
 }
 
-/// Lengths come from a decoder that refuses anything near 4 GiB, so they fit.
+/// Appends a length as LEB128. Lengths come from a decoder that refuses anything near 4 GiB, so
+/// they fit 32 bits.
 fn push_length(out: &mut Vec<u8>, len: usize) {
     let mut rest = u32::try_from(len).unwrap_or(u32::MAX);
     while rest >= 0x80 {
@@ -207,6 +217,7 @@ fn push_length(out: &mut Vec<u8>, len: usize) {
     out.push(rest.to_le_bytes()[0]);
 }
 
+/// Decodes a LEB128 length of at most 5 bytes from the front of `rest`.
 #[inline]
 fn take_length(rest: &mut &[u8]) -> Result<u32, DecodeError> {
     let mut len: u64 = 0;
@@ -215,7 +226,7 @@ fn take_length(rest: &mut &[u8]) -> Result<u32, DecodeError> {
         *rest = tail;
         len |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            // A last group of zeros could have been left out.
+            // A trailing zero byte is redundant, and only the shortest form is valid.
             if *byte == 0 && shift > 0 {
                 return Err(DecodeError::Length);
             }

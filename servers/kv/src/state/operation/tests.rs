@@ -10,7 +10,8 @@ fn encoded(change: Change<'_>) -> Vec<u8> {
     out
 }
 
-/// Kind, stamp, then the rest; and back.
+/// Asserts that `change` encodes as `kind`, the stamp and `rest`, and that those bytes decode to
+/// it.
 #[track_caller]
 fn golden(change: Change<'_>, kind: u8, rest: &[u8]) {
     let bytes = [&[kind, 8, 7, 6, 5, 4, 3, 2, 1], rest].concat();
@@ -87,7 +88,8 @@ fn golden_encodings() {
     golden(both, 14, b"\x05\x01\0\0\0\0\0\0\0k");
     let new = &[&b"a"[..], b"b"][..];
     golden(Change::SetManyNew(new.into()), 15, b"\x02\x01a\x01b");
-    let (key, value) = (b"k", b"v");
+    let key = b"k";
+    let value = b"v";
     golden(Change::Append { key, value }, 16, b"\x01kv");
 
     let mut draft = Draft::default();
@@ -102,8 +104,10 @@ fn golden_encodings() {
 }
 
 #[test]
-fn the_time_in_a_draft_can_be_set_whatever_stands_before_it() {
-    let (mut draft, value) = (Draft::default(), [7; 300]);
+fn draft_sets_times_at_any_offset() {
+    let mut draft = Draft::default();
+    // The value is so long that a change needs a second byte for its length, which moves its time.
+    let value = [7; 300];
     let set = |condition, expiry| Change::Set {
         key: b"k",
         value: &value,
@@ -125,11 +129,13 @@ fn the_time_in_a_draft_can_be_set_whatever_stands_before_it() {
             set(if_equal, expiry),
         ]
     };
+
     assert_eq!(draft.add(&set(Condition::Always, Expiry::Never)), None);
     let places = changes(Timestamp(1)).map(|change| draft.add(&change).unwrap());
     for place in places {
         draft.set_time(place, Timestamp(2));
     }
+
     let transaction = Change::Transaction(draft.transaction());
     let bytes = encoded(transaction);
     let Change::Transaction(decoded) = Operation::decode(&bytes).unwrap().change else {
@@ -140,7 +146,7 @@ fn the_time_in_a_draft_can_be_set_whatever_stands_before_it() {
 }
 
 #[test]
-fn a_transaction_is_read_by_those_who_read_all_that_is_in_it() {
+fn transaction_has_latest_version_of_its_changes() {
     let mut draft = Draft::default();
     draft.add(&Change::Clear);
     let version = |draft: &Draft| version_of(&encoded(Change::Transaction(draft.transaction())));
@@ -158,6 +164,7 @@ fn lengths_take_a_second_byte_from_128_on() {
 
 #[test]
 fn malformed_operations_are_refused() {
+    // Decodes a kind and its body, with a stamp of zero inserted between them.
     let fails = |rest: &[u8]| {
         let (kind, rest) = rest.split_first().unwrap();
         Operation::decode(&[&[*kind, 0, 0, 0, 0, 0, 0, 0, 0], rest].concat()).unwrap_err()
@@ -188,7 +195,7 @@ fn malformed_operations_are_refused() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_an_operation_with_that_very_encoding_or_an_error(
+    fn decoded_bytes_encode_to_themselves(
         kind in 0u8..18,
         flags in 0u8..0x30,
         rest in proptest::collection::vec(prop_oneof![0u8..4, any::<u8>()], 0..60),

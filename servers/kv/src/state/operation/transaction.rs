@@ -7,15 +7,16 @@
 //!
 //! # Encoding
 //!
-//! Two lists of strings, as in `SetMany`. The first holds for each watched key the key and its fingerprint: 8 bytes, or
-//! none if there is no such key. The second holds the changes: the kind of each and what would follow its stamp.
+//! Two lists of strings, as in `SetMany`. The first holds each watched key and its fingerprint,
+//! which is 8 bytes, or empty if the key must be absent. The second holds the changes, each encoded
+//! as an operation without the stamp.
 
-use super::strings::{Gathered, Strings};
+use super::strings::{OwnedStrings, Strings};
 use super::{Change, DecodeError, PART, SHARD, TRANSACTION, version};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 
-/// Changes, and what the map has to hold for them to take place.
+/// A list of changes, and the fingerprints that the watched keys must have for them to be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transaction<'a> {
     watched: Strings<'a>,
@@ -23,7 +24,8 @@ pub struct Transaction<'a> {
 }
 
 impl<'a> Transaction<'a> {
-    /// The keys that were watched, and the [fingerprint](crate::state::store::Store::fingerprint) of what they have to hold.
+    /// The watched keys, each with the [fingerprint](crate::state::store::Store::fingerprint) that
+    /// it must have. `None` means that the key must be absent.
     pub fn watched(&self) -> impl Iterator<Item = (&'a [u8], Option<u64>)> + use<'a> {
         let fingerprint = |held: &[u8]| Some(u64::from_le_bytes(held.try_into().ok()?));
         let pairs = self.watched.pairs();
@@ -32,7 +34,9 @@ impl<'a> Transaction<'a> {
 
     /// The changes in their order.
     pub fn changes(&self) -> impl Iterator<Item = Change<'a>> + use<'a> {
-        self.changes.iter().filter_map(|bytes| change(bytes).ok())
+        self.changes
+            .iter()
+            .filter_map(|bytes| decode_change(bytes).ok())
     }
 
     pub(super) fn version(&self) -> Version {
@@ -46,23 +50,25 @@ impl<'a> Transaction<'a> {
         self.changes.encode(out);
     }
 
-    /// Checks all of it, so that nothing is left out later.
+    /// Decodes a transaction, and validates every fingerprint and change, so that the iterators
+    /// never have to skip one.
     pub(super) fn decode(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
         let watched = Strings::decode(rest)?;
         let changes = Strings::decode(rest)?;
-        let is_whole = |(_, held): (&[u8], &[u8])| [0, 8].contains(&held.len());
-        if watched.len() % 2 != 0 || !watched.pairs().all(is_whole) {
+
+        let is_well_formed = |(_, held): (&[u8], &[u8])| [0, 8].contains(&held.len());
+        if watched.len() % 2 != 0 || !watched.pairs().all(is_well_formed) {
             return Err(DecodeError::Length);
         }
         changes
             .iter()
-            .try_for_each(|bytes| change(bytes).map(drop))?;
+            .try_for_each(|bytes| decode_change(bytes).map(drop))?;
         Ok(Self { watched, changes })
     }
 }
 
-/// A change of its own, which is no transaction.
-fn change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
+/// Decodes one change of a transaction. That cannot be a transaction, a shard change or a part.
+fn decode_change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Truncated),
         Some((kind @ (&TRANSACTION | &SHARD | &PART), _)) => Err(DecodeError::Kind(*kind)),
@@ -71,13 +77,13 @@ fn change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
 }
 
 /// An initial capacity that fits the changes of most transactions.
-const ROOM_AT_FIRST: usize = 512;
+const INITIAL_CAPACITY: usize = 512;
 
-/// A transaction that is being made.
+/// A builder for a [`Transaction`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Draft {
-    watched: Gathered,
-    changes: Gathered,
+    watched: OwnedStrings,
+    changes: OwnedStrings,
 }
 
 /// The position in a draft of a change's time: a key's expiry, or the time of a stream change.
@@ -97,10 +103,11 @@ impl Draft {
         self.watched.clear();
     }
 
-    /// Adds a change behind the others. If it has a time, that can still be [changed](Self::set_time).
+    /// Appends a change. If it has a time, returns that time's position, so that it can be
+    /// [overwritten](Self::set_time) later.
     pub fn add(&mut self, change: &Change<'_>) -> Option<TimePlace> {
         if self.changes.strings().is_empty() {
-            self.changes.reserve(ROOM_AT_FIRST);
+            self.changes.reserve(INITIAL_CAPACITY);
         }
         let place = self.changes.push_with(|out| {
             out.push(change.kind());
@@ -109,7 +116,7 @@ impl Draft {
         place.map(TimePlace)
     }
 
-    /// Sets the time of a change.
+    /// Overwrites the time at a position that [`add`](Self::add) returned.
     pub fn set_time(&mut self, place: TimePlace, time: Timestamp) {
         let bytes = self.changes.bytes_mut().get_mut(place.0..);
         if let Some(bytes) = bytes.and_then(<[u8]>::first_chunk_mut) {
@@ -117,12 +124,12 @@ impl Draft {
         }
     }
 
-    /// Whether nothing would come of it, whatever the map holds.
+    /// Whether the draft has neither changes nor requirements on keys.
     pub fn is_empty(&self) -> bool {
         self.watched.strings().is_empty() && self.changes.strings().is_empty()
     }
 
-    /// The transaction, as far as it is made.
+    /// The transaction as built so far.
     pub fn transaction(&self) -> Transaction<'_> {
         Transaction {
             watched: self.watched.strings(),

@@ -1,35 +1,35 @@
-//! Changes that edit a string, or give a value of any type to another key.
+//! Changes that edit a string, or move or copy a value of any type to another key.
 
 use super::DecodeError;
 use super::layout::{Layout, layout};
 
-/// A change that starts from the value of a key.
+/// A change that is based on a key's current value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueChange<'a> {
     /// Adds to the decimal number in a string; a missing key counts as 0 (`INCRBYFLOAT`).
     AddDecimal {
-        /// What to add, as the client wrote it.
+        /// The amount to add, as the client wrote it.
         by: &'a [u8],
     },
     /// Overwrites a part of a string, which is padded with zeros if it is too short (`SETRANGE`).
     Overwrite {
-        /// Where the part begins.
+        /// The offset of the first byte to overwrite.
         offset: u64,
         /// The new bytes.
         part: &'a [u8],
     },
     /// Moves the value and its expiry to another key (`RENAME`, `RENAMENX`).
     Rename {
-        /// The other key.
+        /// The destination key.
         to: &'a [u8],
-        /// Whether that may hold something already.
+        /// Whether an existing destination is overwritten.
         replaces: bool,
     },
     /// Copies the value and its expiry to another key (`COPY`).
     Copy {
-        /// The other key.
+        /// The destination key.
         to: &'a [u8],
-        /// Whether that may hold something already.
+        /// Whether an existing destination is overwritten.
         replaces: bool,
     },
 }
