@@ -1,6 +1,6 @@
 //! Bitmaps and HyperLogLogs. As in Redis, both are strings, which these commands edit in place.
 //!
-//! Bit 0 is the highest bit of the first byte, and a string is followed by zeros without end.
+//! Bit 0 is the highest bit of the first byte. All bits beyond the end of a string read as zero.
 
 mod command;
 mod field;
@@ -24,7 +24,7 @@ pub(crate) use command::COMMANDS;
 pub enum BitChange<'a> {
     /// `SETBIT`.
     Set {
-        /// Which bit.
+        /// The bit's offset in the string.
         offset: u32,
         /// Its new value.
         bit: bool,
@@ -36,19 +36,19 @@ pub enum BitChange<'a> {
     },
     /// `BITOP`.
     Combine {
-        /// What to do with each bit.
+        /// The bitwise operation.
         operator: Operator,
         /// The keys of the operands.
         sources: Strings<'a>,
     },
     /// `PFADD`.
     Observe {
-        /// What is to be counted.
+        /// The elements to add.
         elements: Strings<'a>,
     },
     /// `PFMERGE`.
     Merge {
-        /// The keys whose elements are to be counted too.
+        /// The keys of the HyperLogLogs to merge into the destination.
         sources: Strings<'a>,
     },
 }
@@ -61,7 +61,7 @@ layout!(enum BitChange<'a> {
     5 Merge { sources }
 });
 
-/// What `BITOP` does.
+/// The bitwise operation of `BITOP`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operator {
     /// `AND`.
@@ -83,35 +83,33 @@ pub enum BitRead<'a> {
     Get(u32),
     /// `BITCOUNT`.
     Count(Span),
-    /// `BITPOS`, of this value.
+    /// `BITPOS`: the bit value to search for, and the range to search.
     Find(bool, Span),
     /// `BITFIELD` without a write: its subcommands.
     Fields(Strings<'a>),
-    /// `PFCOUNT`: the other keys.
+    /// `PFCOUNT`: the keys after the first.
     Distinct(Args<'a>),
 }
 
-/// Positions from a first to a last one, which count from the end if they are negative.
+/// The inclusive range of `BITCOUNT` or `BITPOS`. Negative positions count from the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     first: i64,
     last: Option<i64>,
-    /// The bits of one position: 1 or 8.
+    /// The number of bits per position: 1 for `BIT`, or 8 for `BYTE`.
     unit: usize,
 }
 
 impl Span {
-    /// Its bits in a string, as Redis clamps them.
+    /// The bit offsets that the span covers in `bytes`, clamped as in Redis.
     fn bits(self, bytes: &[u8]) -> Range<usize> {
         let len = bytes.len() * 8 / self.unit;
-        let place = |position: i64| match limited(position.unsigned_abs(), len) {
+        let index = |position: i64| match limited(position.unsigned_abs(), len) {
             distance if position < 0 => len - distance,
             distance => distance,
         };
-        let (start, end) = (
-            place(self.first),
-            len.min(place(self.last.unwrap_or(-1)) + 1),
-        );
+        let start = index(self.first);
+        let end = len.min(index(self.last.unwrap_or(-1)) + 1);
         start.min(end) * self.unit..end * self.unit
     }
 }
@@ -125,6 +123,7 @@ impl<'a> BitChange<'a> {
         }
     }
 
+    /// The event name in Redis's keyspace notifications.
     pub(crate) const fn event(&self) -> &'static str {
         match self {
             Self::Set { .. } | Self::Fields { .. } => "setbit",
@@ -133,7 +132,8 @@ impl<'a> BitChange<'a> {
         }
     }
 
-    /// These numbers are part of the log's format.
+    /// Adds the change's cost to `estimate`. Replicas must agree on it, so these numbers are part
+    /// of the log's format.
     pub(crate) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
         match self {
             Self::Set { offset, .. } => estimate.pad_string(key, offset as usize / 8 + 1),
@@ -143,11 +143,9 @@ impl<'a> BitChange<'a> {
             }
             Self::Combine { sources, .. } => {
                 let lens = || sources.iter().map(|source| estimate.string_len(source));
-                let (all, longest) = (
-                    lens().fold(0, usize::saturating_add),
-                    lens().max().unwrap_or(0),
-                );
-                estimate.spend_on_key(scan(all).saturating_add(longest));
+                let total = lens().fold(0, usize::saturating_add);
+                let longest = lens().max().unwrap_or(0);
+                estimate.spend_on_key(scan(total).saturating_add(longest));
                 estimate.cost.copies += 1;
                 estimate.put_string(key, longest, longest);
             }
@@ -157,12 +155,14 @@ impl<'a> BitChange<'a> {
 
     pub(crate) fn apply(self, store: &mut Store, key: &[u8]) -> Result<Outcome, WrongType> {
         match self {
-            Self::Set { offset, bit } => pad(store, key, offset as usize / 8 + 1, |bytes| {
-                let before = is_set(bytes, offset as usize);
-                set(bytes, offset as usize, bit);
-                (count(before.into()), before != bit)
-            }),
-            Self::Fields { words } => pad(store, key, field::written_len(words), |bytes| {
+            Self::Set { offset, bit } => {
+                edit_padded(store, key, offset as usize / 8 + 1, |bytes| {
+                    let before = is_set(bytes, offset as usize);
+                    set(bytes, offset as usize, bit);
+                    (count(before.into()), before != bit)
+                })
+            }
+            Self::Fields { words } => edit_padded(store, key, field::written_len(words), |bytes| {
                 field::write(words, bytes)
             }),
             Self::Combine { operator, sources } => combine(store, key, operator, sources),
@@ -172,14 +172,17 @@ impl<'a> BitChange<'a> {
     }
 }
 
-/// Lets `edit` work on a string of at least `len` bytes, and say whether it has changed it.
-fn pad(
+/// Pads a key's string with zeros to at least `len` bytes, and calls `edit` on it. `edit` returns
+/// the outcome, and whether it changed the string.
+fn edit_padded(
     store: &mut Store,
     key: &[u8],
     len: usize,
     edit: impl FnOnce(&mut [u8]) -> (Outcome, bool),
 ) -> Result<Outcome, WrongType> {
+    // `edit_string` requires a key that is missing or holds a string.
     store.string(key, store.clock())?;
+
     let mut outcome = Outcome::TooLong(STRING_BYTES_MAX);
     if len <= STRING_BYTES_MAX {
         store.edit_string(key, len, |bytes| {
@@ -191,6 +194,8 @@ fn pad(
     Ok(outcome)
 }
 
+/// Applies `BITOP`. The result is as long as the longest operand, and an empty result deletes
+/// `key`.
 fn combine(
     store: &mut Store,
     key: &[u8],
@@ -201,12 +206,16 @@ fn combine(
     let operands: Vec<&[u8]> = sources.iter().map(held).collect::<Result<_, _>>()?;
     let lens = operands.iter().map(|bytes| bytes.len());
     let len = lens.clone().max().unwrap_or(0);
-    let ones = match operator {
+
+    // `AND` starts from ones, but only as far as the shortest operand: beyond that the result is
+    // zero. `NOT` is an `XOR` of its one operand with ones.
+    let ones_len = match operator {
         Operator::And | Operator::Not => lens.min().unwrap_or(0),
         Operator::Or | Operator::Xor => 0,
     };
     let mut result = vec![0; len];
-    result[..ones].fill(u8::MAX);
+    result[..ones_len].fill(u8::MAX);
+
     for operand in operands {
         let pairs = result.iter_mut().zip(operand);
         match operator {
@@ -215,14 +224,17 @@ fn combine(
             Operator::Xor | Operator::Not => pairs.for_each(|(byte, other)| *byte ^= other),
         }
     }
-    match len {
-        0 => _ = store.remove(key),
-        _ => store.put(key, &result, None),
+
+    if len == 0 {
+        store.remove(key);
+    } else {
+        store.put(key, &result, None);
     }
     Ok(count(len))
 }
 
 impl BitRead<'_> {
+    /// Encodes the reply from the string that `key` holds at `now`.
     pub(crate) fn answer(
         self,
         store: &Store,
@@ -234,17 +246,21 @@ impl BitRead<'_> {
         let bytes = held.unwrap_or_default();
         match self {
             Self::Get(offset) => encoder.count(is_set(bytes, offset as usize).into()),
+            // Clamping could move both positions to 0, and make this empty range non-empty.
             Self::Count(Span {
                 first,
                 last: Some(last),
                 ..
             }) if last < first && first < 0 => encoder.count(0),
+            // A missing key is all zeros: the first 0 is at offset 0, and there is no 1.
             Self::Find(bit, _) if held.is_none() => encoder.integer(-i64::from(bit)),
+            // Charge for the scan first, and skip it if the budget is exceeded.
             Self::Count(span) | Self::Find(_, span)
                 if !encoder.spend(scan(span.bits(bytes).len() / 8)) => {}
-            Self::Count(span) => encoder.count(ones(bytes, span.bits(bytes))),
+            Self::Count(span) => encoder.count(count_ones(bytes, span.bits(bytes))),
             Self::Find(bit, span) => {
                 let bits = span.bits(bytes);
+                // Without an explicit end, a search for 0 finds the first bit after the string.
                 let beyond =
                     Some(bits.end).filter(|_| !bit && span.last.is_none() && !bits.is_empty());
                 match find(bytes, bits, bit).or(beyond) {
@@ -276,25 +292,34 @@ fn set(bytes: &mut [u8], offset: usize, bit: bool) {
     }
 }
 
-/// Divides bits of a string into the whole words among them, and the bits before and behind those.
+/// Splits a range of bits into the bits before the first byte boundary, whole 64-bit words, and the
+/// remaining bits. The words can then be processed at once.
 fn split(bytes: &[u8], bits: Range<usize>) -> (Range<usize>, &[[u8; 8]], Range<usize>) {
     let start = bits.start.next_multiple_of(8).min(bits.end);
     let (words, _) = bytes[start / 8..bits.end / 8].as_chunks();
     (bits.start..start, words, start + 64 * words.len()..bits.end)
 }
 
-fn ones(bytes: &[u8], bits: Range<usize>) -> usize {
-    let (before, words, behind) = split(bytes, bits);
+/// Counts the set bits in a range.
+fn count_ones(bytes: &[u8], bits: Range<usize>) -> usize {
+    let (before, words, after) = split(bytes, bits);
     let in_words = words
         .iter()
         .map(|word| u64::from_be_bytes(*word).count_ones() as usize);
-    in_words.sum::<usize>() + before.chain(behind).filter(|it| is_set(bytes, *it)).count()
+    let at_edges = before.chain(after).filter(|offset| is_set(bytes, *offset));
+    in_words.sum::<usize>() + at_edges.count()
 }
 
+/// The offset of the first bit in a range that equals `bit`.
 fn find(bytes: &[u8], bits: Range<usize>, bit: bool) -> Option<usize> {
-    let (before, words, behind) = split(bytes, bits);
-    let other = [if bit { 0 } else { u8::MAX }; 8];
-    let skipped = words.iter().take_while(|word| **word == other).count();
-    let rest = before.end + 64 * skipped..behind.end;
-    before.chain(rest).find(|it| is_set(bytes, *it) == bit)
+    let (before, words, after) = split(bytes, bits);
+    let without_match = [if bit { 0 } else { u8::MAX }; 8];
+    let skipped = words
+        .iter()
+        .take_while(|word| **word == without_match)
+        .count();
+    let rest = before.end + 64 * skipped..after.end;
+    before
+        .chain(rest)
+        .find(|offset| is_set(bytes, *offset) == bit)
 }

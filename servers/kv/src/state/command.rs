@@ -6,7 +6,7 @@
 //!
 //! - [`Command::Write`] becomes an operation and goes through the log;
 //! - [`Command::Read`] needs proof that this node is up to date, unless the client said `READONLY`;
-//! - everything else is answered from what this node knows.
+//! - everything else is answered from this node's local state.
 //!
 //! Arguments stay in the connection's buffer; a command borrows them.
 
@@ -43,7 +43,7 @@ pub use words::Block;
 pub(crate) use words::Words;
 pub use write::{Stay, When, Write};
 
-/// What a parser makes of a request.
+/// The result of parsing a request.
 pub(crate) type Parsed<'a> = Result<Command<'a>, CommandError>;
 
 /// A parsed request.
@@ -51,21 +51,21 @@ pub(crate) type Parsed<'a> = Result<Command<'a>, CommandError>;
 pub enum Command<'a> {
     /// Changes the map.
     Write(Write<'a>),
-    /// Looks into the map.
+    /// Reads the map.
     Read(Read<'a>),
-    /// Makes several commands one.
+    /// Begins, ends or guards a transaction.
     Transaction(Transaction<'a>),
     /// Concerns this connection only.
     Session(Session<'a>),
-    /// Asks which node serves what.
+    /// Asks which nodes serve which slots.
     Cluster(Cluster<'a>),
-    /// Asks what commands there are.
+    /// Asks about the supported commands.
     Describe(Describe<'a>),
-    /// Facts for people and monitors: all sections, or those named.
+    /// `INFO`: the sections named, or all of them.
     Info(Args<'a>),
     /// Concerns the clients of this node.
     Client(Client<'a>),
-    /// Concerns scripts.
+    /// Runs or manages Lua scripts.
     Script(Script<'a>),
     /// Concerns subscriptions.
     PubSub(PubSub<'a>),
@@ -73,7 +73,7 @@ pub enum Command<'a> {
     Role,
     /// Asks where the leader is, as clients of Redis Sentinel do.
     Sentinel(Sentinel<'a>),
-    /// `WAIT`: for this many followers.
+    /// `WAIT`: the number of followers to wait for, and the timeout.
     Wait(usize, Block),
     /// `TIME`.
     Time,
@@ -90,7 +90,8 @@ pub enum Command<'a> {
 }
 
 impl Command<'_> {
-    /// The steps for answering it from what this node knows, besides the bytes of the reply.
+    /// The [budget](crate::base::budget) steps for answering the command from local state, besides
+    /// the bytes of the reply. Reads, writes and scripts are charged separately.
     pub const fn steps(&self) -> usize {
         match self {
             Self::Write(_) | Self::Read(_) | Self::Script(Script::Run(_)) => 0,
@@ -104,22 +105,22 @@ impl Command<'_> {
 /// A command about the transaction of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transaction<'a> {
-    /// `MULTI`: what follows waits for `EXEC`.
+    /// `MULTI`: queues the following commands until `EXEC`.
     Multi,
-    /// `EXEC`: all of it takes place, or nothing.
+    /// `EXEC`: executes all queued commands, or none.
     Exec,
-    /// `DISCARD`: nothing of it takes place.
+    /// `DISCARD`: drops the queued commands.
     Discard,
-    /// `WATCH`: the next transaction takes place only if nobody touches these keys before.
+    /// `WATCH`: aborts the next transaction if any of these keys changes before it.
     Watch(Args<'a>),
     /// `UNWATCH`.
     Unwatch,
 }
 
-/// A name and a password.
+/// A user name and a password.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Credentials<'a> {
-    /// None where the client gives only a password.
+    /// The user name, or `None` if the client gave only a password.
     pub user: Option<&'a [u8]>,
     /// The password.
     pub password: &'a [u8],
@@ -139,13 +140,13 @@ impl core::fmt::Debug for Credentials<'_> {
 /// A command that concerns one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Session<'a> {
-    /// `PING`, with something to send back.
+    /// `PING`, with an optional message to echo.
     Ping(Option<&'a [u8]>),
     /// `ECHO`.
     Echo(&'a [u8]),
     /// `HELLO`.
     Hello {
-        /// The version to speak from now on; `None` keeps it.
+        /// The protocol version to use from now on. `None` keeps the current one.
         protocol: Option<Protocol>,
         /// `AUTH`.
         credentials: Option<Credentials<'a>>,
@@ -158,13 +159,13 @@ pub enum Session<'a> {
     Select,
     /// `READONLY`: reads may be answered by this node alone, possibly with old values.
     ReadOnly,
-    /// `READWRITE`: the opposite, as at first.
+    /// `READWRITE`: undoes `READONLY`. This is the default.
     ReadWrite,
     /// `ASKING`: accepted and meaningless, as `ASK` is never sent.
     Asking,
     /// `QUIT`.
     Quit,
-    /// `RESET`: as if the connection were new.
+    /// `RESET`: returns the connection to its initial state.
     Reset,
     /// `CLIENT SETNAME`.
     SetName(&'a [u8]),
@@ -176,12 +177,13 @@ pub enum Session<'a> {
     SetLibrary(&'a [u8]),
     /// `CLIENT SETINFO LIB-VER`.
     SetLibraryVersion(&'a [u8]),
-    /// `CLIENT NO-EVICT`, `CLIENT NO-TOUCH`, `CONFIG SET notify-keyspace-events`: accepted, without effect.
+    /// `CLIENT NO-EVICT`, `CLIENT NO-TOUCH` and `CONFIG SET notify-keyspace-events`, which are
+    /// accepted but have no effect.
     Ignored,
 }
 
 impl Session<'_> {
-    /// Whether it may change the client's names.
+    /// Whether the command may change the client's name, library name or library version.
     pub fn is_about_names(&self) -> bool {
         let is_name = matches!(self, Self::SetName(_) | Self::SetLibrary(_));
         let is_version = matches!(self, Self::SetLibraryVersion(_) | Self::Hello { .. });
@@ -226,30 +228,30 @@ pub enum Cluster<'a> {
 /// A question about commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Describe<'a> {
-    /// `COMMAND`: everything about all of them.
+    /// `COMMAND`: describes all commands.
     All,
-    /// `COMMAND INFO name…`: everything about some; about all if none is named.
+    /// `COMMAND INFO name…`: describes the named commands, or all if none is named.
     Some(Args<'a>),
     /// `COMMAND COUNT`.
     Count,
     /// `COMMAND LIST`.
     List,
-    /// `COMMAND DOCS name…`: what people read; about all if none is named.
+    /// `COMMAND DOCS name…`: documents the named commands, or all if none is named.
     Docs(Args<'a>),
-    /// `COMMAND GETKEYS request…`: which of its words are keys.
+    /// `COMMAND GETKEYS request…`: lists the arguments of a request that are keys.
     Keys(Args<'a>),
     /// `HELP` of the command with this name.
     Help(&'static str),
 }
 
-/// A command for operators.
+/// A command for operators of the replication group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Raft<'a> {
     /// `RAFT.NODE ADD id incarnation peer-address client-address`.
     Add {
         /// The node's id.
         id: u64,
-        /// Which life of that id: a wiped machine draws a new one.
+        /// The node's incarnation. A node whose storage was wiped picks a new one.
         incarnation: u64,
         /// Where it listens for nodes.
         peer: &'a str,
@@ -261,12 +263,12 @@ pub enum Raft<'a> {
         /// The node's id.
         id: u64,
     },
-    /// `RAFT.NODE DEMOTE id`: it loses its vote and stays.
+    /// `RAFT.NODE DEMOTE id`: turns a voter into a learner.
     Demote {
         /// The node's id.
         id: u64,
     },
-    /// `RAFT.NODE PROMOTE id`: it gets a vote again once it has caught up.
+    /// `RAFT.NODE PROMOTE id`: makes a learner a voter again once it has caught up.
     Promote {
         /// The node's id.
         id: u64,
@@ -284,23 +286,23 @@ pub enum Raft<'a> {
     Backup(Backup),
 }
 
-/// What `kv backup` asks for.
+/// The requests with which `kv backup` downloads a snapshot, in the order of their use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
-    /// `RAFT.BACKUP`: up to where this node has applied the log.
+    /// `RAFT.BACKUP`: asks for this node's applied index.
     Begin,
-    /// `RAFT.BACKUP place`: which saved map has everything up to there.
+    /// `RAFT.BACKUP place`: asks for a snapshot that includes the log up to that index.
     Find {
-        /// What [`Begin`](Self::Begin) answered.
+        /// The log index that [`Begin`](Self::Begin) returned.
         place: u64,
     },
-    /// `RAFT.BACKUP place checksum offset`: a piece of that map.
+    /// `RAFT.BACKUP place checksum offset`: asks for a chunk of that snapshot.
     Piece {
-        /// Its last entry.
+        /// The index of the snapshot's last entry.
         place: u64,
-        /// Its checksum.
+        /// The snapshot's checksum.
         checksum: u64,
-        /// Where the piece begins.
+        /// The chunk's offset in the snapshot.
         offset: u64,
     },
 }
@@ -308,24 +310,27 @@ pub enum Backup {
 /// Parses a request of at least one argument.
 ///
 /// # Errors
-/// The client's fault; the error's text is what Redis answers. Nothing changed.
+/// The request is invalid. The error's text is the one that Redis replies with. Nothing changed.
 pub fn parse<'a>(args: Args<'a>) -> Result<Command<'a>, CommandError> {
     find(args)?.understand(args)
 }
 
-/// The row of the table that a request is about.
+/// Looks up the command that a request names in the command table.
 ///
 /// # Errors
 /// There is no such command.
 pub fn find(args: Args<'_>) -> Result<&'static table::Specification, CommandError> {
     let name = args.at(0).unwrap_or_default();
-    table::find(name).ok_or_else(|| match is(name, "MIGRATE") {
-        true => shard::USE_KV_CLUSTER,
-        false => CommandError::unknown(args),
+    table::find(name).ok_or_else(|| {
+        if is(name, "MIGRATE") {
+            shard::USE_KV_CLUSTER
+        } else {
+            CommandError::unknown(args)
+        }
     })
 }
 
-/// A whole number that is not negative.
+/// Parses a non-negative integer, which must consist of digits only.
 fn unsigned(word: &[u8]) -> Result<u64, CommandError> {
     let digits = Some(word).filter(|word| word.iter().all(u8::is_ascii_digit));
     let text = digits.and_then(|digits| core::str::from_utf8(digits).ok());
@@ -333,15 +338,17 @@ fn unsigned(word: &[u8]) -> Result<u64, CommandError> {
     number.ok_or(CommandError::NotAnInteger)
 }
 
-/// What a client calls itself or its library: without blanks and control characters.
+/// Validates the name of a client or its library, which must be printable ASCII without spaces.
+/// `what` describes the name in the error.
 fn name<'a>(what: &'static str, name: &'a [u8]) -> Result<&'a [u8], CommandError> {
-    match name.iter().all(u8::is_ascii_graphic) {
-        true => Ok(name),
-        false => Err(CommandError::Name(what)),
+    if name.iter().all(u8::is_ascii_graphic) {
+        Ok(name)
+    } else {
+        Err(CommandError::Name(what))
     }
 }
 
-/// Whether a word is this keyword, in whatever case.
+/// Whether an argument equals a keyword, ignoring case.
 pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }

@@ -1,4 +1,4 @@
-//! The commands about bitmaps and HyperLogLogs.
+//! Parses the bitmap and HyperLogLog commands.
 
 use super::{BitChange, BitRead, Operator, Span, field};
 use crate::state::command::table::{Specification, commands};
@@ -25,7 +25,7 @@ fn write<'a>(key: &'a [u8], change: BitChange<'a>) -> Parsed<'a> {
     Ok(Command::Write(Write::Bits(key, change)))
 }
 
-/// An offset that is given in units of `width` bits.
+/// Parses an offset in units of `width` bits, and returns it in bits.
 pub(super) fn offset(word: &[u8], width: i64) -> Result<u32, CommandError> {
     let offset = integer(word).and_then(|index| index.checked_mul(width)?.try_into().ok());
     offset.ok_or(CommandError::Other(
@@ -33,13 +33,15 @@ pub(super) fn offset(word: &[u8], width: i64) -> Result<u32, CommandError> {
     ))
 }
 
+/// Parses `[start [end [BYTE | BIT]]]`.
 fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
     let mut position = || {
         words
             .next()
             .map(|word| integer(word).ok_or(CommandError::NotAnInteger))
     };
-    let (first, last) = (position().unwrap_or(Ok(0))?, position().transpose()?);
+    let first = position().unwrap_or(Ok(0))?;
+    let last = position().transpose()?;
     let unit = match words.next() {
         Some(word) if is(word, "BIT") => 1,
         Some(word) if !is(word, "BYTE") => return Err(CommandError::Syntax),
@@ -49,7 +51,8 @@ fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
 }
 
 fn set(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, offset) = (words.word()?, offset(words.word()?, 1)?);
+    let key = words.word()?;
+    let offset = offset(words.word()?, 1)?;
     match words.word()? {
         bit @ (b"0" | b"1") => write(
             key,
@@ -67,10 +70,12 @@ fn get(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn count(mut words: Words<'_>) -> Parsed<'_> {
-    match (words.word()?, words.rest().len()) {
-        (_, 1) => Err(CommandError::Syntax),
-        (key, _) => read(key, BitRead::Count(span(words)?)),
+    let key = words.word()?;
+    // Unlike `BITPOS`, `BITCOUNT` does not accept a start without an end.
+    if words.rest().len() == 1 {
+        return Err(CommandError::Syntax);
     }
+    read(key, BitRead::Count(span(words)?))
 }
 
 fn find(mut words: Words<'_>) -> Parsed<'_> {
@@ -81,7 +86,9 @@ fn find(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn combine(mut words: Words<'_>) -> Parsed<'_> {
-    let (name, key, sources) = (words.word()?, words.word()?, words.rest().into());
+    let name = words.word()?;
+    let key = words.word()?;
+    let sources = words.rest().into();
     let operator = match name.to_ascii_uppercase().as_slice() {
         b"AND" => Operator::And,
         b"OR" => Operator::Or,
@@ -97,19 +104,26 @@ fn combine(mut words: Words<'_>) -> Parsed<'_> {
     write(key, BitChange::Combine { operator, sources })
 }
 
+/// Parses `BITFIELD`, or `BITFIELD_RO` if `MAY_WRITE` is false. A request with only `GET`
+/// subcommands is a read, and does not enter the log.
 fn fields<const MAY_WRITE: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, words) = (words.word()?, words.rest().into());
-    match field::parse(words)?.iter().any(field::Field::writes) {
-        false => read(key, BitRead::Fields(words)),
-        true if MAY_WRITE => write(key, BitChange::Fields { words }),
-        true => Err(CommandError::Other(
+    let key = words.word()?;
+    let words = words.rest().into();
+    let is_read_only = !field::parse(words)?.iter().any(field::Field::writes);
+    if is_read_only {
+        read(key, BitRead::Fields(words))
+    } else if MAY_WRITE {
+        write(key, BitChange::Fields { words })
+    } else {
+        Err(CommandError::Other(
             "BITFIELD_RO only supports the GET subcommand",
-        )),
+        ))
     }
 }
 
 fn observe(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, elements) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let elements = words.rest().into();
     write(key, BitChange::Observe { elements })
 }
 
@@ -118,6 +132,7 @@ fn distinct(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn merge(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, sources) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let sources = words.rest().into();
     write(key, BitChange::Merge { sources })
 }

@@ -1,4 +1,4 @@
-//! `BITFIELD`: whole numbers of 1 to 64 bits at any offset of a string.
+//! `BITFIELD`: integers of 1 to 64 bits at any offset of a string.
 
 use core::ops::Range;
 
@@ -19,7 +19,7 @@ enum Action {
     Add(i64),
 }
 
-/// What becomes of a number that does not fit.
+/// How to handle a result that does not fit its field.
 #[derive(Clone, Copy)]
 enum Overflow {
     Wrap,
@@ -27,7 +27,7 @@ enum Overflow {
     Fail,
 }
 
-/// One subcommand.
+/// One `GET`, `SET` or `INCRBY` subcommand, with the `OVERFLOW` mode in effect for it.
 pub(super) struct Field {
     bits: Range<usize>,
     is_signed: bool,
@@ -35,9 +35,12 @@ pub(super) struct Field {
     overflow: Overflow,
 }
 
-/// Replicas parse the words again, so what this accepts is part of the log's format.
+/// Parses the subcommands. The log holds them as text and replicas parse them again, so the
+/// accepted syntax is part of the log's format.
 pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
-    let (mut words, mut fields, mut overflow) = (words.iter(), Vec::new(), Overflow::Wrap);
+    let mut words = words.iter();
+    let mut fields = Vec::new();
+    let mut overflow = Overflow::Wrap;
     while let Some(name) = words.next() {
         let mut next = || words.next().ok_or(CommandError::Syntax);
         if is(name, "OVERFLOW") {
@@ -49,15 +52,19 @@ pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
             };
             continue;
         }
-        let (kind, place) = (next()?, next()?);
+
+        let type_name = next()?;
+        let position = next()?;
         let number = |word| integer(word).ok_or(CommandError::NotAnInteger);
+        // An invalid number is reported last, after any error in the type or the offset.
         let action = match name.to_ascii_uppercase().as_slice() {
             b"GET" => Ok(Action::Get),
             b"SET" => number(next()?).map(Action::Set),
             b"INCRBY" => number(next()?).map(Action::Add),
             _ => return Err(CommandError::Syntax),
         };
-        let (is_signed, width) = match kind
+
+        let (is_signed, width) = match type_name
             .split_first()
             .map(|(sign, rest)| (*sign, integer(rest)))
         {
@@ -65,9 +72,10 @@ pub(super) fn parse(words: Strings<'_>) -> Result<Vec<Field>, CommandError> {
             Some((b'u', Some(width @ 1..=63))) => (false, width),
             _ => return Err(NO_TYPE),
         };
-        let start = match place.strip_prefix(b"#") {
+        // An offset with the prefix `#` counts fields of this width instead of bits.
+        let start = match position.strip_prefix(b"#") {
             Some(index) => offset(index, width)?,
-            None => offset(place, 1)?,
+            None => offset(position, 1)?,
         } as usize;
         let bits = start..start.saturating_add(width as usize);
         fields.push(Field {
@@ -85,39 +93,43 @@ impl Field {
         self.action != Action::Get
     }
 
-    /// The number of this field's type that has the same low bits.
+    /// Wraps `number` into the field's range, keeping its low bits.
     fn wrap(&self, number: i128) -> i128 {
-        let (least, len) = (self.least(), 1 << self.bits.len());
-        (number - least).rem_euclid(len) + least
+        let least = self.least();
+        let modulus = 1 << self.bits.len();
+        (number - least).rem_euclid(modulus) + least
     }
 
+    /// The minimum value of the field's type.
     fn least(&self) -> i128 {
         -i128::from(self.is_signed) << (self.bits.len() - 1)
     }
 
+    /// Reads the field, most significant bit first.
     fn get(&self, bytes: &[u8]) -> i128 {
         let push = |number, offset| number << 1 | i128::from(is_set(bytes, offset));
         self.wrap(self.bits.clone().fold(0, push))
     }
 
-    /// What the field holds afterwards, unless it overflows and must not.
+    /// The field's value after the action, or `None` if it overflows under `OVERFLOW FAIL`.
     fn next(&self, held: i128) -> Option<i128> {
         let number = match self.action {
             Action::Get => held,
             Action::Set(number) if self.is_signed => number.into(),
-            // Redis takes a negative number for a very large one.
+            // In an unsigned field, Redis treats a negative number as a very large one.
             Action::Set(number) => number.cast_unsigned().into(),
             Action::Add(number) => held + i128::from(number),
         };
         match self.overflow {
             Overflow::Wrap => Some(self.wrap(number)),
+            // One below the minimum wraps around to the maximum.
             Overflow::Saturate => Some(number.clamp(self.least(), self.wrap(self.least() - 1))),
             Overflow::Fail => Some(number).filter(|number| *number == self.wrap(*number)),
         }
     }
 }
 
-/// The length that the writes pad a string to, even those that fail.
+/// The length in bytes that the writing subcommands pad the string to, even those that fail.
 pub(super) fn written_len(words: Strings<'_>) -> usize {
     let writes = parse(words).into_iter().flatten().filter(Field::writes);
     writes
@@ -126,6 +138,7 @@ pub(super) fn written_len(words: Strings<'_>) -> usize {
         .unwrap_or(0)
 }
 
+/// Executes subcommands that are all `GET`.
 pub(super) fn read(words: Strings<'_>, bytes: &[u8]) -> Outcome {
     let fields = parse(words).into_iter().flatten();
     Outcome::Array(
@@ -135,7 +148,8 @@ pub(super) fn read(words: Strings<'_>, bytes: &[u8]) -> Outcome {
     )
 }
 
-/// Carries out the subcommands on a padded string, and says whether they have changed it.
+/// Executes the subcommands on a string that is padded to [`written_len`]. Returns their replies,
+/// and whether the string changed.
 pub(super) fn write(words: Strings<'_>, bytes: &mut [u8]) -> (Outcome, bool) {
     let mut is_changed = false;
     let replies = parse(words).into_iter().flatten().map(|field| {
@@ -147,6 +161,7 @@ pub(super) fn write(words: Strings<'_>, bytes: &mut [u8]) -> (Outcome, bool) {
         for (shift, offset) in field.bits.clone().rev().enumerate() {
             set(bytes, offset, (next >> shift) & 1 == 1);
         }
+        // `SET` replies with the old value, and `INCRBY` with the new one.
         Outcome::Integer(match field.action {
             Action::Get | Action::Set(_) => held as i64,
             Action::Add(_) => next as i64,

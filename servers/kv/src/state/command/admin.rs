@@ -1,4 +1,5 @@
-//! Commands about connections, the cluster, the server, and the group of nodes behind it.
+//! Parses the commands about connections, transactions, the cluster, the server, and its
+//! replication group.
 
 use super::{
     Backup, Cluster, Command, CommandError, Credentials, Describe, Parsed, Protocol, Raft, Session,
@@ -26,19 +27,22 @@ pub(super) fn hello(mut words: Words<'_>) -> Parsed<'_> {
         Some(word) if integer(word).is_some() => return Err(CommandError::Protocol),
         Some(_) => return Err(CommandError::ProtocolNumber),
     };
-    let (mut credentials, mut name) = (None, None);
+
+    let mut credentials = None;
+    let mut name = None;
     while let Some(option) = words.next() {
-        let wrong = || CommandError::option("Syntax error in HELLO option", option);
+        let syntax_error = || CommandError::option("Syntax error in HELLO option", option);
         if is(option, "AUTH") {
-            let (user, password) = (words.next(), words.next().ok_or_else(wrong)?);
+            let user = words.next();
+            let password = words.next().ok_or_else(syntax_error)?;
             credentials = Some(Credentials { user, password });
         } else if is(option, "SETNAME") {
             name = Some(super::name(
                 "Client names",
-                words.next().ok_or_else(wrong)?,
+                words.next().ok_or_else(syntax_error)?,
             )?);
         } else {
-            return Err(wrong());
+            return Err(syntax_error());
         }
     }
     Ok(Command::Session(Session::Hello {
@@ -48,6 +52,7 @@ pub(super) fn hello(mut words: Words<'_>) -> Parsed<'_> {
     }))
 }
 
+/// Parses `AUTH [user] password`.
 pub(super) fn auth(mut words: Words<'_>) -> Parsed<'_> {
     let first = words.word()?;
     let (user, password) = match words.next() {
@@ -128,6 +133,7 @@ pub(super) fn cluster(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Cluster(command))
 }
 
+/// Parses `COMMAND` and its subcommands.
 pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
     let Some(word) = words.next() else {
         return Ok(Command::Describe(Describe::All));
@@ -153,7 +159,7 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
     match word.to_ascii_uppercase().as_slice() {
         b"GET" if words.rest().is_empty() => Err(CommandError::arity_of("config", word)),
         b"GET" => Ok(Command::ConfigGet(words.rest())),
-        // Programs switch notifications on when they start. Here they always are.
+        // Applications enable keyspace notifications at startup. Here they are always enabled.
         b"SET" => match (words.next(), words.next(), words.next()) {
             (Some(name), Some(_), None) if is(name, "notify-keyspace-events") => {
                 Ok(Command::Session(Session::Ignored))
@@ -251,6 +257,7 @@ pub(super) fn raft_status(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Raft(Raft::Status))
 }
 
+/// `RAFT.NOOP` deletes no keys: a write that goes through the log and changes nothing.
 pub(super) fn raft_noop(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::Delete(Strings::from(&[][..]))))
 }

@@ -1,25 +1,25 @@
-//! `CLIENT` and its subcommands.
+//! Parses `CLIENT` and its subcommands.
 
 use super::{
     Args, Client, Command, CommandError, Describe, Parsed, Session, Words, integer, unsigned,
 };
 
-/// A filter that selects clients.
+/// The filters of `CLIENT LIST` and `CLIENT KILL`. A client must pass all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection<'a> {
-    /// One of these ids, if any is given.
+    /// If given, the client must have one of these ids.
     ids: Option<Args<'a>>,
-    /// Connected from here.
+    /// If given, the address that the client must be connected from (`ADDR`).
     pub address: Option<&'a [u8]>,
-    /// Connected to here.
+    /// If given, the local address that the client must be connected to (`LADDR`).
     pub own_address: Option<&'a [u8]>,
-    /// Whether clients without subscriptions are meant.
+    /// Whether clients without subscriptions are selected.
     pub is_normal: bool,
-    /// Whether subscribers are meant.
+    /// Whether clients with subscriptions are selected.
     pub is_subscriber: bool,
     /// The minimum age of the connection, in seconds.
     pub age_min: u64,
-    /// All but the client that asks.
+    /// Whether the requesting client is excluded (`SKIPME`).
     pub skips_self: bool,
 }
 
@@ -34,12 +34,13 @@ impl Selection<'_> {
         skips_self: false,
     };
 
-    /// Whether a client with this id may be meant.
+    /// Whether a client with this id passes the id filter.
     pub fn has_id(&self, id: u64) -> bool {
-        let is_it = |word| unsigned(word) == Ok(id);
-        self.ids.is_none_or(|ids| ids.iter().any(is_it))
+        let is_same_id = |word| unsigned(word) == Ok(id);
+        self.ids.is_none_or(|ids| ids.iter().any(is_same_id))
     }
 
+    /// Applies a `TYPE` filter. Redis's replication types are valid, but select no client.
     fn choose_kind(&mut self, kind: &[u8]) -> Result<(), CommandError> {
         (self.is_normal, self.is_subscriber) = match kind.to_ascii_lowercase().as_slice() {
             b"normal" => (true, false),
@@ -63,8 +64,7 @@ pub(super) fn client(mut words: Words<'_>) -> Parsed<'_> {
         b"getname" => Session::Name,
         b"id" => Session::Id,
         b"setinfo" => {
-            let (what, value) = (words.next(), words.next());
-            let (Some(what), Some(value)) = (what, value) else {
+            let (Some(what), Some(value)) = (words.next(), words.next()) else {
                 return Err(arity());
             };
             match what.to_ascii_lowercase().as_slice() {
@@ -116,18 +116,21 @@ fn list(mut words: Words<'_>) -> Parsed<'_> {
 
 fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a> {
     let mut selection = Selection::ALL;
+    // The old form of the command has only an address, and no filters.
     if words.rest().len() <= 1 {
         selection.address = Some(words.next().ok_or_else(arity)?);
         return Ok(Command::Client(Client::KillOne(selection)));
     }
+
     selection.skips_self = true;
     while let Some(filter) = words.next() {
-        let from = words;
+        // The id filter holds `Args`, so keep a cursor that still includes the value.
+        let from_value = words;
         let value = words.word()?;
         match filter.to_ascii_lowercase().as_slice() {
             b"id" => {
                 if unsigned(value).is_ok_and(|id| id > 0) {
-                    selection.ids = Some(from.rest().first(1));
+                    selection.ids = Some(from_value.rest().first(1));
                 } else {
                     let text = "client-id should be greater than 0";
                     return Err(CommandError::ClientId(text));

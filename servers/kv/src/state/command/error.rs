@@ -5,15 +5,16 @@ use core::fmt;
 
 use super::Args;
 
-/// How much of an unknown request is shown back to its sender.
+/// The maximum number of bytes of a request that an error quotes.
 const SHOWN_LEN_MAX: usize = 128;
 
-/// Why a request is no command. Always the client's fault; nothing changed, the connection goes on.
+/// Why a request is invalid. It is always the client's fault: nothing changed, and the connection
+/// stays open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandError {
-    /// There is no command of that name; holds the name and the beginnings of its arguments.
+    /// No command has this name. Holds the name, and the beginning of the arguments.
     Unknown(Box<str>, Box<str>),
-    /// The command has no such subcommand; holds the command's name, then that.
+    /// The command has no such subcommand. Holds the names of both.
     Subcommand(&'static str, Box<str>),
     /// Too few or too many arguments; holds the command's name.
     Arity(Box<str>),
@@ -23,43 +24,44 @@ pub enum CommandError {
     NotAnInteger,
     /// An expiry that is not positive or too far away; holds the command's name.
     ExpireTime(&'static str),
-    /// `EXPIRE` with options that exclude each other.
+    /// `EXPIRE` with `NX` and one of `XX`, `GT` and `LT`.
     ExpireOptions,
     /// `EXPIRE` with `GT` and `LT`.
     ExpireOrder,
-    /// `DELEX` with a comparison it does not know.
+    /// `DELEX` with an unknown comparison.
     Comparison,
-    /// `EXPIRE` with an option it does not know.
+    /// `EXPIRE` with an unknown option; holds the option.
     ExpireOption(Box<str>),
     /// `SELECT` of a database other than 0.
     Database,
     /// `HELLO` with a version other than 2 and 3.
     Protocol,
-    /// `HELLO` with a version that is no number.
+    /// `HELLO` with a version that is not a number.
     ProtocolNumber,
-    /// A name with blanks or control characters; says what it is for.
+    /// A name with spaces or control characters; holds the kind of name.
     Name(&'static str),
-    /// A word that is none of those that may stand there; says why, and which.
+    /// An argument that is not allowed in its position; holds the message and the argument.
     Option(&'static str, Box<str>),
-    /// What is no id of a client; says so.
+    /// An invalid client id; holds the message.
     ClientId(&'static str),
-    /// `SCAN` with a cursor that is no number.
+    /// `SCAN` with a cursor that is not a number.
     Cursor,
-    /// `EVAL` with a number of keys that cannot be; says why.
+    /// `EVAL` with an impossible number of keys; holds the reason.
     Keys(&'static str),
     /// `ZUNION` or the like without keys; holds the command's name.
     NoInput(&'static str),
-    /// `DECRBY` of the least number.
+    /// `DECRBY` by `i64::MIN`, which cannot be negated.
     Decrement,
-    /// A subcommand with options it does not know; holds the command's name, then the subcommand.
+    /// A subcommand with unknown options; holds the command's name, then the subcommand.
     Suboption(&'static str, Box<str>),
     /// `XREADGROUP` with `$` or `+`, as only `XREAD` takes them.
     GroupStart(char),
-    /// Something else about a value; says what.
+    /// Any other invalid argument; holds the message.
     Other(&'static str),
 }
 
 impl CommandError {
+    /// The error for an unknown command, which quotes the beginning of its arguments.
     pub(crate) fn unknown(args: Args<'_>) -> Self {
         let mut shown = String::new();
         for arg in args.iter().skip(1) {

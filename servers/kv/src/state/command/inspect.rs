@@ -1,4 +1,4 @@
-//! What tools ask: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
+//! The commands that monitoring tools use: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
 
 use resp::encode::Encoder;
 
@@ -6,7 +6,7 @@ use super::{Command, CommandError, Describe, Parsed, Read, Words, integer, is};
 use crate::base::timestamp::Timestamp;
 use crate::state::store::{Store, Value};
 
-/// What is asked about a key.
+/// The property of a key that `MEMORY` or `OBJECT` asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aspect {
     /// `MEMORY USAGE`.
@@ -30,11 +30,12 @@ pub enum SlowLog {
     Length,
     /// `SLOWLOG RESET`.
     Reset,
-    /// `CONFIG SET slowlog-log-slower-than`, in microseconds. Nothing is logged if it is negative.
+    /// `CONFIG SET slowlog-log-slower-than`, in microseconds. A negative value disables the log.
     SetThreshold(i64),
 }
 
 impl Aspect {
+    /// Encodes this property of `key`, or null if the key is absent at `now`.
     pub(crate) fn answer(
         self,
         store: &Store,
@@ -49,7 +50,7 @@ impl Aspect {
             Self::Memory => encoder.count(bytes),
             Self::Encoding => encoder.bulk(encoding(value).as_bytes()),
             Self::References => encoder.count(1),
-            // Reads leave no trace, so any key may just have been used.
+            // Reads are not recorded, so any key may just have been used.
             Self::IdleTime => encoder.count(0),
             Self::Frequency => encoder.error(
                 "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
@@ -58,7 +59,8 @@ impl Aspect {
     }
 }
 
-/// What Redis calls such a string after `SET`, or a large collection of this type.
+/// The encoding that Redis would report for this string after `SET`, or for a large collection of
+/// this type. It does not describe how kv stores the value.
 fn encoding(value: Value<'_>) -> &'static str {
     match value {
         Value::String(bytes) if bytes.len() > 44 => "raw",
@@ -96,7 +98,7 @@ pub(super) fn memory(mut words: Words<'_>) -> Parsed<'_> {
         b"HELP" => return Ok(Command::Describe(Describe::Help("MEMORY"))),
         _ => return Err(CommandError::subcommand("MEMORY", word)),
     };
-    // The size is known without samples.
+    // `SAMPLES` is validated and then ignored, because the size is known without sampling.
     while let Some(option) = words.next() {
         if !is(option, "SAMPLES") || words.integer()? < 0 {
             return Err(CommandError::Syntax);
@@ -111,6 +113,7 @@ pub(super) fn slow_log(mut words: Words<'_>) -> Parsed<'_> {
         match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {
             (b"GET", 0) => SlowLog::Get(10),
             (b"GET", 1) => match integer(words.word()?) {
+                // A count of -1 asks for all entries.
                 Some(count @ -1..) => SlowLog::Get(count.try_into().unwrap_or(usize::MAX)),
                 _ => {
                     return Err(CommandError::Other(

@@ -1,16 +1,19 @@
-//! Commands about keys: the options of `SET` and `EXPIRE`, and the older commands they replaced.
+//! Parses the commands about strings and keys, including the options of `SET` and `EXPIRE`, and the
+//! older commands that those options replaced.
+//!
+//! The command table has checked the number of arguments before any of these parsers runs.
 
 use crate::state::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
 
 use super::{Command, CommandError, Parsed, Read, Stay, When, Words, Write, is, unsigned};
 
-/// The longest time from now on: added to the present, it fits 64 bits.
+/// The longest relative expiry. Added to the current time, it still fits an `i64`.
 const MILLIS_MAX: i64 = i64::MAX - (1 << 43);
 
-/// How many keys or fields a scan looks at unless it is told.
+/// The default `COUNT` of a scan: the number of keys or fields to visit.
 pub(crate) const SCAN_COUNT: u64 = 10;
 
-/// How a client counts time.
+/// The unit in which a client gives a time.
 #[derive(Clone, Copy)]
 enum Unit {
     Seconds,
@@ -18,6 +21,7 @@ enum Unit {
 }
 
 impl Unit {
+    /// Converts an amount of this unit to milliseconds, or returns `None` on overflow.
     fn millis(self, amount: i64) -> Option<i64> {
         match self {
             Self::Seconds => amount.checked_mul(1000),
@@ -60,9 +64,12 @@ fn plain_set<'a>(key: &'a [u8], value: &'a [u8], stay: Stay) -> Command<'a> {
 }
 
 pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, value) = (words.word()?, words.word()?);
-    let (mut condition, mut stay) = (None, None);
+    let key = words.word()?;
+    let value = words.word()?;
+    let mut condition = None;
+    let mut stay = None;
     let mut answer = Answer::Status;
+
     while let Some(option) = words.next() {
         let option = option.to_ascii_uppercase();
         match option.as_slice() {
@@ -90,12 +97,13 @@ pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
     }))
 }
 
-/// An option and its name.
+/// The option that was given from a mutually exclusive set, with its name.
 type Choice<T> = Option<(&'static str, T)>;
 
-/// Notes an option that must not be given with its rivals. Given twice, the last one counts.
-fn choose<T>(place: &mut Choice<T>, name: &'static str, option: T) -> Result<(), CommandError> {
-    match place.replace((name, option)) {
+/// Records one of a set of mutually exclusive options. Repeating the same option is allowed, and
+/// the last value counts.
+fn choose<T>(choice: &mut Choice<T>, name: &'static str, option: T) -> Result<(), CommandError> {
+    match choice.replace((name, option)) {
         Some((other, _)) if other != name => Err(CommandError::Syntax),
         _ => Ok(()),
     }
@@ -105,7 +113,7 @@ fn chosen<T: Default>(choice: Choice<T>) -> T {
     choice.map(|(_, option)| option).unwrap_or_default()
 }
 
-/// `EX`, `PX`, `EXAT`, `PXAT` and the amount behind.
+/// Parses the option `EX`, `PX`, `EXAT` or `PXAT`, and the amount that follows it.
 fn expiry(
     option: &[u8],
     words: &mut Words<'_>,
@@ -122,7 +130,8 @@ fn expiry(
     choose(stay, name, until(words, unit, origin, command)?)
 }
 
-/// The amount after `EX` and its like, which has to be positive.
+/// Parses the amount of an expiry, which must be positive. `name` is the command's name, for the
+/// error.
 fn until(
     words: &mut Words<'_>,
     unit: Unit,
@@ -176,6 +185,7 @@ pub(super) fn set_many_new(words: Words<'_>) -> Parsed<'_> {
     pairs(words, "msetnx").map(|pairs| Command::Write(Write::SetManyNew(pairs)))
 }
 
+/// The remaining arguments, whose number must be even. `name` is the command's name, for the error.
 pub(crate) fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, CommandError> {
     let pairs = words.rest();
     match pairs.len() % 2 {
@@ -185,7 +195,8 @@ pub(crate) fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, Com
 }
 
 pub(super) fn append(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, value) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let value = words.word()?;
     Ok(Command::Write(Write::Append { key, value }))
 }
 
@@ -203,6 +214,8 @@ pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
             _ => expiry(&option, &mut words, &mut stay, "getex")?,
         }
     }
+
+    // Without an option, `GETEX` is a plain read, and does not enter the log.
     let at = match stay {
         None => return Ok(Command::Read(Read::Get(key))),
         Some((_, Stay::Until(at))) => Some(at),
@@ -214,6 +227,7 @@ pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
 pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
     let keys = words.rest();
     let key = words.word()?;
+    // Without a comparison, `DELEX` is a `DEL` of its one key.
     let Some(option) = words.next() else {
         return Ok(Command::Write(Write::Delete(keys.into())));
     };
@@ -228,7 +242,8 @@ pub(super) fn delete_if(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn delete_if_equal(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, comparison) = (words.word()?, Comparison::Equal(words.word()?));
+    let key = words.word()?;
+    let comparison = Comparison::Equal(words.word()?);
     Ok(Command::Write(Write::DeleteIf { key, comparison }))
 }
 
@@ -250,12 +265,14 @@ fn add(mut words: Words<'_>, by: i64) -> Parsed<'_> {
 }
 
 pub(super) fn increment_by(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, by) = (words.word()?, words.integer()?);
+    let key = words.word()?;
+    let by = words.integer()?;
     Ok(Command::Write(Write::Add { key, by }))
 }
 
 pub(super) fn decrement_by(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, by) = (words.word()?, words.integer()?);
+    let key = words.word()?;
+    let by = words.integer()?;
     let by = by.checked_neg().ok_or(CommandError::Decrement)?;
     Ok(Command::Write(Write::Add { key, by }))
 }
@@ -276,12 +293,15 @@ pub(super) fn expire_at_millis(words: Words<'_>) -> Parsed<'_> {
     expire(words, Unit::Millis, Origin::Epoch, "pexpireat")
 }
 
+/// Parses `EXPIRE` and its variants. Unlike in `SET`, the amount may be zero or negative.
 fn expire<'a>(mut words: Words<'a>, unit: Unit, origin: Origin, name: &'static str) -> Parsed<'a> {
-    let (key, amount) = (words.word()?, words.integer()?);
+    let key = words.word()?;
+    let amount = words.integer()?;
     let millis = unit
         .millis(amount)
         .filter(|millis| *millis <= origin.millis_max());
     let millis = millis.ok_or(CommandError::ExpireTime(name))?;
+
     let [mut nx, mut xx, mut gt, mut lt] = [false; 4];
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
@@ -292,12 +312,13 @@ fn expire<'a>(mut words: Words<'a>, unit: Unit, origin: Origin, name: &'static s
             _ => return Err(CommandError::expire_option(option)),
         }
     }
+
     let condition = match (nx, xx, gt, lt) {
         (true, false, false, false) => ExpireCondition::IfPersistent,
         (true, ..) => return Err(CommandError::ExpireOptions),
         (_, _, true, true) => return Err(CommandError::ExpireOrder),
         (_, true, false, false) => ExpireCondition::IfExpiring,
-        // That is never later than never.
+        // `GT` implies `XX`: no time is later than that of a key which never expires.
         (_, _, true, _) => ExpireCondition::IfLater,
         (_, true, _, true) => ExpireCondition::IfExpiringEarlier,
         (_, false, _, true) => ExpireCondition::IfEarlier,
@@ -314,7 +335,7 @@ pub(super) fn persist(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Persist(words.word()?)))
 }
 
-/// `FLUSHALL [ASYNC|SYNC]`: it is done when it is answered, either way.
+/// Parses `FLUSHALL [ASYNC|SYNC]`. In both modes, the keys are gone when the client gets the reply.
 pub(super) fn clear(mut words: Words<'_>) -> Parsed<'_> {
     match words.next() {
         None => {}
@@ -378,7 +399,7 @@ pub(crate) fn cursor(words: &mut Words<'_>) -> Result<u64, CommandError> {
     unsigned(words.word()?).map_err(|_| CommandError::Cursor)
 }
 
-/// The number behind `COUNT`.
+/// Parses the number after `COUNT`, which must be positive.
 pub(crate) fn scan_count(words: &mut Words<'_>) -> Result<u64, CommandError> {
     let wanted = u64::try_from(words.integer()?).ok();
     wanted
@@ -386,9 +407,11 @@ pub(crate) fn scan_count(words: &mut Words<'_>) -> Result<u64, CommandError> {
         .ok_or(CommandError::Syntax)
 }
 
-/// The cursor, `COUNT` and `MATCH` of `SSCAN` or `ZSCAN`.
+/// Parses the cursor, `COUNT` and `MATCH` of `SSCAN` or `ZSCAN`, and returns them in that order.
 pub(crate) fn member_scan(mut words: Words<'_>) -> Result<(u64, u64, &[u8]), CommandError> {
-    let (cursor, mut count, mut pattern) = (cursor(&mut words)?, SCAN_COUNT, &b"*"[..]);
+    let cursor = cursor(&mut words)?;
+    let mut count = SCAN_COUNT;
+    let mut pattern = &b"*"[..];
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"COUNT" => count = scan_count(&mut words)?,
@@ -401,7 +424,9 @@ pub(crate) fn member_scan(mut words: Words<'_>) -> Result<(u64, u64, &[u8]), Com
 
 pub(super) fn scan(mut words: Words<'_>) -> Parsed<'_> {
     let cursor = cursor(&mut words)?;
-    let (mut count, mut pattern, mut type_name) = (SCAN_COUNT, None, None);
+    let mut count = SCAN_COUNT;
+    let mut pattern = None;
+    let mut type_name = None;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"COUNT" => count = scan_count(&mut words)?,

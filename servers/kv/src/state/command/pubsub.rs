@@ -1,4 +1,4 @@
-//! `SUBSCRIBE`, `PUBLISH` and their relatives.
+//! Parses `SUBSCRIBE`, `PUBLISH` and the related commands.
 
 use super::{Args, Command, CommandError, Describe, Parsed, Words, Write};
 
@@ -16,11 +16,12 @@ pub enum Audience {
 /// A command about subscriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PubSub<'a> {
-    /// Subscribes to these.
+    /// Subscribes to these channels or patterns.
     Subscribe(Audience, Args<'a>),
     /// Ends these subscriptions, or all of the kind if none is named.
     Unsubscribe(Audience, Args<'a>),
-    /// `PUBSUB CHANNELS`, `PUBSUB SHARDCHANNELS`: those that have subscribers and look like a pattern.
+    /// `PUBSUB CHANNELS`, `PUBSUB SHARDCHANNELS`: lists the channels that have subscribers and
+    /// match the pattern.
     Channels(Audience, &'a [u8]),
     /// `PUBSUB NUMSUB`, `PUBSUB SHARDNUMSUB`.
     Count(Audience, Args<'a>),
@@ -28,6 +29,7 @@ pub enum PubSub<'a> {
     CountPatterns,
 }
 
+/// Defines one parser per row: its name, the variant of `PubSub`, and the kind of subscription.
 macro_rules! subscriptions {
     ($($name:ident $verb:ident $audience:ident;)*) => {$(
         pub(super) fn $name(words: Words<'_>) -> Parsed<'_> {
@@ -45,22 +47,24 @@ subscriptions! {
 }
 
 pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
-    // Patterns are matched while an entry is applied, and the tail is tried at each byte of a name.
+    // Patterns are matched while an entry is applied, so their cost must be bounded. The tail, from
+    // the first `*` on, is tried at each byte of a channel's name.
     const TAIL_BYTES_MAX: usize = 256;
     const TOO_LONG: &str = "a pattern may have at most 256 bytes from its first * on";
+
     let tail_len =
         |pattern: &[u8]| memchr::memchr(b'*', pattern).map_or(0, |star| pattern.len() - star);
     let patterns = words.rest();
-    match patterns
+    if patterns
         .iter()
-        .all(|pattern| tail_len(pattern) <= TAIL_BYTES_MAX)
+        .any(|pattern| tail_len(pattern) > TAIL_BYTES_MAX)
     {
-        true => Ok(Command::PubSub(PubSub::Subscribe(
-            Audience::Pattern,
-            patterns,
-        ))),
-        false => Err(CommandError::Other(TOO_LONG)),
+        return Err(CommandError::Other(TOO_LONG));
     }
+    Ok(Command::PubSub(PubSub::Subscribe(
+        Audience::Pattern,
+        patterns,
+    )))
 }
 
 pub(super) fn publish<const IS_SHARDED: bool>(mut words: Words<'_>) -> Parsed<'_> {
@@ -85,7 +89,8 @@ pub(super) fn pubsub(mut words: Words<'_>) -> Parsed<'_> {
         (Audience::Channel, b"HELP") => return Ok(Command::Describe(Describe::Help("PUBSUB"))),
         _ => return Err(CommandError::subcommand("PUBSUB", word)),
     };
-    let ended = words.end();
-    ended.map_err(|_| CommandError::arity_of("pubsub", word))?;
+    words
+        .end()
+        .map_err(|_| CommandError::arity_of("pubsub", word))?;
     Ok(Command::PubSub(command))
 }

@@ -1,18 +1,18 @@
-//! Commands that look into the map.
+//! Commands that read the map.
 
 use super::{Args, Aspect, Block};
 use crate::state::bits::BitRead;
 use crate::state::types::TypedRead;
 use crate::state::types::stream::Follow;
 
-/// A command that looks into the map.
+/// A command that reads the map. Where a variant begins with a byte string, that is its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Read<'a> {
     /// `GET`.
     Get(&'a [u8]),
     /// `MGET`.
     GetMany(Args<'a>),
-    /// `EXISTS`, `TOUCH`: how many of the keys there are, those named twice counted twice.
+    /// `EXISTS`, `TOUCH`: counts the keys that exist. A key that is named twice counts twice.
     Exists(Args<'a>),
     /// `GETRANGE`: the first and the last position, from the end if negative.
     Range(&'a [u8], i64, i64),
@@ -24,7 +24,7 @@ pub enum Read<'a> {
     Dump(&'a [u8]),
     /// `MEMORY USAGE`, `OBJECT`.
     Inspect(&'a [u8], Aspect),
-    /// A question about a bitmap or a HyperLogLog, given by its first key.
+    /// A read of a bitmap or a HyperLogLog, with its first key.
     Bits(&'a [u8], BitRead<'a>),
     /// `TTL`.
     LifetimeSeconds(&'a [u8]),
@@ -40,12 +40,12 @@ pub enum Read<'a> {
     RandomKey,
     /// `KEYS`.
     Keys {
-        /// What they look like.
+        /// The glob pattern that keys must match.
         pattern: &'a [u8],
     },
     /// `SCAN`.
     Scan {
-        /// Where to go on; 0 at first.
+        /// The cursor that the previous call returned, or 0 to begin.
         cursor: u64,
         /// `COUNT`.
         count: u64,
@@ -54,31 +54,31 @@ pub enum Read<'a> {
         /// `TYPE`.
         type_name: Option<&'a [u8]>,
     },
-    /// A question about a collection, given by its first key.
+    /// A read of a collection, with its first key.
     Typed(&'a [u8], TypedRead<'a>),
     /// `XREAD`. In a transaction or a script it does not wait.
     Follow(Follow<'a>, Option<Block>),
 }
 
 impl<'a> Read<'a> {
-    /// Shows each key that it names.
-    pub fn keys(&self, show: &mut dyn FnMut(&'a [u8])) {
+    /// Calls `visit` with each key that the command names.
+    pub fn keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
         match *self {
-            Self::GetMany(keys) | Self::Exists(keys) => keys.iter().for_each(show),
-            Self::Follow(follow, _) => follow.keys.iter().for_each(show),
+            Self::GetMany(keys) | Self::Exists(keys) => keys.iter().for_each(visit),
+            Self::Follow(follow, _) => follow.keys.iter().for_each(visit),
             Self::Bits(key, BitRead::Distinct(others)) => {
-                show(key);
-                others.iter().for_each(show);
+                visit(key);
+                others.iter().for_each(visit);
             }
             Self::Typed(key, read) => {
-                show(key);
-                read.other_keys(show);
+                visit(key);
+                read.other_keys(visit);
             }
-            _ => self.first_key().into_iter().for_each(show),
+            _ => self.first_key().into_iter().for_each(visit),
         }
     }
 
-    /// The first key, whose slot `MOVED` names.
+    /// The first key, whose slot a `MOVED` redirection names.
     pub fn first_key(&self) -> Option<&'a [u8]> {
         match *self {
             Self::Get(key) | Self::Length(key) | Self::Type(key) | Self::Range(key, ..) => {

@@ -1,11 +1,11 @@
-//! `EVAL`, `EVALSHA` and `SCRIPT`.
+//! Parses `EVAL`, `EVALSHA` and `SCRIPT`.
 
 use super::{Args, Command, CommandError, Describe, Parsed, Words, is};
 
-/// A command about scripts.
+/// A command that runs or manages Lua scripts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Script<'a> {
-    /// `EVAL` and its relatives.
+    /// `EVAL`, `EVALSHA` and their read-only forms.
     Run(Call<'a>),
     /// `SCRIPT LOAD`.
     Load(&'a [u8]),
@@ -17,7 +17,7 @@ pub enum Script<'a> {
     Kill,
 }
 
-/// A script and what it is given.
+/// A call of a script, with its keys and arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call<'a> {
     /// The script.
@@ -26,7 +26,7 @@ pub struct Call<'a> {
     pub keys: Args<'a>,
     /// Its `ARGV`.
     pub arguments: Args<'a>,
-    /// Whether it may not write.
+    /// Whether the script is forbidden to write (`EVAL_RO`, `EVALSHA_RO`).
     pub is_read_only: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct Call<'a> {
 pub enum Source<'a> {
     /// By its text.
     Text(&'a [u8]),
-    /// By the SHA-1 of that.
+    /// By the SHA-1 digest of its text.
     Digest(&'a [u8]),
 }
 
@@ -49,7 +49,7 @@ pub(super) fn run_known<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parse
     call::<IS_READ_ONLY>(source, words)
 }
 
-/// The number of keys, and what stands behind it.
+/// Parses the number of keys, and splits the remaining arguments into `KEYS` and `ARGV`.
 fn call<'a, const IS_READ_ONLY: bool>(source: Source<'a>, mut words: Words<'a>) -> Parsed<'a> {
     let count = words.integer()?;
     let rest = words.rest();

@@ -1,10 +1,10 @@
-//! `SENTINEL` and `WAIT`: what clients of a Redis master with replicas ask.
+//! Parses `SENTINEL` and `WAIT`, which clients of a Redis master with replicas use.
 
 use core::time::Duration;
 
 use super::{Block, Command, CommandError, Describe, Parsed, Words, integer};
 
-/// A question to a Sentinel. Most hold the name of a master.
+/// A `SENTINEL` subcommand. Most variants hold the name of a master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sentinel<'a> {
     /// `SENTINEL GET-MASTER-ADDR-BY-NAME`.
@@ -41,8 +41,8 @@ pub(super) fn sentinel(mut words: Words<'_>) -> Parsed<'_> {
 
 pub(super) fn wait(mut words: Words<'_>) -> Parsed<'_> {
     let replicas = usize::try_from(words.integer()?).unwrap_or(0);
-    let no_number = CommandError::Other("timeout is not an integer or out of range");
-    let block = match u64::try_from(integer(words.word()?).ok_or(no_number)?) {
+    let not_an_integer = CommandError::Other("timeout is not an integer or out of range");
+    let block = match u64::try_from(integer(words.word()?).ok_or(not_an_integer)?) {
         Ok(0) => Block::Forever,
         Ok(millis) => Block::For(Duration::from_millis(millis)),
         Err(_) => return Err(CommandError::Other("timeout is negative")),

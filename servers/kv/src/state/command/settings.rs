@@ -4,7 +4,8 @@ use crate::state::answer::matches;
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-/// `redis-benchmark` prints how durable a server is, going by `save` and `appendonly`.
+/// The settings with fixed values. `redis-benchmark` reads `save` and `appendonly` to report how
+/// durable a server is.
 const SETTINGS: [(&str, &str); 7] = [
     ("appendfsync", "always"),
     ("appendonly", "yes"),
@@ -15,10 +16,13 @@ const SETTINGS: [(&str, &str); 7] = [
     ("save", ""),
 ];
 
-/// Answers with the settings whose names look like one of these patterns.
+/// Answers `CONFIG GET` with the settings that match one of the patterns in `names`. `numbers`
+/// holds this node's numeric settings, which are added to the fixed ones.
 pub fn answer(names: Args<'_>, numbers: &[(&str, &dyn ToString)], encoder: &mut Encoder<'_>) {
     let fixed = SETTINGS.iter().map(|&(name, text)| (name, text.to_owned()));
-    let numbers = numbers.iter().map(|&(name, it)| (name, it.to_string()));
+    let numbers = numbers
+        .iter()
+        .map(|&(name, number)| (name, number.to_string()));
     let mut found: Vec<_> = fixed.chain(numbers).collect();
     found.sort_unstable();
     found.retain(|(setting, _)| {
@@ -26,6 +30,7 @@ pub fn answer(names: Args<'_>, numbers: &[(&str, &dyn ToString)], encoder: &mut 
             .iter()
             .any(|name| matches(&name.to_ascii_lowercase(), setting.as_bytes(), encoder))
     });
+
     encoder.map(found.len());
     for (name, value) in found {
         encoder.bulk(name.as_bytes());
@@ -33,9 +38,10 @@ pub fn answer(names: Args<'_>, numbers: &[(&str, &dyn ToString)], encoder: &mut 
     }
 }
 
-/// A size with the units of Redis, which are not those of `--max-memory`.
+/// Parses a size in bytes with Redis's units, which differ from those of `--max-memory`.
 pub(super) fn bytes(size: &[u8]) -> Option<usize> {
-    let (digits, unit) = size.split_at(size.iter().take_while(|it| it.is_ascii_digit()).count());
+    let digits_len = size.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let (digits, unit) = size.split_at(digits_len);
     let unit: usize = match unit.to_ascii_lowercase().as_slice() {
         b"" | b"b" => 1,
         b"k" => 1_000,

@@ -1,11 +1,11 @@
-//! `SHARD`: what `kv cluster` asks of a node.
+//! Parses `SHARD`, the command with which `kv cluster` controls a node.
 
 use hashring::handoff::Slots;
 use hashring::interop::redis::SLOTS;
 
 use super::{Command, CommandError, Describe, Words, is};
 
-/// What is said to the commands with which Redis Cluster is administered.
+/// The reply to Redis Cluster's own administration commands.
 pub(super) const USE_KV_CLUSTER: CommandError =
     CommandError::Other("shards and slots are managed with `kv cluster`; see `kv cluster --help`");
 
@@ -20,7 +20,7 @@ pub enum Shard<'a> {
     Sizes,
     /// `SHARD CREATE [FORCE]`.
     Create {
-        /// Also if a request has crossed slots lately.
+        /// Create the cluster even if a recent request had keys in different slots.
         is_forced: bool,
     },
     /// `SHARD JOIN cluster id@peer-address`.
@@ -31,7 +31,7 @@ pub enum Shard<'a> {
     Move {
         /// The shard that gets the slots.
         target: u16,
-        /// Those that this shard does not own are ignored.
+        /// The slots to move. Slots that this shard does not own are ignored.
         slots: SlotList<'a>,
         /// Bytes per second; 0 for no limit.
         rate: u64,
@@ -53,14 +53,14 @@ pub enum Shard<'a> {
     Hold(&'a str),
 }
 
-/// Valid ranges of slots, as in `0-99,200`.
+/// A validated list of slot ranges, such as `0-99,200`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotList<'a>(&'a str);
 
 impl<'a> SlotList<'a> {
     fn new(text: &'a str) -> Result<Self, CommandError> {
-        let is_valid = |(index, part)| index < usize::from(SLOTS) && range(part).is_some();
-        let is_valid = text.split_terminator(',').enumerate().all(is_valid);
+        let is_valid_part = |(index, part)| index < usize::from(SLOTS) && range(part).is_some();
+        let is_valid = text.split_terminator(',').enumerate().all(is_valid_part);
         is_valid.then_some(Self(text)).ok_or(NO_SLOT)
     }
 
@@ -68,6 +68,7 @@ impl<'a> SlotList<'a> {
     pub fn slots(self) -> impl Iterator<Item = u16> + use<> {
         let mut ranges: Vec<_> = self.0.split(',').filter_map(range).collect();
         ranges.sort_unstable_by_key(|range| range.first);
+        // Ranges may overlap, so each continues after the highest slot returned so far.
         let mut next = 0;
         ranges.into_iter().flat_map(move |range| {
             let first = range.first.max(next);
@@ -77,9 +78,11 @@ impl<'a> SlotList<'a> {
     }
 }
 
+/// Parses one slot, or an inclusive range such as `0-99`.
 fn range(text: &str) -> Option<Slots> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+    let first = first.parse().ok()?;
+    let last = last.parse().ok()?;
     (first <= last && last < SLOTS).then_some(Slots { first, last })
 }
 
@@ -90,17 +93,21 @@ pub(super) fn slot(words: &mut Words<'_>) -> Result<u16, CommandError> {
         .ok_or(NO_SLOT)
 }
 
-fn number(words: &mut Words<'_>) -> Result<u16, CommandError> {
+/// Parses a shard's id.
+fn shard_id(words: &mut Words<'_>) -> Result<u16, CommandError> {
     u16::try_from(words.unsigned()?).map_err(|_| CommandError::NotAnInteger)
 }
 
+/// Parses `id@peer-address`.
 fn node<'a>(words: &mut Words<'a>) -> Result<(u64, &'a str), CommandError> {
     let parts = words.text()?.split_once('@');
-    let parts = parts.filter(|(_, at)| at.parse::<crate::base::endpoint::Endpoint>().is_ok());
+    let parts =
+        parts.filter(|(_, address)| address.parse::<crate::base::endpoint::Endpoint>().is_ok());
     let node = parts.and_then(|(id, address)| Some((id.parse().ok()?, address)));
     node.ok_or(CommandError::Other("a node is named as ID@HOST:PEER-PORT"))
 }
 
+/// Parses the optional keyword `name`, and returns whether it is present.
 fn flag(words: &mut Words<'_>, name: &str) -> Result<bool, CommandError> {
     match words.next() {
         Some(word) if !is(word, name) => Err(CommandError::Syntax),
@@ -123,7 +130,7 @@ pub(super) fn shard(mut words: Words<'_>) -> Result<Command<'_>, CommandError> {
         }
         b"MEET" => Shard::Meet(node(words)?),
         b"MOVE" => Shard::Move {
-            target: number(words)?,
+            target: shard_id(words)?,
             slots: SlotList::new(words.text()?)?,
             rate: words.unsigned()?,
             allows_large: flag(words, "LARGE")?,
@@ -131,7 +138,7 @@ pub(super) fn shard(mut words: Words<'_>) -> Result<Command<'_>, CommandError> {
         b"STOP" => Shard::Stop,
         b"PAUSE" => Shard::Pause(words.unsigned()?),
         b"LEAVE" => Shard::Leave,
-        b"FORGET" => Shard::Forget(number(words)?),
+        b"FORGET" => Shard::Forget(shard_id(words)?),
         b"ADOPT" => Shard::Adopt(SlotList::new(words.text()?)?),
         #[cfg(feature = "trial")]
         b"HOLD" => Shard::Hold(words.text()?),

@@ -1,8 +1,8 @@
-//! All commands, one row each, and what `COMMAND` says about them.
+//! The command table: one row per command, used for parsing and for answering `COMMAND`.
 //!
-//! Cluster clients read this table when they connect: the flags say what may go to a replica, and
-//! the key positions locate the keys that determine the slot. The parser uses the same table as
-//! `COMMAND`, so they cannot disagree.
+//! Cluster clients read this table when they connect: the flags say which commands may go to a
+//! replica, and the key positions locate the keys that determine the slot. The parser uses the same
+//! table as `COMMAND`, so they cannot disagree.
 
 use std::sync::LazyLock;
 
@@ -13,16 +13,16 @@ use crate::state::{bits, types};
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-/// Whether a command changes the map, in the words `COMMAND` uses.
+/// How a command accesses the map, named after the flags that `COMMAND` reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Neither reads nor changes it.
+    /// Neither reads nor changes the map.
     Fast,
-    /// Reads it.
+    /// Reads the map.
     ReadOnly,
-    /// Changes it.
+    /// Changes the map.
     Write,
-    /// Is for operators.
+    /// Is meant for operators.
     Admin,
 }
 
@@ -37,47 +37,47 @@ impl Access {
     }
 }
 
-/// What a command is about, as `COMMAND DOCS` says it.
+/// A command's category, as `COMMAND DOCS` reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
-    /// Values.
+    /// String values.
     String,
     /// The bits of strings.
     Bitmap,
-    /// Estimates of how many distinct elements there are.
+    /// Estimates of the number of distinct elements.
     HyperLogLog,
-    /// Fields with values.
+    /// Maps from fields to values.
     Hash,
-    /// Entries in order, and groups that read them.
+    /// Streams and their consumer groups.
     Stream,
-    /// Items in a row.
+    /// Lists of items.
     List,
-    /// Distinct members.
+    /// Sets of distinct members.
     Set,
     /// Members in the order of their scores.
     SortedSet,
-    /// Places, as members of a sorted set.
+    /// Geographic locations, stored as members of a sorted set.
     Geo,
-    /// Keys, whatever they hold.
+    /// Keys of any type.
     Generic,
-    /// Several commands at once.
+    /// `MULTI`, `EXEC` and the related commands.
     Transactions,
-    /// Scripts.
+    /// Lua scripts.
     Scripting,
     /// Channels and their subscribers.
     PubSub,
     /// The connection of a client.
     Connection,
-    /// A node.
+    /// The node that the client is connected to.
     Server,
-    /// Which node serves what.
+    /// The assignment of slots to nodes.
     Cluster,
-    /// The group of nodes.
+    /// The replication group.
     Raft,
 }
 
 impl Group {
-    /// Its name.
+    /// The category's name in `COMMAND DOCS`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::String => "string",
@@ -101,20 +101,20 @@ impl Group {
     }
 }
 
-/// Where among its arguments a command has keys; the name is argument 0.
+/// The positions of the keys among a command's arguments. The command's name is argument 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys {
-    /// Nowhere.
+    /// The command has no keys.
     None,
     /// Argument 1.
     First,
     /// Arguments 1 and 2.
     FirstTwo,
-    /// Argument 2, behind a subcommand.
+    /// Argument 2, after a subcommand.
     Second,
-    /// The first half of what follows `STREAMS`. Clients ask `COMMAND GETKEYS` for them.
+    /// The first half of the arguments after `STREAMS`. Clients ask `COMMAND GETKEYS` for them.
     Streams,
-    /// Where other arguments say, such as their number.
+    /// The positions depend on other arguments, such as a number of keys.
     Counted,
     /// From argument 1 to the last.
     All,
@@ -127,7 +127,8 @@ pub enum Keys {
 }
 
 impl Keys {
-    /// The first, the last (negative: from the end), and the step between them.
+    /// The positions of the first and the last key, and the step between keys, as `COMMAND` reports
+    /// them. A negative position counts from the end.
     const fn positions(self) -> (i64, i64, i64) {
         match self {
             Self::None | Self::Streams | Self::Counted => (0, 0, 0),
@@ -142,34 +143,36 @@ impl Keys {
     }
 }
 
-/// One command.
+/// One row of the command table.
 pub struct Specification {
     /// Its name in lower case.
     pub name: &'static str,
     /// The number of arguments, including the name. A negative value is a minimum.
     pub arity: i64,
-    /// What it is about.
+    /// Its category.
     pub group: Group,
-    /// What it does to the map.
+    /// How it accesses the map.
     pub access: Access,
     /// Where its keys are.
     pub keys: Keys,
-    /// The words that may stand behind it: options or subcommands.
+    /// Its options or subcommands, separated by spaces.
     pub options: &'static str,
-    /// A sentence for people.
+    /// A one-sentence description for `COMMAND DOCS`.
     pub summary: &'static str,
+    /// Parses the arguments after the name, once the arity has been checked.
     pub(crate) parse: for<'a> fn(Words<'a>) -> Result<Command<'a>, CommandError>,
 }
 
 impl Specification {
-    /// Understands a request that names this command.
+    /// Checks the arity of a request for this command, and parses it.
     ///
     /// # Errors
-    /// What is wrong with the rest of it.
+    /// The arguments are invalid.
     pub fn understand<'a>(&self, args: Args<'a>) -> Result<Command<'a>, CommandError> {
-        match self.accepts(args.len()) {
-            true => (self.parse)(Words::behind(args)),
-            false => Err(CommandError::Arity(self.name.into())),
+        if self.accepts(args.len()) {
+            (self.parse)(Words::behind(args))
+        } else {
+            Err(CommandError::Arity(self.name.into()))
         }
     }
 
@@ -182,25 +185,28 @@ impl Specification {
         }
     }
 
-    /// The keys among the words of a request for this command.
+    /// The keys among the arguments of a request for this command.
     pub fn keys_of<'a>(&self, args: Args<'a>) -> Vec<&'a [u8]> {
-        let behind = args.iter().skip(1);
+        let after_name = args.iter().skip(1);
         match self.keys {
             Keys::None => Vec::new(),
-            Keys::First => behind.take(1).collect(),
-            Keys::Second => behind.skip(1).take(1).collect(),
-            Keys::FirstTwo => behind.take(2).collect(),
-            Keys::All => behind.collect(),
-            Keys::AllButFirst => behind.skip(1).collect(),
-            Keys::EveryOther => behind.step_by(2).collect(),
-            Keys::AllButLast => behind.take(args.len().saturating_sub(2)).collect(),
+            Keys::First => after_name.take(1).collect(),
+            Keys::Second => after_name.skip(1).take(1).collect(),
+            Keys::FirstTwo => after_name.take(2).collect(),
+            Keys::All => after_name.collect(),
+            Keys::AllButFirst => after_name.skip(1).collect(),
+            Keys::EveryOther => after_name.step_by(2).collect(),
+            Keys::AllButLast => after_name.take(args.len().saturating_sub(2)).collect(),
             Keys::Streams | Keys::Counted => {
+                // The keys have no fixed positions, so only the parser can find them.
                 let mut keys = Vec::new();
-                let show = &mut |key| keys.push(key);
+                let collect_key = &mut |key| keys.push(key);
                 match self.understand(args) {
-                    Ok(Command::Read(read)) => read.keys(show),
-                    Ok(Command::Write(write)) => write.change(Now::default()).keys(show),
-                    Ok(Command::Script(Script::Run(call))) => call.keys.iter().for_each(show),
+                    Ok(Command::Read(read)) => read.keys(collect_key),
+                    Ok(Command::Write(write)) => write.change(Now::default()).keys(collect_key),
+                    Ok(Command::Script(Script::Run(call))) => {
+                        call.keys.iter().for_each(collect_key)
+                    }
                     _ => {}
                 }
                 keys
@@ -208,14 +214,15 @@ impl Specification {
         }
     }
 
-    /// The row as `COMMAND` shows it: the first six columns, and four that newer clients expect.
+    /// Encodes the row for `COMMAND`: the six original fields, and four that newer clients expect.
     fn describe(&self, encoder: &mut Encoder<'_>) {
         let (first, last, step) = self.keys.positions();
         encoder.array(10);
         encoder.bulk(self.name.as_bytes());
         encoder.integer(self.arity);
+
         let is_movable = matches!(self.keys, Keys::Streams | Keys::Counted);
-        // By this flag clients of clusters know that a channel stands for a key.
+        // This flag tells cluster clients that the key positions refer to channels.
         let has_channels = self.group == Group::PubSub;
         encoder.set(1 + usize::from(is_movable) + usize::from(has_channels));
         encoder.simple(self.access.flag());
@@ -225,15 +232,19 @@ impl Specification {
         if has_channels {
             encoder.simple("pubsub");
         }
+
         encoder.integer(first);
         encoder.integer(last);
         encoder.integer(step);
+
+        // ACL categories, tips, key specifications and subcommands are all empty.
         encoder.set(0);
         encoder.array(0);
         encoder.array(0);
         encoder.array(0);
     }
 
+    /// Encodes the row for `COMMAND DOCS`.
     fn document(&self, encoder: &mut Encoder<'_>) {
         encoder.bulk(self.name.as_bytes());
         encoder.map(3);
@@ -246,6 +257,8 @@ impl Specification {
     }
 }
 
+/// Builds table rows. The columns are name, arity, group, access, keys, options, parser and
+/// summary.
 macro_rules! rows {
     ($($(#[$more:meta])* $name:literal $arity:literal $group:ident $access:ident $keys:ident $options:literal $parse:expr, $summary:literal;)*) => {
         &[$($(#[$more])* $crate::state::command::table::Specification {
@@ -374,7 +387,7 @@ pub fn commands() -> &'static [&'static Specification] {
     &ALL
 }
 
-/// The command of a name in any case.
+/// Looks up a command by its name, ignoring case.
 pub fn find(name: &[u8]) -> Option<&'static Specification> {
     /// Hashes a name by its first character, ignoring case, and its length.
     fn bucket(name: &[u8]) -> usize {
@@ -387,11 +400,12 @@ pub fn find(name: &[u8]) -> Option<&'static Specification> {
         }
         buckets
     });
+
     let is_named = |row: &&Specification| row.name.as_bytes().eq_ignore_ascii_case(name);
     BUCKETS[bucket(name)].iter().copied().find(is_named)
 }
 
-/// Answers a question about commands.
+/// Answers `COMMAND` and its subcommands, and the `HELP` of other commands.
 pub fn answer(question: &Describe<'_>, encoder: &mut Encoder<'_>) {
     match *question {
         Describe::All => describe_all(encoder),
@@ -405,6 +419,7 @@ pub fn answer(question: &Describe<'_>, encoder: &mut Encoder<'_>) {
     }
 }
 
+/// Answers `COMMAND GETKEYS`.
 fn list_keys(request: Args<'_>, encoder: &mut Encoder<'_>) {
     let Some(row) = request.at(0).and_then(find) else {
         return encoder.error("ERR Invalid command specified");
@@ -433,7 +448,7 @@ fn describe_all(encoder: &mut Encoder<'_>) {
     commands().iter().for_each(|row| row.describe(encoder));
 }
 
-/// Null for a name that is none.
+/// Answers `COMMAND INFO`, with null for each unknown name.
 fn describe_some(names: Args<'_>, encoder: &mut Encoder<'_>) {
     encoder.array(names.len());
     for name in names.iter() {
@@ -450,7 +465,7 @@ fn list(encoder: &mut Encoder<'_>) {
     names.for_each(|name| encoder.bulk(name));
 }
 
-/// Leaves out names that are none; about all commands if none is named.
+/// Answers `COMMAND DOCS`, for all commands if none is named. Unknown names are left out.
 fn document(names: Args<'_>, encoder: &mut Encoder<'_>) {
     if names.is_empty() {
         encoder.map(commands().len());

@@ -5,8 +5,8 @@ use crate::state::operation::{Answer, Change, Comparison, Condition, ExpireCondi
 use resp::decode::{Decoder, Limits};
 use resp::encode::{self, Encoder};
 
-/// Parses words separated by blanks and hands the result to `check`.
-fn with(line: &str, check: impl FnOnce(Result<Command<'_>, CommandError>)) {
+/// Parses a request whose arguments are separated by spaces, and passes the result to `check`.
+fn with_parsed(line: &str, check: impl FnOnce(Result<Command<'_>, CommandError>)) {
     let mut bytes = Vec::new();
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     encode::request(&mut bytes, words.iter().copied());
@@ -17,12 +17,12 @@ fn with(line: &str, check: impl FnOnce(Result<Command<'_>, CommandError>)) {
 
 #[track_caller]
 fn ok(line: &str, expected: Command<'_>) {
-    with(line, |parsed| assert_eq!(parsed, Ok(expected), "{line}"));
+    with_parsed(line, |parsed| assert_eq!(parsed, Ok(expected), "{line}"));
 }
 
 #[track_caller]
 fn fails(line: &str, expected: &str) {
-    with(line, |parsed| {
+    with_parsed(line, |parsed| {
         assert_eq!(parsed.unwrap_err().to_string(), expected, "{line}")
     });
 }
@@ -51,7 +51,7 @@ fn set_takes_its_options_in_any_order_and_case() {
         "SET k v XX GET EX 10",
         set(Condition::IfPresent, stay, Answer::Previous),
     );
-    // Said twice, the last one counts.
+    // If an option is repeated, the last value counts.
     ok(
         "SET k v EX 5 EX 10",
         set(Condition::Always, stay, Answer::Status),
@@ -165,7 +165,7 @@ fn unknown_commands_and_wrong_counts_are_refused_in_redis_words() {
     );
     fails("EXPIRE k 1 FOO", "ERR Unsupported option FOO");
     let long = "x".repeat(1000);
-    with(&format!("FOO {long}"), |parsed| {
+    with_parsed(&format!("FOO {long}"), |parsed| {
         assert!(parsed.unwrap_err().to_string().len() < 200)
     });
 }
@@ -205,7 +205,7 @@ fn counters_name_their_amount() {
 
 #[test]
 fn relative_times_become_absolute_when_the_leader_stamps_them() {
-    with("PEXPIRE k 5 LT", |parsed| {
+    with_parsed("PEXPIRE k 5 LT", |parsed| {
         let Ok(Command::Write(write)) = parsed else {
             panic!("{parsed:?}");
         };
@@ -232,7 +232,7 @@ fn relative_times_become_absolute_when_the_leader_stamps_them() {
 }
 
 #[test]
-fn commands_of_a_connection_are_understood() {
+fn connection_commands_are_parsed() {
     ok("PING", Command::Session(Session::Ping(None)));
     ok("PING x", Command::Session(Session::Ping(Some(b"x"))));
     let user = Some(b"default".as_slice());
@@ -261,7 +261,7 @@ fn commands_of_a_connection_are_understood() {
         "CLUSTER KEYSLOT k",
         Command::Cluster(Cluster::KeySlot(b"k")),
     );
-    with("CONFIG GET save", |parsed| {
+    with_parsed("CONFIG GET save", |parsed| {
         let Ok(Command::ConfigGet(names)) = parsed else {
             panic!("{parsed:?}");
         };
@@ -271,7 +271,7 @@ fn commands_of_a_connection_are_understood() {
 }
 
 #[test]
-fn commands_for_operators_are_understood() {
+fn operator_commands_are_parsed() {
     let add = Raft::Add {
         id: 2,
         incarnation: 77,
@@ -320,7 +320,7 @@ fn every_row_of_the_table_is_found_and_describes_itself() {
     }
 }
 
-/// The commands as the manual has them.
+/// Renders the table of commands that the manual must contain.
 fn manual() -> String {
     const TITLES: [(Group, &str); 17] = [
         (Group::String, "Strings"),
@@ -344,7 +344,7 @@ fn manual() -> String {
     let mut text = "| | |\n|---|---|\n".to_owned();
     for (group, title) in TITLES {
         let rows = table::commands().iter().filter(|row| row.group == group);
-        // What only tests have.
+        // This command exists only in builds for tests.
         let rows = rows.filter(|row| row.name != "raft.trial");
         let word = |word: &str| format!("`{}`", word.to_ascii_uppercase());
         let cells = rows.map(|row| match row.options {
@@ -362,7 +362,8 @@ fn manual() -> String {
 
 #[test]
 fn the_manual_has_all_commands() {
-    let (manual, page) = (manual(), include_str!("../../../docs/commands.md"));
+    let manual = manual();
+    let page = include_str!("../../../docs/commands.md");
     assert!(
         page.contains(&manual),
         "docs/commands.md is to have this:\n{manual}"
@@ -376,7 +377,7 @@ proptest::proptest! {
         words in proptest::collection::vec("[a-z0-9]{0,3}|NX|XX|EX|PX|GET|AUTH|ADD|-?[0-9]{18,20}", 0..6),
     ) {
         let name = table::commands()[row].name;
-        with(&format!("{name} {}", words.join(" ")), |parsed| {
+        with_parsed(&format!("{name} {}", words.join(" ")), |parsed| {
             if let Ok(Command::Write(write)) = parsed {
                 let mut bytes = Vec::new();
                 let operation = write.operation(Timestamp(5).into());

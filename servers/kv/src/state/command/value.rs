@@ -1,4 +1,5 @@
-//! `INCRBYFLOAT`, `GETRANGE`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`, `DUMP` and `RESTORE`.
+//! Parses `INCRBYFLOAT`, `GETRANGE`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`, `DUMP` and
+//! `RESTORE`.
 
 use super::{Command, CommandError, Parsed, Read, When, Words, Write};
 use crate::state::operation::ValueChange;
@@ -9,30 +10,44 @@ fn change<'a>(key: &'a [u8], change: ValueChange<'a>) -> Parsed<'a> {
 }
 
 pub(super) fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, by) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let by = words.word()?;
     change(key, ValueChange::AddDecimal { by })
 }
 
 pub(super) fn range(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, first, last) = (words.word()?, words.integer()?, words.integer()?);
+    let key = words.word()?;
+    let first = words.integer()?;
+    let last = words.integer()?;
     Ok(Command::Read(Read::Range(key, first, last)))
 }
 
 pub(super) fn overwrite(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, offset, part) = (words.word()?, words.integer()?, words.word()?);
+    let key = words.word()?;
+    let offset = words.integer()?;
+    let part = words.word()?;
     let offset =
         u64::try_from(offset).map_err(|_| CommandError::Other("offset is out of range"))?;
     change(key, ValueChange::Overwrite { offset, part })
 }
 
 pub(super) fn rename<const REPLACES: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, to, replaces) = (words.word()?, words.word()?, REPLACES);
-    change(key, ValueChange::Rename { to, replaces })
+    let key = words.word()?;
+    let to = words.word()?;
+    change(
+        key,
+        ValueChange::Rename {
+            to,
+            replaces: REPLACES,
+        },
+    )
 }
 
 pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
     const ONE_DATABASE: &str = "Copying to another database is not allowed in cluster mode";
-    let (key, to, mut replaces) = (words.word()?, words.word()?, false);
+    let key = words.word()?;
+    let to = words.word()?;
+    let mut replaces = false;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"REPLACE" => replaces = true,
@@ -49,13 +64,16 @@ pub(super) fn dump(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, millis, payload) = (words.word()?, words.integer()?, words.word()?);
-    let (mut when, mut replaces) = (When::In(millis), false);
+    let key = words.word()?;
+    let millis = words.integer()?;
+    let payload = words.word()?;
+    let mut when = When::In(millis);
+    let mut replaces = false;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"REPLACE" => replaces = true,
             b"ABSTTL" => when = When::At(millis),
-            // They are about eviction, which kv does not have.
+            // These options concern eviction, which kv does not have.
             b"IDLETIME" | b"FREQ" => _ = words.unsigned()?,
             _ => return Err(CommandError::Syntax),
         }
@@ -63,6 +81,9 @@ pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
     if millis < 0 {
         return Err(CommandError::Other("Invalid TTL value, must be >= 0"));
     }
-    let (at, dump) = ((millis > 0).then_some(when), Dump { payload, replaces });
+
+    // A TTL of 0 means no expiry.
+    let at = (millis > 0).then_some(when);
+    let dump = Dump { payload, replaces };
     Ok(Command::Write(Write::Restore(key, at, dump)))
 }

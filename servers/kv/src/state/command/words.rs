@@ -5,16 +5,16 @@ use core::time::Duration;
 use super::{Args, CommandError, integer, unsigned};
 use crate::state::operation::decimal;
 
-/// How long a client waits if there is nothing to read.
+/// How long a blocking command waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Block {
-    /// At most so long.
+    /// At most this long.
     For(Duration),
-    /// Until there is something.
+    /// Without a timeout.
     Forever,
 }
 
-/// The words of a request that are not understood yet.
+/// The arguments (words) of a request that have not been parsed yet.
 #[derive(Clone, Copy)]
 pub(crate) struct Words<'a> {
     args: Args<'a>,
@@ -22,7 +22,7 @@ pub(crate) struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    /// The words behind the name of a command.
+    /// A cursor at the first argument after the command's name.
     pub(crate) fn behind(args: Args<'a>) -> Self {
         Self { args, next: 1 }
     }
@@ -34,27 +34,28 @@ impl<'a> Words<'a> {
         Some(word)
     }
 
-    /// The next word, which has to be there.
+    /// The next word. A missing one is a syntax error.
     pub(crate) fn word(&mut self) -> Result<&'a [u8], CommandError> {
         self.next().ok_or(CommandError::Syntax)
     }
 
-    /// The next word, which has to be a whole number.
+    /// Parses the next word as an integer.
     pub(crate) fn integer(&mut self) -> Result<i64, CommandError> {
         integer(self.word()?).ok_or(CommandError::NotAnInteger)
     }
 
-    /// The next word, which has to be a whole number that is not negative.
+    /// Parses the next word as a non-negative integer.
     pub(crate) fn unsigned(&mut self) -> Result<u64, CommandError> {
         unsigned(self.word()?)
     }
 
-    /// The next word, which has to be readable.
+    /// The next word, which must be UTF-8.
     pub(crate) fn text(&mut self) -> Result<&'a str, CommandError> {
         core::str::from_utf8(self.word()?).map_err(|_| CommandError::Syntax)
     }
 
-    /// The next word, which has to be a whole number of at least `min`, or else is this error.
+    /// Parses the next word as an integer of at least `min`. Any other word fails with the message
+    /// `error`.
     pub(crate) fn at_least(&mut self, min: u64, error: &'static str) -> Result<u64, CommandError> {
         let number = integer(self.word()?).and_then(|number| u64::try_from(number).ok());
         number
@@ -62,7 +63,7 @@ impl<'a> Words<'a> {
             .ok_or(CommandError::Other(error))
     }
 
-    /// The last word, if there is one, which says how many items to pop.
+    /// Parses the optional last word of a pop: the number of items.
     pub(crate) fn pop_count(mut self) -> Result<Option<u64>, CommandError> {
         match self.rest().len() {
             0 => Ok(None),
@@ -73,7 +74,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The next word, which has to be the timeout of a blocking pop in seconds.
+    /// Parses the next word as the timeout of a blocking pop, in seconds. It is rounded up to whole
+    /// milliseconds, and 0 means no timeout.
     pub(crate) fn timeout(&mut self) -> Result<Block, CommandError> {
         let invalid = CommandError::Other("timeout is not a float or out of range");
         match (decimal(self.word()?).ok_or(invalid)? * 1000.0).ceil() {
@@ -98,11 +100,12 @@ impl<'a> Words<'a> {
         self.args.skip(self.next)
     }
 
-    /// Makes sure that no word is left.
+    /// Fails with a syntax error if any word is left.
     pub(crate) fn end(self) -> Result<(), CommandError> {
-        match self.rest().is_empty() {
-            true => Ok(()),
-            false => Err(CommandError::Syntax),
+        if self.rest().is_empty() {
+            Ok(())
+        } else {
+            Err(CommandError::Syntax)
         }
     }
 }

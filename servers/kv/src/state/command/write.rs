@@ -15,7 +15,7 @@ use crate::state::types::zset::Places;
 /// A command that changes the map, with times as the client gave them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Write<'a> {
-    /// `SET` and its older relatives.
+    /// `SET`, and the older `SETNX`, `SETEX`, `PSETEX` and `GETSET`.
     Set {
         /// The key.
         key: &'a [u8],
@@ -36,7 +36,7 @@ pub enum Write<'a> {
     Append {
         /// The key.
         key: &'a [u8],
-        /// What to add to its value.
+        /// The bytes to append.
         value: &'a [u8],
     },
     /// `DEL`, `UNLINK`.
@@ -45,7 +45,7 @@ pub enum Write<'a> {
     DeleteIf {
         /// The key.
         key: &'a [u8],
-        /// With what to compare its value.
+        /// The comparison that the value must satisfy.
         comparison: Comparison<'a>,
     },
     /// `GETDEL`.
@@ -54,28 +54,28 @@ pub enum Write<'a> {
     GetAndExpire {
         /// The key.
         key: &'a [u8],
-        /// When it goes away, if it does.
+        /// The new expiry, or `None` for `PERSIST`.
         at: Option<When>,
     },
     /// `INCR`, `DECR`, `INCRBY`, `DECRBY`.
     Add {
         /// The key.
         key: &'a [u8],
-        /// What to add.
+        /// The amount to add.
         by: i64,
     },
-    /// `EXPIRE` and its relatives.
+    /// `EXPIRE`, `PEXPIRE`, `EXPIREAT`, `PEXPIREAT`.
     Expire {
         /// The key.
         key: &'a [u8],
-        /// When the key goes away.
+        /// The time at which the key expires.
         at: When,
         /// `NX`, `XX`, `GT`, `LT`.
         condition: ExpireCondition,
     },
     /// `PERSIST`.
     Persist(&'a [u8]),
-    /// A change to a collection, given by its first key.
+    /// A change to a collection, with its first key.
     Typed(&'a [u8], TypedChange<'a>),
     /// A pop that waits for an item. In a transaction or a script it does not wait.
     Blocking(&'a [u8], TypedChange<'a>, Block),
@@ -89,13 +89,13 @@ pub enum Write<'a> {
     Places(&'a [u8], Places<'a>),
     /// `RESTORE`.
     Restore(&'a [u8], Option<When>, Dump<'a>),
-    /// What the leader writes before the first entry that could exceed its budget.
+    /// Written by the leader before the first entry that could exceed its budget.
     EnforceBudget,
-    /// What the leader writes before the first entry that could exceed the bounds of version 6.
+    /// Written by the leader before the first entry that could exceed the bounds of version 6.
     RaiseBounds,
     /// A part of a write that is too long for one entry, with the stamp of that write.
     Part(Timestamp, Part<'a>),
-    /// A change to this group's part in a cluster.
+    /// A change to this group's sharding state.
     Shard(ShardChange<'a>),
     /// `FLUSHALL`, `FLUSHDB`.
     Clear,
@@ -110,7 +110,7 @@ pub enum Write<'a> {
     },
     /// `EXEC`.
     Transaction(Transaction<'a>),
-    /// `RAFT.TRIAL`: what only a later release understands.
+    /// `RAFT.TRIAL`: a write that only a later release can decode, for tests of upgrades.
     #[cfg(feature = "trial")]
     Trial,
 }
@@ -118,30 +118,31 @@ pub enum Write<'a> {
 /// The expiry option of `SET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stay {
-    /// For ever.
+    /// The key does not expire.
     #[default]
     Forever,
-    /// As long as it would have anyhow.
+    /// The key keeps its current expiry (`KEEPTTL`).
     AsBefore,
-    /// Until then.
+    /// The key expires at this time.
     Until(When),
 }
 
 /// A time as clients give it, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// So long after now; before now if negative.
+    /// Relative to now; in the past if negative.
     In(i64),
-    /// Since 1970.
+    /// Since 1970, by the wall clock.
     At(i64),
 }
 
 impl When {
-    /// The point in time that is meant if it is `now`.
+    /// Converts this time to the clock that keys expire by, given the current time `now`.
     pub fn since(self, now: Now) -> Timestamp {
         match self {
             Self::In(millis) => now.time.saturating_add(millis),
             Self::At(millis) => {
+                // After a clock jump, that clock differs from the wall clock by `now.ahead`.
                 Timestamp::default().saturating_add(millis.saturating_add(now.ahead))
             }
         }
@@ -149,18 +150,18 @@ impl When {
 }
 
 impl<'a> Write<'a> {
-    /// Whether it can only make the map smaller.
+    /// Whether the write can only make the map smaller.
     pub fn only_deletes(&self) -> bool {
         match self {
             Self::Typed(_, change) | Self::Blocking(_, change, _) => change.only_deletes(),
             Self::Delete(_) | Self::DeleteIf { .. } | Self::Take(_) | Self::Clear => true,
-            // A deletion may have to wait for it.
+            // A deletion may have to wait for this entry, so it counts as one.
             Self::RaiseBounds => true,
             _ => false,
         }
     }
 
-    /// The bytes that it gives to strings or compares with them.
+    /// The total length of the string values that the write stores or compares.
     pub fn string_bytes(&self) -> usize {
         self.change(Now::default()).string_bytes()
     }
@@ -175,7 +176,7 @@ impl<'a> Write<'a> {
         Operation { stamp, change }
     }
 
-    /// What the operation does.
+    /// The change to replicate, with relative times made absolute from `now`.
     pub fn change(&self, now: Now) -> Change<'a> {
         match *self {
             Self::Set {
@@ -240,7 +241,8 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// The time in its change: when the key goes away, if the client said so, or now for a stream.
+    /// The time that the change will contain: the key's expiry if the client gave one, or the
+    /// current time for a stream.
     pub fn when(&self) -> Option<When> {
         match *self {
             Self::Set {
@@ -255,7 +257,8 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// The first key, whose slot `MOVED` names. All slots are of the same node, so a transaction need not have one.
+    /// The first key, whose slot a `MOVED` redirection names. A transaction needs none, because one
+    /// node serves all slots of a group.
     pub fn first_key(&self) -> Option<&'a [u8]> {
         match *self {
             Self::Set { key, .. } | Self::Add { key, .. } | Self::Value(key, _) => Some(key),
