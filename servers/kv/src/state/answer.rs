@@ -1,4 +1,11 @@
 //! Turns the results of reads and writes into replies.
+//!
+//! A request often cannot be answered when it arrives: a write waits until its log entry is
+//! applied, and a read until the node is known to be up to date. Meanwhile the node keeps a
+//! [`Reply`] for the write, or an [`Inquiry`] for the read.
+//!
+//! Every reply has a [budget](crate::base::budget), counted in steps. The encoder charges it for
+//! the bytes written, and reads charge it for other work with `Encoder::spend`.
 
 mod cursor;
 mod foreseen;
@@ -24,39 +31,40 @@ pub use script::{Script, accepted};
 pub(crate) const WRONG_TYPE: &str =
     "WRONGTYPE Operation against a key holding the wrong kind of value";
 
-/// With more keys than that, `KEYS` is refused. So is a reply with more fields or entries.
+/// `KEYS` is refused if the map has more keys than this. So is a reply with more fields or entries.
 pub(crate) const KEYS_MAX: usize = 250_000;
 
-/// How many keys `SCAN` looks at, whatever its `COUNT`.
+/// The upper limit on the `COUNT` of `SCAN`: the number of keys that one call visits.
 pub(crate) const SCAN_MAX: usize = 10_000;
 
 /// How to reply to an operation once it is applied.
 #[derive(Clone, Debug, Default)]
 pub enum Reply {
-    /// What it came to.
+    /// Reply with the operation's outcome.
     #[default]
     Outcome,
     /// One reply to each command of a transaction.
     Each(Script),
-    /// This number.
+    /// Reply with this count: the number of subscribers, for `PUBLISH`.
     Count(usize),
-    /// What a script has returned, if its transaction takes place.
+    /// The reply that a Lua script returned. It is valid only if the script's transaction succeeds.
     Foreseen(Rc<Foreseen>),
 }
 
 /// The reply to an operation that has been applied.
 #[derive(Debug)]
 pub enum Told<'a> {
-    /// What it came to.
+    /// The operation's outcome, which is still to be encoded.
     Outcome(Outcome),
-    /// The replies of a transaction, unless that did not take place.
+    /// The encoded replies of a transaction, or `None` if a watched key aborted it.
     Each(Option<&'a [u8]>),
-    /// Nothing yet: the transaction of a script did not take place.
+    /// No reply yet: a key that a Lua script depends on has changed, so its transaction was
+    /// aborted.
     Again(&'a Foreseen),
 }
 
 impl Reply {
-    /// How many bytes it keeps until then.
+    /// The bytes of memory that it holds while the operation is pending.
     pub fn size(&self) -> usize {
         match self {
             Self::Outcome | Self::Count(_) => 0,
@@ -65,7 +73,8 @@ impl Reply {
         }
     }
 
-    /// Writes as much of it as can be told from the map before its operation, to measure that.
+    /// Encodes the part of the reply that is known before the operation is applied, so that the
+    /// caller can measure its cost.
     pub fn preview(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
         match self {
             Self::Outcome | Self::Count(_) => {}
@@ -74,7 +83,7 @@ impl Reply {
         }
     }
 
-    /// When its operation has to take place, if that is settled.
+    /// The time that the operation must be stamped with, if that is already fixed.
     pub fn time(&self) -> Option<Now> {
         match self {
             Self::Foreseen(foreseen) => Some(foreseen.now),
@@ -83,7 +92,9 @@ impl Reply {
         }
     }
 
-    /// Applies an operation that has a client. The replies of a transaction take the place of what was in `replies`.
+    /// Applies an operation that a client of this node waits for.
+    ///
+    /// `replies` is a reusable buffer: the replies of a transaction replace its contents.
     pub fn apply<'a>(
         &'a self,
         operation: &Operation<'_>,
@@ -102,6 +113,7 @@ impl Reply {
                 match outcome {
                     Outcome::Refused => Told::Each(None),
                     Outcome::TooCostly | Outcome::Diverted(_) => Told::Outcome(outcome),
+                    // The transaction was applied, but its replies exceeded the budget.
                     _ if steps.is_none() => Told::Outcome(Outcome::Failed(REPLY_DROPPED.into())),
                     _ => Told::Each(Some(replies)),
                 }
@@ -130,44 +142,46 @@ impl Told<'_> {
     }
 }
 
-/// Reads that have to wait.
+/// A read that waits until this node may answer it.
 #[derive(Clone, Debug)]
 pub enum Inquiry {
-    /// The request of one.
+    /// A single read command, kept as its arguments.
     One(OwnedArgs),
-    /// Those of a transaction that changes nothing.
+    /// The commands of a transaction that changes nothing.
     Each(Script),
-    /// That of a client that waits for entries of streams.
+    /// The read of a client that waits for new stream entries.
     Following(Rc<Following>),
-    /// A script that only reads, and what the keys have to hold for its reply.
+    /// A read-only Lua script: the key fingerprints that its reply depends on, and that reply.
     Foreseen(Rc<(Draft, Foreseen)>),
 }
 
 impl Inquiry {
-    /// How many bytes it takes.
+    /// The bytes of memory that it holds while it waits.
     pub fn size(&self) -> usize {
         match self {
             Self::One(args) => args.size(),
-            Self::Foreseen(both) => both.1.size(),
+            Self::Foreseen(script_read) => script_read.1.size(),
             Self::Following(following) => following.size(),
             Self::Each(script) => script.size(),
         }
     }
 
-    /// The script whose reply is not true of this map, if it is one.
+    /// Returns the precomputed reply of a Lua script if that is stale, because a key that the
+    /// script read has changed. `None` for all other reads.
     pub fn outdated(&self, store: &Store) -> Option<&Foreseen> {
-        let Self::Foreseen(both) = self else {
+        let Self::Foreseen(script_read) = self else {
             return None;
         };
-        let (draft, foreseen) = &**both;
-        let is_kept = |(key, held)| store.fingerprint(key, foreseen.now.time) == held;
-        (!draft.transaction().watched().all(is_kept)).then_some(foreseen)
+        let (draft, foreseen) = &**script_read;
+        let is_unchanged = |(key, expected)| store.fingerprint(key, foreseen.now.time) == expected;
+        (!draft.transaction().watched().all(is_unchanged)).then_some(foreseen)
     }
 
-    /// Answers in order to measure the reply. That settles nothing for the real answer.
+    /// Encodes the reply only to measure its cost. This does not affect the real reply.
     pub fn preview(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
         match self {
             Self::Following(following) => {
+                // Answering fixes the ids that the read starts from, so use a copy.
                 Following::clone(following).answer(store, now.time, encoder)
             }
             Self::One(_) | Self::Each(_) | Self::Foreseen(_) => self.answer(store, now, encoder),
@@ -176,38 +190,40 @@ impl Inquiry {
 
     /// Answers from the map as it is at `now`.
     pub fn answer(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
-        let refusal = refusal(store, |show| match self {
+        let refusal = refusal(store, |visit| match self {
             Self::One(_) => {}
-            Self::Each(script) => script.keys_read(show),
-            Self::Following(following) => following.keys().for_each(show),
-            Self::Foreseen(both) => both
+            Self::Each(script) => script.keys_read(visit),
+            Self::Following(following) => following.keys().for_each(visit),
+            Self::Foreseen(script_read) => script_read
                 .0
                 .transaction()
                 .watched()
-                .for_each(|(key, _)| show(key)),
+                .for_each(|(key, _)| visit(key)),
         });
         if let Some(error) = refusal {
             return encoder.error(&error);
         }
+
         match self {
-            // It was understood before; only its words were kept.
+            // Only the arguments were kept, so parse them again. They were valid before.
             Self::One(args) => match command::parse(args.args()) {
-                Ok(Command::Read(question)) => read(store, &question, now, encoder),
+                Ok(Command::Read(request)) => read(store, &request, now, encoder),
                 _ => encoder.error("ERR not a read"),
             },
             Self::Each(script) => script.answer(store, now, encoder),
-            Self::Foreseen(both) => encoder.encoded(&both.1.reply),
+            Self::Foreseen(script_read) => encoder.encoded(&script_read.1.reply),
             Self::Following(following) => following.answer(store, now.time, encoder),
         }
     }
 }
 
-/// The error of a shard that does not serve a read of the keys that `keys` shows.
+/// The error to reply with if this group is a shard and cannot serve a read of these keys. `keys`
+/// passes each of them to its argument.
 fn refusal(store: &Store, keys: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Option<String> {
     store.shard()?.refusal_of(Access::Read, keys)
 }
 
-/// The steps for a walk over a table without keys. That of a shard has 16 times as many parts.
+/// The steps for walking over an empty hash table. A shard's table has 16 times as many parts.
 fn table_steps(store: &Store) -> usize {
     store.shard().map_or(256, |_| 4096) * VISIT
 }
@@ -247,11 +263,13 @@ pub fn write(outcome: &Outcome, encoder: &mut Encoder<'_>) {
 
 /// Answers a read from the map as it is at `now`.
 pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>) {
-    if let Some(error) = refusal(store, |show| read.keys(&mut |key| show(key))) {
+    if let Some(error) = refusal(store, |visit| read.keys(&mut |key| visit(key))) {
         return encoder.error(&error);
     }
+
     let Now { time: now, ahead } = now;
     let type_of = |key: &[u8]| store.held(key, now).map_or("none", Value::type_name);
+
     match *read {
         Read::Get(key) => match store.string(key, now) {
             Ok(value) => encoder.bulk_or_null(value),
@@ -264,8 +282,8 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             }
         }
         Read::Exists(keys) => {
-            let there = keys.iter().filter(|key| store.contains(key, now));
-            encoder.count(there.count());
+            let present = keys.iter().filter(|key| store.contains(key, now));
+            encoder.count(present.count());
         }
         Read::Length(key) => match store.string(key, now) {
             Ok(value) => encoder.count(value.map_or(0, <[u8]>::len)),
@@ -289,7 +307,7 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
         Read::Dump(key) => store.dump(key, now, encoder),
         Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),
         Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
-        // Redis rounds to the nearest second, so that a TTL just set is the one that was set.
+        // Redis rounds to the nearest second, so a TTL that was just set reads back unchanged.
         Read::LifetimeSeconds(key) => lifetime(store.lifetime(key, now), encoder, |millis| {
             millis.saturating_add(500) / 1000
         }),
@@ -309,7 +327,7 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
         )),
         Read::Keys { pattern } => {
             let mut keys = Vec::new();
-            // Empty parts of the table and expired keys are passed too.
+            // The walk also visits empty parts of the table and expired keys.
             encoder.spend(table_steps(store) + store.len() * VISIT);
             store.scan(0, usize::MAX, now, |key| {
                 if matches(pattern, key, encoder) {
@@ -328,14 +346,16 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             let mut keys = Vec::new();
             encoder.spend(table_steps(store) + limited(count, SCAN_MAX).min(store.len()) * VISIT);
             let next = store.scan(start, limited(count, SCAN_MAX), now, |key| {
-                let is_its_type = |name: &[u8]| name.eq_ignore_ascii_case(type_of(key).as_bytes());
-                let is_named = matches(pattern.unwrap_or(b"*"), key, encoder);
-                if is_named
-                    && type_name.is_none_or(|name| encoder.spend(key.len()) && is_its_type(name))
+                let has_type = |name: &[u8]| name.eq_ignore_ascii_case(type_of(key).as_bytes());
+                let matches_pattern = matches(pattern.unwrap_or(b"*"), key, encoder);
+                // Finding the type looks the key up again, which is charged by its length.
+                if matches_pattern
+                    && type_name.is_none_or(|name| encoder.spend(key.len()) && has_type(name))
                 {
                     keys.push(key);
                 }
             });
+
             encoder.array(2);
             encoder.bulk(cursor::encode(next).to_string().as_bytes());
             bulks(&keys, encoder);
@@ -343,21 +363,26 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
     }
 }
 
-/// Whether a text looks like a pattern. The reply's budget pays for finding out.
+/// Whether `text` matches a glob pattern. The work is charged to the reply's budget, and the result
+/// is `false` if that is exceeded.
 pub fn matches(pattern: &[u8], text: &[u8], encoder: &mut Encoder<'_>) -> bool {
-    /// The steps for one look at one byte of a pattern.
+    /// The steps for examining one byte of a pattern once.
     const LOOK: usize = 2;
+
     let found = glob::matches_within(pattern, text, encoder.left() / LOOK);
-    let (is_met, looks) = found.unwrap_or((false, usize::MAX));
-    encoder.spend(looks.saturating_mul(LOOK).saturating_add(VISIT)) && is_met
+    let (is_match, looks) = found.unwrap_or((false, usize::MAX));
+    encoder.spend(looks.saturating_mul(LOOK).saturating_add(VISIT)) && is_match
 }
 
-/// The bytes from one position to another, as Redis clamps them.
+/// The bytes from `first` to `last` inclusive, clamped as in Redis's `GETRANGE`. Negative positions
+/// count from the end.
 fn range(value: &[u8], first: i64, last: i64) -> &[u8] {
+    // Clamping could move both positions to 0, and turn this empty range into one byte.
     if last < first && first < 0 {
         return &[];
     }
-    let place = |position: i64| {
+
+    let index = |position: i64| {
         let distance = limited(position.unsigned_abs(), value.len());
         if position < 0 {
             value.len() - distance
@@ -366,7 +391,7 @@ fn range(value: &[u8], first: i64, last: i64) -> &[u8] {
         }
     };
     value
-        .get(place(first)..value.len().min(place(last) + 1))
+        .get(index(first)..value.len().min(index(last) + 1))
         .unwrap_or_default()
 }
 
@@ -375,18 +400,23 @@ pub(crate) fn limited(count: u64, max: usize) -> usize {
     usize::try_from(count).map_or(max, |count| count.min(max))
 }
 
+/// Refuses a reply of more than [`KEYS_MAX`] items. `advice` tells the client what to do instead.
 pub(crate) fn too_many(advice: &str, encoder: &mut Encoder<'_>) {
     encoder.error(&format!(
         "ERR the reply would have more than {KEYS_MAX} items, and stop this node for too long: {advice}"
     ));
 }
 
+/// Encodes an array of bulk strings.
 pub(crate) fn bulks(strings: &[&[u8]], encoder: &mut Encoder<'_>) {
     encoder.array(strings.len());
     strings.iter().for_each(|string| encoder.bulk(string));
 }
 
-/// A time by the wall clock, which the one that keys expire by is `ahead` of.
+/// Answers `EXPIRETIME` or `PEXPIRETIME`: -2 for a missing key, -1 for a key without an expiry.
+///
+/// Clients expect wall clock time, and the clock that keys expire by is `ahead` of it by that many
+/// milliseconds. `unit` converts from milliseconds to the unit of the reply.
 fn expiry(
     expiry: Option<Option<Timestamp>>,
     ahead: i64,
@@ -400,6 +430,7 @@ fn expiry(
     });
 }
 
+/// Answers `TTL` or `PTTL`, with the same special values and `unit` as [`expiry`].
 fn lifetime(lifetime: Lifetime, encoder: &mut Encoder<'_>, unit: impl Fn(u64) -> u64) {
     encoder.integer(match lifetime {
         Lifetime::Absent => -2,
@@ -409,60 +440,4 @@ fn lifetime(lifetime: Lifetime, encoder: &mut Encoder<'_>, unit: impl Fn(u64) ->
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::state::operation::{Change, Expiry};
-
-    fn store() -> Store {
-        let mut store = Store::default();
-        for (key, expiry) in [
-            (&b"forever"[..], Expiry::Never),
-            (b"soon", Expiry::At(Timestamp(11_600))),
-        ] {
-            let change = Change::Set {
-                key,
-                value: b"value",
-                condition: Default::default(),
-                expiry,
-                answer: Default::default(),
-            };
-            let stamp = Timestamp(10_000);
-            store.apply(&Operation { stamp, change });
-        }
-        store
-    }
-
-    fn answered(question: Read<'_>) -> String {
-        let mut out = Vec::new();
-        let mut encoder = Encoder::new(&mut out, Protocol::Resp2);
-        read(&store(), &question, Timestamp(10_000).into(), &mut encoder);
-        String::from_utf8(out).unwrap()
-    }
-
-    #[test]
-    fn reads_are_answered_as_redis_does() {
-        assert_eq!(answered(Read::Get(b"forever")), "$5\r\nvalue\r\n");
-        assert_eq!(answered(Read::Get(b"none")), "$-1\r\n");
-        assert_eq!(answered(Read::Length(b"soon")), ":5\r\n");
-        assert_eq!(answered(Read::Type(b"soon")), "+string\r\n");
-        assert_eq!(answered(Read::Type(b"none")), "+none\r\n");
-        assert_eq!(answered(Read::LifetimeSeconds(b"soon")), ":2\r\n");
-        assert_eq!(answered(Read::LifetimeMillis(b"soon")), ":1600\r\n");
-        assert_eq!(answered(Read::LifetimeMillis(b"forever")), ":-1\r\n");
-        assert_eq!(answered(Read::LifetimeSeconds(b"none")), ":-2\r\n");
-    }
-
-    #[test]
-    fn outcomes_are_told_as_redis_does() {
-        let told = |outcome: Outcome| {
-            let mut out = Vec::new();
-            write(&outcome, &mut Encoder::new(&mut out, Protocol::Resp3));
-            String::from_utf8(out).unwrap()
-        };
-        assert_eq!(told(Outcome::Done), "+OK\r\n");
-        assert_eq!(told(Outcome::Refused), "_\r\n");
-        assert_eq!(told(Outcome::Integer(-1)), ":-1\r\n");
-        assert_eq!(told(Outcome::Value(Some(b"v"[..].into()))), "$1\r\nv\r\n");
-        assert!(told(Outcome::Overflow).starts_with("-ERR increment"));
-    }
-}
+mod tests;

@@ -17,19 +17,19 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 use crate::state::store::Store;
 use resp::encode;
 
-/// How the first line begins.
+/// The prefix of the first line, which includes the format's version.
 pub const MAGIC: &str = "kv-backup 1 ";
-/// The longest first line.
+/// The maximum length of the first line.
 const LINE_BYTES_MAX: usize = 200;
-/// What is written at a time.
+/// The size of the write buffer of [`export`].
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// Where a map comes from.
+/// The group and log position that a backup was taken from: the fields of its first line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The group.
+    /// The group's id.
     pub group: u64,
-    /// The last entry of its log that the map has, and the length and checksum of the map.
+    /// The last log entry that the map includes, and the map's length and checksum.
     pub snapshot: Snapshot,
 }
 
@@ -40,7 +40,9 @@ impl fmt::Display for Origin {
             size,
             checksum,
         } = self.snapshot;
-        let (group, index, term) = (self.group, last.index, last.term);
+        let group = self.group;
+        let index = last.index;
+        let term = last.term;
         write!(
             formatter,
             "{group:016x} {index} {term} {size} {checksum:08x}"
@@ -68,13 +70,14 @@ impl FromStr for Origin {
     }
 }
 
-/// Writes a map that ends with the entry `last` of a group into a new backup file.
+/// Writes a new backup file of `store`, which has applied the log of `group` up to `last`.
 ///
 /// # Errors
 /// The file exists, or cannot be written.
 pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyhow::Result<()> {
     let mut map = Vec::new();
     store.freeze().save(&mut map)?;
+    // A saved map ends with its checksum.
     let checksum = map.last_chunk().copied().map_or(0, u32::from_le_bytes);
     let size = map.len() as u64;
     let snapshot = Snapshot {
@@ -82,6 +85,7 @@ pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyho
         size,
         checksum,
     };
+
     let write = || {
         let mut file = fs::File::create_new(path)?;
         writeln!(file, "{MAGIC}{}", Origin { group, snapshot })?;
@@ -91,10 +95,10 @@ pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyho
     write().with_context(|| format!("cannot create {}", path.display()))
 }
 
-/// Reads a backup.
+/// Reads a backup file, and loads its map.
 ///
 /// # Errors
-/// One line that says what is wrong with the file.
+/// The file is unreadable, damaged or not a backup. The error says which, in one line.
 pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
     let shown = path.display();
     anyhow::ensure!(
@@ -102,6 +106,8 @@ pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
         "cannot read {shown}: it is a directory; name a backup file, or use `kv cluster restore` for the backup of a cluster"
     );
     let bytes = fs::read(path).with_context(|| format!("cannot read {shown}"))?;
+
+    // Parse the first line. Only the beginning of the file is searched for its end.
     let head = bytes
         .get(..LINE_BYTES_MAX.min(bytes.len()))
         .unwrap_or_default();
@@ -112,24 +118,30 @@ pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
     let origin: Origin = words
         .parse()
         .with_context(|| format!("{shown} is damaged"))?;
+
+    // The rest is the map. Loading it verifies the checksum at its end.
     let map = end.and_then(|end| bytes.get(end + 1..)).unwrap_or_default();
     if map.len() as u64 != origin.snapshot.size {
-        let (len, size) = (map.len(), origin.snapshot.size);
+        let len = map.len();
+        let size = origin.snapshot.size;
         bail!("{shown} is damaged or cut short: its map has {len} bytes of {size}");
     }
     let store = Store::load(map).with_context(|| format!("{shown} cannot be used"))?;
     Ok((origin, store))
 }
 
-/// Writes the keys of a backup as commands, sorted, in the form that `redis-cli --pipe` takes. Returns how many keys.
+/// Writes the keys of a backup as commands, sorted by key, in the form that `redis-cli --pipe`
+/// takes. Returns the number of keys.
 ///
 /// # Errors
-/// What is wrong with the file, or with where the commands go.
+/// The backup cannot be read, or writing to `out` fails.
 pub fn export(path: &Path, out: &mut impl Write) -> anyhow::Result<usize> {
     let (_, store) = read(path)?;
     let mut entries: Vec<_> = store.entries().collect();
     entries.sort_unstable_by_key(|(key, ..)| *key);
-    let (mut out, mut request) = (BufWriter::with_capacity(CHUNK_BYTES, out), Vec::new());
+
+    let mut out = BufWriter::with_capacity(CHUNK_BYTES, out);
+    let mut request = Vec::new();
     for (key, value, expiry) in &entries {
         commands::rebuild(key, *value, *expiry, &mut |words| {
             request.clear();
@@ -194,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_sorted_and_leave_out_what_has_expired() {
+    fn export_sorts_keys_and_omits_expired_ones() {
         let root = tempfile::tempdir().unwrap();
         let mut out = Vec::new();
         assert_eq!(export(&backup(root.path()), &mut out).unwrap(), 2);

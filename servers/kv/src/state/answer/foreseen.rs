@@ -1,4 +1,4 @@
-//! The reply of a script, which is known before its transaction is applied.
+//! The reply of a Lua script, which is computed before the script's transaction is applied.
 
 use crate::base::outbox::Job;
 use crate::base::timestamp::Now;
@@ -10,12 +10,13 @@ pub struct Foreseen {
     pub now: Now,
     /// The reply, encoded.
     pub reply: Vec<u8>,
-    /// What to try again otherwise. A transaction that watches keys is not tried again.
+    /// The requests to run again if a key has changed. `None` for a transaction that watches keys,
+    /// which is not retried.
     pub job: Option<Job>,
 }
 
 impl Foreseen {
-    /// How many bytes it keeps.
+    /// The bytes of memory that the reply and the requests hold.
     pub fn size(&self) -> usize {
         self.reply.len() + self.job.as_ref().map_or(0, |job| job.requests.len())
     }

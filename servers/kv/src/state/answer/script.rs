@@ -3,6 +3,8 @@
 //! The log holds only the writes. Other commands between `MULTI` and `EXEC` concern only the
 //! serving node, which answers them as it applies the entry: a read sees the writes before it and
 //! none after.
+//!
+//! A [`Script`] is that node's plan for those replies. It is not a Lua script.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use crate::state::store::{Observer, Outcome, Store};
 use resp::decode::{Args, Decoder, Limits};
 use resp::encode::Encoder;
 
-/// Requests that were accepted before.
+/// No limits, for decoding requests that already passed the limits of their connection.
 const ACCEPTED: Limits = Limits {
     args_max: usize::MAX,
     bulk_len_max: usize::MAX,
@@ -29,13 +31,14 @@ pub struct Script {
     /// The number of leading changes, each answered by its outcome. Most transactions have nothing
     /// else.
     changes: usize,
+    /// The commands from the first one that is not a write.
     rest: Option<Arc<Rest>>,
 }
 
-/// What follows them.
+/// The commands that follow the leading changes of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Rest {
-    /// The requests that are looked at again, one after the other.
+    /// The encoded requests that have to be parsed again, concatenated.
     requests: Vec<u8>,
     /// A step for each command.
     steps: Vec<Step>,
@@ -43,16 +46,17 @@ struct Rest {
     now: Option<Now>,
 }
 
-/// How to answer one of them.
+/// How to answer one command of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    /// By what the next change comes to.
+    /// With the outcome of the next change.
     Change,
-    /// By what the map holds; the request is the one that lies there.
+    /// From the map. The range locates the request in `Rest::requests`.
     Read(Range<usize>),
-    /// By what this node knows; the request is the one that lies there.
-    Ask(Range<usize>),
-    /// By this reply.
+    /// From this node's local state. The range locates the request in `Rest::requests`.
+    /// [`Script::ask`] turns this step into `Known`.
+    Local(Range<usize>),
+    /// With this encoded reply.
     Known(Box<[u8]>),
 }
 
@@ -64,27 +68,30 @@ impl Script {
         }
     }
 
-    /// The time that was fixed.
+    /// The time that [`set_time`](Self::set_time) fixed, if any.
     pub fn time(&self) -> Option<Now> {
         self.rest.as_ref()?.now
     }
 
-    /// Adds a command, which came as this request.
+    /// Appends a command. `request` is its encoded form, which is kept unless the command is a
+    /// write.
     pub fn push(&mut self, command: &Command<'_>, request: &[u8]) {
+        // Leading writes are only counted, so a transaction of writes alone allocates nothing here.
         if matches!(command, Command::Write(_)) && self.rest.is_none() {
             self.changes += 1;
             return;
         }
+
         let rest = Arc::make_mut(self.rest.get_or_insert_default());
         let step = match command {
             Command::Write(_) => Step::Change,
             Command::Read(_) => Step::Read(rest.keep(request)),
-            _ => Step::Ask(rest.keep(request)),
+            _ => Step::Local(rest.keep(request)),
         };
         rest.steps.push(step);
     }
 
-    /// Lets `answer` answer what does not depend on the map.
+    /// Calls `answer` for each command that does not depend on the map, and stores its reply.
     pub fn ask(&mut self, mut answer: impl FnMut(&Command<'_>, &mut Vec<u8>)) {
         let Some(rest) = &mut self.rest else {
             return;
@@ -92,47 +99,48 @@ impl Script {
         let Rest {
             requests, steps, ..
         } = Arc::make_mut(rest);
+
         for step in steps {
-            if let Step::Ask(place) = step {
+            if let Step::Local(range) = step {
                 let mut reply = Vec::new();
-                understand(requests, place, |command| answer(command, &mut reply));
+                parse_stored(requests, range, |command| answer(command, &mut reply));
                 *step = Step::Known(reply.into());
             }
         }
     }
 
-    /// How many commands there are.
+    /// The number of commands.
     pub fn len(&self) -> usize {
         self.changes + self.steps().len()
     }
 
-    /// Whether there are none.
+    /// Whether the transaction has no commands.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How many bytes it keeps.
+    /// The bytes of memory that its requests, steps and stored replies hold.
     pub fn size(&self) -> usize {
         let requests = self.rest.as_ref().map_or(0, |rest| rest.requests.len());
         let known = self.steps().iter().map(|step| match step {
             Step::Known(reply) => reply.len(),
-            Step::Change | Step::Read(_) | Step::Ask(_) => 0,
+            Step::Change | Step::Read(_) | Step::Local(_) => 0,
         });
         requests + size_of_val(self.steps()) + known.sum::<usize>()
     }
 
-    /// Whether the map has to be looked at.
+    /// Whether any command reads the map.
     pub fn has_reads(&self) -> bool {
         let mut steps = self.steps().iter();
         steps.any(|step| matches!(step, Step::Read(_)))
     }
 
-    /// Shows each key that its reads name.
-    pub fn keys_read(&self, show: &mut dyn FnMut(&[u8])) {
+    /// Calls `visit` with each key that the transaction's reads name.
+    pub fn keys_read(&self, visit: &mut dyn FnMut(&[u8])) {
         let requests = self.rest.as_ref().map_or(&[][..], |rest| &rest.requests);
         accepted(requests, |args| {
             if let Ok(Command::Read(read)) = command::parse(args) {
-                read.keys(&mut |key| show(key));
+                read.keys(&mut |key| visit(key));
             }
         });
     }
@@ -143,13 +151,14 @@ impl Script {
 
     /// Answers the commands that change nothing, from the map as it is at `now`.
     pub fn answer(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
-        let mut teller = Teller::new(self, now, encoder);
-        while teller.steps.len() > 0 {
-            teller.go_on(store);
+        let mut writer = ReplyWriter::new(self, now, encoder);
+        while writer.steps.len() > 0 {
+            writer.answer_until_change(store);
         }
     }
 
-    /// Applies the transaction's operation. The replies are whole only if it comes to [`Outcome::Done`].
+    /// Applies the transaction's operation, and encodes the replies. They are complete only if the
+    /// result is [`Outcome::Done`].
     pub(super) fn apply(
         &self,
         operation: &Operation<'_>,
@@ -157,19 +166,23 @@ impl Script {
         encoder: &mut Encoder<'_>,
     ) -> Outcome {
         let mut now = Now::from(operation.stamp);
+        // `EXPIRETIME` needs this node's offset from the wall clock, which the log does not hold.
         if self.has_reads() {
             now.ahead = Now::read(store.clock()).ahead;
         }
-        let mut teller = Teller::new(self, now, encoder);
-        let outcome = store.apply_before(operation, &mut teller);
+
+        let mut writer = ReplyWriter::new(self, now, encoder);
+        let outcome = store.apply_before(operation, &mut writer);
         if outcome == Outcome::Done {
-            teller.go_on(store);
+            // Answer the commands that follow the last change.
+            writer.answer_until_change(store);
         }
         outcome
     }
 }
 
 impl Rest {
+    /// Stores a request, and returns its range in `requests`.
     fn keep(&mut self, request: &[u8]) -> Range<usize> {
         let start = self.requests.len();
         self.requests.extend_from_slice(request);
@@ -177,26 +190,27 @@ impl Rest {
     }
 }
 
-/// Understands the request that lies there; it was accepted before.
-fn understand(requests: &[u8], place: &Range<usize>, mut take: impl FnMut(&Command<'_>)) {
-    let request = requests.get(place.clone()).unwrap_or_default();
+/// Parses the stored request in `range`, which was accepted before, and passes it to `visit`.
+fn parse_stored(requests: &[u8], range: &Range<usize>, mut visit: impl FnMut(&Command<'_>)) {
+    let request = requests.get(range.clone()).unwrap_or_default();
     accepted(request, |args| {
-        command::parse(args).iter().for_each(&mut take)
+        command::parse(args).iter().for_each(&mut visit)
     });
 }
 
-/// Shows the words of requests that were accepted before, one after the other.
-pub fn accepted(mut requests: &[u8], mut show: impl FnMut(Args<'_>)) {
+/// Decodes concatenated requests that were accepted before, and calls `visit` with the arguments of
+/// each.
+pub fn accepted(mut requests: &[u8], mut visit: impl FnMut(Args<'_>)) {
     let mut decoder = Decoder::new(ACCEPTED);
     while let Ok(Some(request)) = decoder.decode(requests) {
-        show(request.args);
+        visit(request.args);
         requests = requests.get(request.consumed..).unwrap_or_default();
     }
 }
 
-/// Encodes the replies while the changes take place.
-struct Teller<'a, 'out> {
-    /// How many changes come first.
+/// Encodes the replies of a transaction while the store applies its changes.
+struct ReplyWriter<'a, 'out> {
+    /// The number of leading changes that have not been reached yet.
     changes: usize,
     requests: &'a [u8],
     steps: core::slice::Iter<'a, Step>,
@@ -204,7 +218,7 @@ struct Teller<'a, 'out> {
     encoder: &'a mut Encoder<'out>,
 }
 
-impl<'a, 'out> Teller<'a, 'out> {
+impl<'a, 'out> ReplyWriter<'a, 'out> {
     fn new(script: &'a Script, now: Now, encoder: &'a mut Encoder<'out>) -> Self {
         encoder.array(script.len());
         Self {
@@ -216,8 +230,8 @@ impl<'a, 'out> Teller<'a, 'out> {
         }
     }
 
-    /// Answers what stands before the next change.
-    fn go_on(&mut self, store: &Store) {
+    /// Answers the commands before the next change, and consumes that change's step.
+    fn answer_until_change(&mut self, store: &Store) {
         if let Some(left) = self.changes.checked_sub(1) {
             self.changes = left;
             return;
@@ -226,13 +240,14 @@ impl<'a, 'out> Teller<'a, 'out> {
             match step {
                 Step::Change => return,
                 Step::Known(reply) => self.encoder.encoded(reply),
-                // It was asked before.
-                Step::Ask(_) => {}
+                // `Script::ask` has already replaced these steps.
+                Step::Local(_) => {}
+                // Once the budget is exceeded the reply is dropped, so skip the work.
                 Step::Read(_) if !self.encoder.spend(VISIT) => {}
-                Step::Read(place) => {
-                    understand(self.requests, place, |command| {
-                        if let Command::Read(question) = command {
-                            read(store, question, self.now, self.encoder);
+                Step::Read(range) => {
+                    parse_stored(self.requests, range, |command| {
+                        if let Command::Read(request) = command {
+                            read(store, request, self.now, self.encoder);
                         }
                     });
                 }
@@ -241,9 +256,9 @@ impl<'a, 'out> Teller<'a, 'out> {
     }
 }
 
-impl Observer for Teller<'_, '_> {
+impl Observer for ReplyWriter<'_, '_> {
     fn before(&mut self, store: &Store, _: &Change<'_>) {
-        self.go_on(store);
+        self.answer_until_change(store);
     }
 
     fn after(&mut self, outcome: &Outcome) {

@@ -9,25 +9,25 @@ use crate::state::types::{Say, Value};
 /// The combined size of key and value that fits one log entry, with room for its header.
 const WRITE_BYTES_MAX: usize = 1023 * 1024;
 
-/// Says the commands for one key. They replace whatever it held.
+/// Passes the commands that recreate one key to `emit`. They replace the key's previous value.
 pub(super) fn rebuild(
     key: &[u8],
     value: Value<'_>,
     expiry: Option<Timestamp>,
-    say: &mut Say<'_>,
+    emit: &mut Say<'_>,
 ) -> io::Result<()> {
     let expiry = expiry.map(|at| at.0.to_string().into_bytes());
     match (value, &expiry) {
-        // Earlier releases take such a string only in parts, and a longer one not at all.
+        // Earlier releases accept a string of this size only in parts, and a longer one not at all.
         (Value::String(value), _)
             if key.len() + value.len() > WRITE_BYTES_MAX && value.len() <= VALUE_BYTES_MAX =>
         {
             let mut parts = value.chunks(WRITE_BYTES_MAX.saturating_sub(key.len()).max(256));
-            say(&[b"SET", key, parts.next().unwrap_or_default()])?;
-            parts.try_for_each(|part| say(&[b"APPEND", key, part]))?;
+            emit(&[b"SET", key, parts.next().unwrap_or_default()])?;
+            parts.try_for_each(|part| emit(&[b"APPEND", key, part]))?;
         }
-        (Value::String(value), Some(at)) => return say(&[b"SET", key, value, b"PXAT", at]),
-        _ => value.export(key, say)?,
+        (Value::String(value), Some(at)) => return emit(&[b"SET", key, value, b"PXAT", at]),
+        _ => value.export(key, emit)?,
     }
-    expiry.map_or(Ok(()), |at| say(&[b"PEXPIREAT", key, &at]))
+    expiry.map_or(Ok(()), |at| emit(&[b"PEXPIREAT", key, &at]))
 }
