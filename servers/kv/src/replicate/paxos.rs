@@ -1,36 +1,41 @@
-//! The Multi-Paxos engine: drives the state machine and applies decided slots.
+//! The Multi-Paxos engine: drives `paxos-core`'s state machine (the *machine*), and applies decided
+//! slots to the map.
 //!
 //! Like [`engine`](crate::replicate::engine), it implements
 //! [`Replica`](crate::replicate::replica::Replica): input only marks it as due, and
-//! [`pump`](crate::replicate::replica::Replica::pump) runs once all ready input has been taken in.
-//! The two share the code for pending writes, reads and readiness. They differ in the log:
+//! [`pump`](crate::replicate::replica::Replica::pump) runs one *turn* once all ready input has been
+//! taken in. The two engines share the code for pending writes, reads and readiness. They differ in
+//! the log:
 //!
 //! - `batch`: a slot holds all writes that arrived while earlier slots were in flight.
-//! - `state`: a membership change ends an epoch, and the next one begins with a cut.
+//! - `state`: an *epoch* is a period of fixed membership. A *stop* entry that names the next
+//!   members ends it, and the next epoch begins with a *cut*: a compaction of the *window*, the
+//!   part of the log that is in memory.
 //! - `machine`, `format`, `message`: construction, stored records and messages.
 //! - `catch_up`, `transfer`: the log before the window, and snapshots, for members that lag.
-//! - `hear`, `turn`, `speak`: input, processing and output.
+//! - `receive`, `turn`, `send`: input, processing and output.
+//! - `failover`: replacing a leader that is down without waiting for a timeout.
 //! - `amnesia`: members that have lost acknowledged slots.
-//! - `members`, `requests`, `status`: operator and client requests.
+//! - `admin`, `changes`, `requests`, `status`: operator and client requests.
 //!
 //! A write is identified by the ballot and slot in which it was first proposed, so it is
 //! acknowledged whichever leader completed it, and never by mistake. In its [`EntryId`], the term
 //! is that ballot's round if the ballot is this node's, and otherwise zero. The index is its
 //! position among all writes.
 
+mod admin;
 mod amnesia;
 mod batch;
 mod catch_up;
 mod changes;
 mod failover;
 mod format;
-mod hear;
 mod machine;
-mod members;
 mod message;
+mod receive;
 mod requests;
+mod send;
 pub mod setup;
-mod speak;
 mod state;
 mod status;
 mod transfer;
@@ -50,132 +55,148 @@ use crate::io::settings::Timing;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::Common;
 use crate::replicate::engine::reads::Reads;
+use admin::AdminRequests;
 use amnesia::Suspects;
-use batch::{Batch, Gathering};
-use catch_up::Loans;
-use machine::{Machine, place};
-use members::Members;
-use message::{Body, Whereabouts};
-use state::{ELECTION_TIMEOUT, Seats, State};
+use batch::{Batch, BatchBuilder};
+use catch_up::LogReads;
+use machine::{Machine, write_index};
+use message::{Body, Progress};
+use state::{ELECTION_TIMEOUT, Members, State};
 use transfer::Transfer;
 
-/// Slots that are on their way at a time. Another one leaves while the one before is being stored.
+/// The most slots in flight at a time. With several, one is sent while the previous one is still
+/// being stored.
 const UNDECIDED_MAX: u64 = 3;
 
-/// How long a leader stays in an epoch that is over, for members that do not know that yet.
+/// How long a leader stays in an epoch that has ended, so that the other members can learn of the
+/// stop.
 const STOP_DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// How long a follower starts no election at the end of an epoch, and again at the start of the next.
-/// The members begin it one after another, and until most have, their leader seems to have no quorum.
+/// How long a follower starts no election at the end of an epoch, and again at the start of the
+/// next. Members enter an epoch one after another, and until most have, their leader seems to have
+/// no quorum.
 const ELECTION_DELAY: clocks::Duration = clocks::Duration::from_millis(1000);
 
-/// What a message has around a frame of the machine.
+/// The room for the header that a message puts before a frame of the machine.
 const ENVELOPE_BYTES: usize = 16;
 
 /// How long clients wait for a leader after a change of members or leader, before they get an
 /// error.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// A leader that was not heard for so long has gone, with the default election timeout.
+/// With the default election timeout, a leader that is silent for this long counts as gone.
 const SILENCE_MAX: Duration = Duration::from_micros(4 * ELECTION_TIMEOUT.as_micros());
 
-/// A node's Paxos machine, its map, and everything in between.
+/// A node of a Paxos group: its machine, its map, and the requests in progress.
 #[derive(Debug)]
 pub struct Engine {
     common: Common,
     own: Identity,
     group: GroupId,
     machine: Box<Machine>,
-    /// The members, and the snapshot that was received last.
+    /// The current members, and the snapshot that was received last.
     state: State,
     /// The first slot that the map does not contain.
     applied: Slot,
-    /// What the applied slots take in the window.
+    /// The bytes that the applied slots take in the window.
     window_used: u64,
-    /// The decided slots at the last turn, and at the turn before the running write began. A node
-    /// applies slots before it has stored them, so only the second shows a disk that hangs.
+    /// The number of decided slots at the last turn.
     decided_last_turn: u64,
+    /// The number of decided slots at the turn before the current disk write began. A node applies
+    /// slots before it has stored them, so only this number shows a disk that hangs.
     decided_before_write: u64,
     /// The state whose snapshot is being loaded.
-    received: Option<State>,
-    loans: Loans,
-    /// In which ballot this node leads, if it does; as it was when it last looked.
+    loading: Option<State>,
+    log_reads: LogReads,
+    /// The ballot in which this node leads, as of the last `update_leadership`.
     leadership: Option<Ballot>,
     /// The ballot in which this node last checked which version the log requires.
     versions_known_in: Option<Ballot>,
-    gathering: Gathering,
+    /// The writes that were accepted but are not proposed yet.
+    next_batch: BatchBuilder,
     /// Batches proposed in this ballot and not yet applied, which scripts have to see.
     proposed: VecDeque<(Slot, Batch)>,
-    /// How often writes were taken back.
+    /// How often writes were withdrawn. A change tells scripts that their view of the log is stale.
     withdrawals: u64,
     reads: Reads<ReadTicket>,
-    question: Option<ReadTicket>,
+    /// The heartbeat round in flight that confirms the leadership for waiting reads.
+    read_ticket: Option<ReadTicket>,
     timing: Timing,
-    members: Members,
-    /// The epoch is over, or about to be; then who goes on, and when at the latest.
+    admin: AdminRequests,
+    /// This leader has proposed a stop, or found one in its log, so it can propose nothing more.
     is_stopping: bool,
-    next: Option<(Seats, Clock)>,
-    /// When this node last began an epoch, or learned from a leader that one ends.
+    /// Once a stop is applied: the next members, and until when a leader delays entering their
+    /// epoch.
+    next_epoch: Option<(Members, Clock)>,
+    /// When this node last entered an epoch, or learned from a leader that one ends.
     changed_at: Option<Instant>,
+    /// Until when requests wait if no leader is known.
     vacancy_end: Option<Clock>,
-    /// Until when this node tries to take over, because it was asked to.
-    succession_end: Option<Clock>,
+    /// Until when this node tries to take over the leadership, after a leader has asked it to.
+    takeover_end: Option<Clock>,
     transfer: Transfer,
-    /// Where the others are, by their own word.
-    heard: BTreeMap<NodeId, Whereabouts>,
+    /// The progress that each other member has reported in its latest message.
+    peer_progress: BTreeMap<NodeId, Progress>,
     suspects: Suspects,
     waivers: failover::Waivers,
-    ticket: Option<Ticket>,
-    /// Some client found no room, or nobody who leads.
-    has_stalled: bool,
-    /// Who leads after this node, if it was removed and does not hear of that any more.
-    heir: Option<NodeId>,
+    /// The machine's ticket for the disk write in flight.
+    persist_ticket: Option<Ticket>,
+    /// A request was deferred, for lack of room or of a leader, and its client must be woken.
+    has_deferred: bool,
+    /// The member to which this node gave the leadership when it was removed. A removed node hears
+    /// from no leader, so it redirects its clients there.
+    successor: Option<NodeId>,
+    /// The buffer for outgoing frames.
     frame: Vec<u8>,
-    /// Where its log ended when it started, and since when it has been ready.
-    found_end: Slot,
+    /// Where the log ended when the process started.
+    restored_end: Slot,
+    /// When this node first caught up with a leader after its start.
     ready_since: Option<Clock>,
 }
 
 impl Engine {
-    /// An engine around what was found on the disk.
-    pub(super) fn new(found: setup::Member, mut common: Common) -> Self {
-        common.links.require(found.version);
-        common.log.withhold(found.epoch_start);
+    /// Creates the engine of a node that was restored from its data directory.
+    pub(super) fn new(restored: setup::Member, mut common: Common) -> Self {
+        common.links.require(restored.version);
+        // Slots of earlier epochs cannot be proposed again, so a member that lacks one needs a
+        // snapshot.
+        common.log.withhold(restored.epoch_start);
+
         Self {
             common,
-            own: found.own,
-            group: found.group,
-            found_end: found.machine.window().end,
+            own: restored.own,
+            group: restored.group,
+            restored_end: restored.machine.window().end,
             ready_since: None,
-            applied: found.machine.applied(),
-            machine: found.machine,
+            applied: restored.machine.applied(),
+            machine: restored.machine,
             window_used: 0,
             decided_last_turn: 0,
             decided_before_write: 0,
-            received: None,
-            loans: Loans::default(),
-            state: found.state,
+            loading: None,
+            log_reads: LogReads::default(),
+            state: restored.state,
             leadership: None,
             versions_known_in: None,
-            gathering: Gathering::default(),
+            next_batch: BatchBuilder::default(),
             proposed: VecDeque::new(),
             withdrawals: 0,
             reads: Reads::default(),
-            question: None,
-            timing: found.timing,
-            members: Members::default(),
+            read_ticket: None,
+            timing: restored.timing,
+            admin: AdminRequests::default(),
             is_stopping: false,
-            next: None,
+            next_epoch: None,
             changed_at: None,
             vacancy_end: None,
-            succession_end: None,
+            takeover_end: None,
             transfer: Transfer::default(),
-            heard: BTreeMap::new(),
+            peer_progress: BTreeMap::new(),
             suspects: Suspects::default(),
             waivers: failover::Waivers::default(),
-            ticket: None,
-            has_stalled: false,
-            heir: None,
+            persist_ticket: None,
+            has_deferred: false,
+            successor: None,
             frame: vec![0; FRAME_BYTES_MAX - ENVELOPE_BYTES],
         }
     }
@@ -184,27 +205,28 @@ impl Engine {
         self.common.watch.now()
     }
 
-    /// The machine's timeouts wait until then.
+    /// The time before which the machine's timeouts are ignored, after a change of epoch.
     fn timeouts_from(&self) -> Instant {
         let delay = match self.machine.role() {
             Role::Follower => ELECTION_DELAY,
-            // Making the machine may have taken all of its first round.
+            // Building the machine may have used up its whole first election round.
             Role::Candidate | Role::Leader => ELECTION_TIMEOUT,
         };
         self.changed_at
             .map_or(Instant::ZERO, |at| at.saturating_add(delay))
     }
 
-    /// Who leads, as far as known: this node, or one that was heard lately.
+    /// The leader, as far as known: this node, or a member that it has heard from recently.
     fn leader(&self) -> Option<NodeId> {
-        if self.heir.is_some() {
-            return self.heir;
+        if self.successor.is_some() {
+            return self.successor;
         }
+
         match self.machine.role() {
             Role::Leader => Some(self.own.node),
             Role::Candidate => None,
             Role::Follower => {
-                let node = self.state.seats.node(self.machine.leader()?)?;
+                let node = self.state.members.node_at(self.machine.leader()?)?;
                 let contact = self.common.links.find(node)?.contact()?;
                 let extra = Duration::from_micros(self.timing.extra_wait().as_micros());
                 (contact < SILENCE_MAX + extra).then_some(node)
@@ -212,123 +234,133 @@ impl Engine {
         }
     }
 
-    /// Whether it is about to be known who leads, or this leader is loading its map: requests wait for that.
-    fn is_vacant(&self) -> bool {
-        let is_awaited = self.vacancy_end.is_some_and(|end| Clock::now() < end);
-        let is_known = self.leader().is_some();
+    /// Whether requests must wait: the epoch is ending, a new leader is expected soon, or this
+    /// leader is loading its map.
+    fn is_in_transition(&self) -> bool {
+        let expects_leader = self.vacancy_end.is_some_and(|end| Clock::now() < end);
+        let has_leader = self.leader().is_some();
         let lacks_map = self.common.is_loading && self.leadership.is_some();
-        self.is_stopping || self.next.is_some() || lacks_map || (is_awaited && !is_known)
+        self.is_stopping
+            || self.next_epoch.is_some()
+            || lacks_map
+            || (expects_leader && !has_leader)
     }
 
-    /// From now on requests wait for a while, if need be.
+    /// Lets requests wait for a new leader, for at most `VACANCY_TIME_MAX`.
     fn await_leader(&mut self) {
         self.vacancy_end = Some(Clock::now() + VACANCY_TIME_MAX);
     }
 
     /// Detects gaining or losing leadership. Writes that were batched but not proposed never take
     /// effect.
-    fn follow_leadership(&mut self) {
+    fn update_leadership(&mut self) {
         let ballot = self.machine.ballot();
         let leadership = ballot.filter(|_| self.machine.role() == Role::Leader);
         if leadership == self.leadership {
             return;
         }
+
         match leadership {
             Some(ballot) => info!("now the leader, with ballot {ballot:?}"),
             None if self.machine.is_stalled() => warn!("stepped down: the disk has stalled"),
             None => info!("not the leader any more"),
         }
         self.common.metrics.leader_changes.inc();
-        (self.leadership, self.is_stopping) = (leadership, false);
-        self.withdraw();
+        self.leadership = leadership;
+        self.is_stopping = false;
+        self.withdraw_batch();
     }
 
-    fn withdraw(&mut self) {
-        let from = place(self.machine.window().end, 0);
+    /// Drops the batch that is being built. No other node has seen its writes, so they never take
+    /// effect. Batches that were proposed may still be decided, and their clients go on waiting.
+    fn withdraw_batch(&mut self) {
+        let from = write_index(self.machine.window().end, 0);
         self.common.pending.withdraw(from);
-        self.gathering.clear();
+        self.next_batch.clear();
         self.proposed.clear();
         self.withdrawals += 1;
-        self.members.unsay();
+        self.admin.forget_address_change();
     }
 
-    /// The id of a write in the batch that this leader is collecting.
-    fn name(&self, leadership: Ballot, number: u64) -> EntryId {
-        let index = place(self.machine.window().end, number);
+    /// The id of write `number` in the batch that this leader is building.
+    fn write_id(&self, leadership: Ballot, number: u64) -> EntryId {
+        let index = write_index(self.machine.window().end, number);
         EntryId::new(index, term_of(leadership))
     }
 
     fn is_voter(&self) -> bool {
-        let member = self.state.seats.member(self.own.node);
-        member.is_some_and(|member| self.state.seats.voters().contains(member))
+        let rank = self.state.members.rank_of(self.own.node);
+        rank.is_some_and(|rank| self.state.members.voters().contains(rank))
     }
 
-    /// Whether this incarnation of the node is a member of `seats`.
-    fn is_seated(&self, seats: &Seats) -> bool {
-        let seat = seats.find(self.own.node);
-        seat.is_some_and(|seat| seat.incarnation == self.own.incarnation.value())
+    /// Whether `members` includes this incarnation of the node.
+    fn is_member_of(&self, members: &Members) -> bool {
+        let member = members.find(self.own.node);
+        member.is_some_and(|member| member.incarnation == self.own.incarnation.value())
     }
 
-    /// The other voters that are connected.
+    /// The other voters that are connected, and so could take over the leadership.
     fn candidates(&self) -> impl Iterator<Item = NodeId> {
-        let seats = self.state.seats.iter();
-        let others = seats.filter(|seat| seat.node != self.own.node);
-        let able = others.filter(|seat| {
-            let link = self.common.links.find(seat.node);
-            seat.standing == state::Standing::Voter && link.is_some_and(|link| link.is_connected())
+        let members = self.state.members.iter();
+        let others = members.filter(|member| member.node != self.own.node);
+        let connected_voters = others.filter(|member| {
+            let link = self.common.links.find(member.node);
+            member.standing == state::Standing::Voter
+                && link.is_some_and(|link| link.is_connected())
         });
-        able.map(|seat| seat.node)
+        connected_voters.map(|member| member.node)
     }
 
-    /// The candidate that knows most.
-    fn successor(&self) -> Option<NodeId> {
+    /// The candidate with the most decided slots. The lowest id breaks a tie.
+    fn best_successor(&self) -> Option<NodeId> {
         self.candidates().max_by_key(|node| {
-            let decided = self.heard.get(node).map(|there| there.decided);
+            let decided = self.peer_progress.get(node).map(|peer| peer.decided);
             (decided, core::cmp::Reverse(*node))
         })
     }
 
-    /// A leader that refuses writes lets another member lead.
-    fn give_way(&mut self) {
+    /// Transfers the leadership if this node cannot serve writes, as when its disk is full.
+    fn hand_over_if_unfit(&mut self) {
         if self.common.can_serve() {
             return self.common.handover.reset();
         }
         if self.leadership.is_none() {
             return;
         }
-        let (best, all) = (self.successor(), Vec::from_iter(self.candidates()));
-        if let Some(to) = self
-            .common
-            .handover
-            .poll(Clock::now(), best, all.into_iter())
-        {
+
+        let best = self.best_successor();
+        let candidates = Vec::from_iter(self.candidates());
+        let handover = &mut self.common.handover;
+        if let Some(to) = handover.poll(Clock::now(), best, candidates.into_iter()) {
             self.hand_over_to(to);
         }
     }
 
-    /// Asks another member to lead.
+    /// Steps down, and asks another member to lead.
     fn hand_over_to(&mut self, to: NodeId) {
         self.await_leader();
-        // The others are bound to this leader until it says that it is none.
+        // The others have granted this leader a lease, and cannot campaign until it releases them.
         self.machine.resign();
-        self.follow_leadership();
+        self.update_leadership();
         self.send_all([(to, Body::TakeOver)]);
     }
 
-    /// Takes over as soon as the word that the last leader had is given back.
-    fn succeed(&mut self) {
+    /// Campaigns for a requested takeover, as soon as the previous leader has released its lease.
+    fn try_take_over(&mut self) {
         let now = self.now();
-        let epoch = self.state.seats.epoch();
+        let epoch = self.state.members.epoch();
+
         // A campaign in an epoch that others have left would use up the request.
-        let is_current = || self.heard.values().all(|there| there.epoch <= epoch);
+        let is_current = || self.peer_progress.values().all(|peer| peer.epoch <= epoch);
         let is_over = |end| Clock::now() >= end || (is_current() && self.machine.campaign(now));
-        if self.succession_end.is_some_and(is_over) {
-            self.succession_end = None;
+        if self.takeover_end.is_some_and(is_over) {
+            self.takeover_end = None;
         }
     }
 }
 
-/// The round of a ballot, as what is shared with Raft calls it. Rounds have more bits than terms, but nobody gets that far.
+/// A ballot's round as a Raft term, for the code that both engines share. Rounds have more bits
+/// than terms, but no group gets that far.
 fn term_of(ballot: Ballot) -> Term {
     Term::new(u32::try_from(ballot.round()).unwrap_or(u32::MAX))
 }

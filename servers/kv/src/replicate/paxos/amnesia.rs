@@ -9,39 +9,51 @@ use std::time::{Duration, Instant as Clock};
 
 use quorum::NodeId;
 
-/// A member of an earlier release logs the notice as damaged, so a healthy one should get none.
+/// How long a member must make no progress before it is sent a notice. A member of an earlier
+/// release logs the notice as damaged, so a healthy one should get none.
 const STANDSTILL_MIN: Duration = Duration::from_secs(1);
 
-/// Members that are behind what they have acknowledged: where each is, and since when.
+/// The members whose decided prefix is behind the slots that they have acknowledged. For each: the
+/// end of that prefix, and when it last moved or the member was last notified.
 #[derive(Debug, Default)]
 pub(super) struct Suspects(BTreeMap<NodeId, (u64, Clock)>);
 
 impl Suspects {
-    /// A member knows `decided` slots to be decided, and should know `expected`. Says whether to
-    /// tell it what it has acknowledged.
-    pub(super) fn hear(&mut self, member: NodeId, decided: u64, expected: u64, now: Clock) -> bool {
+    /// Records that `member` reports `decided` slots as decided, where the leader expects
+    /// `expected`. Returns whether to tell it what it has acknowledged.
+    pub(super) fn observe(
+        &mut self,
+        member: NodeId,
+        decided: u64,
+        expected: u64,
+        now: Clock,
+    ) -> bool {
         if decided >= expected {
             self.0.remove(&member);
             return false;
         }
+
         let (known, since) = self.0.entry(member).or_insert((decided, now));
         let is_due = *known == decided && now >= *since + STANDSTILL_MIN;
+        // Both progress and a notice restart the timer.
         if is_due || *known != decided {
-            (*known, *since) = (decided, now);
+            *known = decided;
+            *since = now;
         }
         is_due
     }
 }
 
 #[test]
-fn only_a_member_that_stands_still_behind_its_own_word_is_told() {
-    let (mut suspects, start) = (Suspects::default(), Clock::now());
-    let mut hear = |seconds, decided, expected| {
+fn only_a_member_stuck_behind_its_acknowledgements_is_notified() {
+    let mut suspects = Suspects::default();
+    let start = Clock::now();
+    let mut observe = |seconds, decided, expected| {
         let now = start + STANDSTILL_MIN * seconds;
-        suspects.hear(NodeId::new(2), decided, expected, now)
+        suspects.observe(NodeId::new(2), decided, expected, now)
     };
-    assert!(!hear(0, 5, 5) && !hear(2, 5, 5), "it is idle");
-    assert!(!hear(4, 5, 6) && !hear(6, 6, 7), "it makes progress");
-    assert!(hear(7, 6, 7));
-    assert!(!hear(7, 6, 7), "it has just been told");
+    assert!(!observe(0, 5, 5) && !observe(2, 5, 5), "it is idle");
+    assert!(!observe(4, 5, 6) && !observe(6, 6, 7), "it makes progress");
+    assert!(observe(7, 6, 7));
+    assert!(!observe(7, 6, 7), "it has just been told");
 }

@@ -16,29 +16,27 @@ use crate::base::version::Version;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::state::operation::{Operation, version_of};
 
-/// The longest batch: what fits a frame, with all that stands around it.
+/// The longest batch: it must fit a frame together with all headers.
 pub(super) const BATCH_BYTES_MAX: usize = FRAME_BYTES_MAX - 256;
 /// The most writes of one batch.
 pub(super) const OPERATIONS_MAX: u64 = 0xffff;
 
 const LENGTH_BYTES: usize = 4;
 
-/// Bytes that the log keeps, sends and stores; a copy costs nothing.
+/// The bytes of a slot: a batch of writes, or the next members in a stop. Clones share them.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Batch(Arc<[u8]>);
 
 impl Batch {
-    /// These bytes.
     pub(super) fn new(bytes: &[u8]) -> Self {
         Self(bytes.into())
     }
 
-    /// Its bytes.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The ballot that it was first proposed in, and its writes, encoded.
+    /// Splits the batch into the ballot in which it was first proposed, and its encoded writes.
     pub(super) fn read(&self) -> Option<(Ballot, Operations<'_>)> {
         let (ballot, rest) = Ballot::take(&self.0).ok()?;
         Some((ballot, Operations(rest)))
@@ -57,10 +55,10 @@ impl Canonical for Batch {
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let len = u32::try_from(self.0.len()).map_err(|_| BufferTooSmall)?;
         let rest = len.put(buffer)?;
-        let (place, rest) = rest
+        let (target, rest) = rest
             .split_at_mut_checked(self.0.len())
             .ok_or(BufferTooSmall)?;
-        place.copy_from_slice(&self.0);
+        target.copy_from_slice(&self.0);
         Ok(rest)
     }
 
@@ -75,7 +73,7 @@ impl Canonical for Batch {
     }
 }
 
-/// The writes of a batch, each encoded. It ends early if the bytes make no sense.
+/// An iterator over the encoded writes of a batch. It ends early if the bytes are malformed.
 #[derive(Clone, Debug)]
 pub(super) struct Operations<'a>(pub(super) &'a [u8]);
 
@@ -90,7 +88,7 @@ impl<'a> Iterator for Operations<'a> {
     }
 }
 
-/// What one has to read to be sent this.
+/// The version of operations that a peer must support to be sent this entry.
 pub(super) fn version(entry: &Entry<Batch>) -> Version {
     let operations = match entry {
         Entry::Command(batch) => batch.read(),
@@ -102,7 +100,7 @@ pub(super) fn version(entry: &Entry<Batch>) -> Version {
     versions.max().unwrap_or_default()
 }
 
-/// What an entry takes in the window.
+/// The bytes that an entry counts for in the window.
 pub(super) fn size(entry: &Entry<Batch>) -> u64 {
     const SLOT_BYTES: u64 = 64;
     match entry {
@@ -111,35 +109,34 @@ pub(super) fn size(entry: &Entry<Batch>) -> u64 {
     }
 }
 
-/// Why a write was not gathered.
+/// Why a write could not be added to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unfit {
-    /// There is no room behind the others.
-    Now,
-    /// It is longer than any batch.
-    Ever,
+pub(super) enum AddError {
+    /// The batch is full, but the write may fit a later one.
+    BatchFull,
+    /// The write is longer than any batch.
+    TooLarge,
 }
 
-/// The next batch.
+/// Collects the writes of the next batch.
 #[derive(Debug, Default)]
-pub(super) struct Gathering {
-    /// The writes, each behind its length.
+pub(super) struct BatchBuilder {
+    /// The encoded writes, each preceded by its length.
     bytes: Vec<u8>,
     count: u64,
 }
 
-impl Gathering {
-    /// How many writes there are.
+impl BatchBuilder {
+    /// The number of writes.
     pub(super) fn len(&self) -> u64 {
         self.count
     }
 
-    /// Whether there are none.
     pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// The writes so far.
+    /// The writes that were added so far.
     pub(super) fn operations(&self) -> Operations<'_> {
         Operations(&self.bytes)
     }
@@ -147,40 +144,44 @@ impl Gathering {
     /// Adds a write. Returns its number in the batch, counted from 1.
     ///
     /// # Errors
-    /// [`Unfit`]; nothing changed.
-    pub(super) fn add(&mut self, operation: &Operation<'_>) -> Result<u64, Unfit> {
+    /// [`AddError`] if the write does not fit; nothing changed.
+    pub(super) fn add(&mut self, operation: &Operation<'_>) -> Result<u64, AddError> {
+        // The length is known only after encoding, so its bytes are filled in below.
         let start = self.bytes.len();
         self.bytes.extend_from_slice(&[0; LENGTH_BYTES]);
         operation.encode(&mut self.bytes);
         let len = self.bytes.len() - start - LENGTH_BYTES;
+
         if Ballot::LEN_MAX + self.bytes.len() > BATCH_BYTES_MAX || self.count == OPERATIONS_MAX {
             self.bytes.truncate(start);
-            return Err(match self.is_empty() {
-                true => Unfit::Ever,
-                false => Unfit::Now,
+            return Err(if self.is_empty() {
+                AddError::TooLarge
+            } else {
+                AddError::BatchFull
             });
         }
-        if let (Some(place), Ok(len)) = (
+
+        if let (Some(prefix), Ok(len)) = (
             self.bytes.get_mut(start..start + LENGTH_BYTES),
             u32::try_from(len),
         ) {
-            place.copy_from_slice(&len.to_be_bytes());
+            prefix.copy_from_slice(&len.to_be_bytes());
         }
         self.count += 1;
         Ok(self.count)
     }
 
-    /// The batch, as the owner of this ballot proposes it; the next one begins empty.
+    /// Returns the batch to propose in `ballot`, and begins an empty one.
     pub(super) fn seal(&mut self, ballot: Ballot) -> Batch {
-        let mut word = [0; Ballot::LEN_MAX];
-        // There is room for a ballot.
-        let _ = ballot.put(&mut word);
-        let batch = Batch([&word, &*self.bytes].concat().into());
+        let mut header = [0; Ballot::LEN_MAX];
+        // Cannot fail: the buffer has room for any ballot.
+        let _ = ballot.put(&mut header);
+        let batch = Batch([&header, &*self.bytes].concat().into());
         self.clear();
         batch
     }
 
-    /// Forgets them.
+    /// Drops the writes, and frees most of the memory of a large batch.
     pub(super) fn clear(&mut self) {
         self.count = 0;
         self.bytes.clear();
@@ -205,16 +206,17 @@ mod tests {
     }
 
     #[test]
-    fn writes_come_out_as_they_went_in_and_nothing_longer_than_a_frame_does() {
+    fn batches_round_trip_and_refuse_writes_that_do_not_fit() {
         let ballot = Ballot::first(Epoch::FIRST, Member::new(2).unwrap());
-        let mut gathering = Gathering::default();
+        let mut builder = BatchBuilder::default();
         let long = vec![b'k'; BATCH_BYTES_MAX];
-        assert_eq!(gathering.add(&add(&long)), Err(Unfit::Ever));
-        assert_eq!(gathering.add(&add(b"a")), Ok(1));
-        assert_eq!(gathering.add(&add(&long)), Err(Unfit::Now));
-        assert_eq!(gathering.add(&add(b"bc")), Ok(2));
-        let batch = gathering.seal(ballot);
-        assert!(gathering.is_empty());
+        assert_eq!(builder.add(&add(&long)), Err(AddError::TooLarge));
+        assert_eq!(builder.add(&add(b"a")), Ok(1));
+        assert_eq!(builder.add(&add(&long)), Err(AddError::BatchFull));
+        assert_eq!(builder.add(&add(b"bc")), Ok(2));
+        let batch = builder.seal(ballot);
+        assert!(builder.is_empty());
+
         let mut bytes = vec![0; 100];
         let bytes = batch.to_bytes(&mut bytes).unwrap();
         let read = Batch::from_bytes(bytes).unwrap();
@@ -222,9 +224,10 @@ mod tests {
         let (proposed, operations) = read.read().unwrap();
         assert_eq!(proposed, ballot);
         let operations: Vec<_> = operations
-            .map(|one| Operation::decode(one).unwrap())
+            .map(|encoded| Operation::decode(encoded).unwrap())
             .collect();
         assert_eq!(operations, [add(b"a"), add(b"bc")]);
+
         for end in 0..bytes.len() {
             assert!(Batch::from_bytes(&bytes[..end]).is_err());
         }

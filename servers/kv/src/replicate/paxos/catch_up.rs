@@ -14,68 +14,87 @@ use quorum::NodeId;
 use super::Engine;
 use super::batch::BATCH_BYTES_MAX;
 use super::message::Body;
-use super::speak::send;
+use super::send::send;
 use crate::io::storage::Loan;
 
-/// After how long a loan that has brought no progress is sent again.
+/// How long to wait for progress before the same slots are read and sent again.
 const RESEND_DELAY: Duration = Duration::from_millis(500);
 
+/// The reads from the journal for members that lag.
 #[derive(Debug, Default)]
-pub(super) struct Loans {
-    /// Those that are being read, in order: for which member, from which slot, and in which leadership.
+pub(super) struct LogReads {
+    /// The reads in flight, oldest first: the member, the first slot, and the ballot in which this
+    /// node led when it began the read.
     reading: VecDeque<(NodeId, Slot, Option<Ballot>)>,
-    /// The latest one for each member.
+    /// For each member, the first slot and the start time of its latest read.
     begun: BTreeMap<NodeId, (Slot, Clock)>,
 }
 
 impl Engine {
-    /// The members that lack something from before the window, each with the first such slot.
-    pub(super) fn laggards(&self) -> Vec<(NodeId, Slot)> {
-        let place = |member| self.state.seats.node(member).zip(self.machine.held(member));
-        self.machine.lagging().iter().filter_map(place).collect()
+    /// The members that need slots from before the window, each with the first slot that it lacks.
+    pub(super) fn lagging_members(&self) -> Vec<(NodeId, Slot)> {
+        let first_missing = |rank| {
+            self.state
+                .members
+                .node_at(rank)
+                .zip(self.machine.held(rank))
+        };
+        self.machine
+            .lagging()
+            .iter()
+            .filter_map(first_missing)
+            .collect()
     }
 
-    /// Begins the loans that are due.
-    pub(super) fn lend(&mut self) {
-        let laggards = self.laggards();
-        let (loans, common) = (&mut self.loans, &mut self.common);
-        loans.begun.retain(|node, (first, at)| {
-            let is_carried = common
+    /// Starts a read from the journal for each lagging member that is ready for more slots.
+    pub(super) fn start_log_reads(&mut self) {
+        let lagging = self.lagging_members();
+        let reads = &mut self.log_reads;
+        let common = &mut self.common;
+
+        // Forgetting a read allows the next one. That is due once the member has advanced, or the
+        // frame seems lost: it has left the link, and the delay has passed.
+        reads.begun.retain(|node, (first, started)| {
+            let is_in_transit = common
                 .links
                 .find(*node)
                 .is_some_and(|link| link.is_carrying());
-            laggards.contains(&(*node, *first)) && (is_carried || at.elapsed() < RESEND_DELAY)
+            lagging.contains(&(*node, *first))
+                && (is_in_transit || started.elapsed() < RESEND_DELAY)
         });
-        for (node, first) in laggards {
-            let is_begun =
-                loans.begun.contains_key(&node) || loans.reading.iter().any(|it| it.0 == node);
+
+        for (node, first) in lagging {
+            let is_begun = reads.begun.contains_key(&node)
+                || reads.reading.iter().any(|(member, ..)| *member == node);
             let is_ready = common.links.find(node).is_some_and(|link| link.is_ready());
             if is_ready && !is_begun && common.log.reaches(first.number()) {
                 let last = self.machine.window().start.number();
                 common
                     .log
                     .lend(first.number(), last, BATCH_BYTES_MAX, &common.storage);
-                loans.reading.push_back((node, first, self.leadership));
-                loans.begun.insert(node, (first, Clock::now()));
+                reads.reading.push_back((node, first, self.leadership));
+                reads.begun.insert(node, (first, Clock::now()));
             }
         }
     }
 
-    /// Sends the oldest loan, if it was read.
-    pub(super) fn lent(&mut self, loan: Option<Loan>) {
-        if let (Some((node, first, leadership)), Some(loan)) =
-            (self.loans.reading.pop_front(), loan)
+    /// Handles the end of the oldest read. Its slots are sent, unless the read has failed or the
+    /// ballot has changed since it began.
+    pub(super) fn finish_log_read(&mut self, loan: Option<Loan>) {
+        if let Some((node, first, leadership)) = self.log_reads.reading.pop_front()
+            && let Some(loan) = loan
             && leadership == self.machine.ballot()
         {
             self.send_slots(node, first, &loan.entries);
         }
     }
 
-    /// Without entries this is a heartbeat, to which the member says how far it is.
+    /// Sends the encoded `entries` that begin at slot `first`. Without entries this is a heartbeat,
+    /// which the member answers with its progress.
     pub(super) fn send_slots(&mut self, to: NodeId, first: Slot, entries: &[u8]) {
-        let here = self.whereabouts();
+        let progress = self.own_progress();
         if let Some(frame) = self.machine.catch_up_frame(first, entries, &mut self.frame) {
-            send(&self.common.links, here, to, &Body::Frame(frame));
+            send(&self.common.links, progress, to, &Body::Frame(frame));
         }
     }
 }

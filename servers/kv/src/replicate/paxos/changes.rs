@@ -1,4 +1,8 @@
 //! The leader's side of membership changes, and the members' addresses.
+//!
+//! The leader proposes one change at a time, as a stop that ends the epoch. It also keeps each
+//! member's addresses in the replicated map, so that all nodes can connect to it and redirect
+//! clients to it.
 
 use std::time::Instant as Clock;
 
@@ -6,138 +10,169 @@ use quorum::NodeId;
 use raft_core::Identity;
 
 use super::Engine;
-use super::members::{PROMOTION_LAG_MAX, Task, Wish, identity, wanted};
-use super::state::{Seat, Seats, Standing};
+use super::admin::{PROMOTION_LAG_MAX, PendingRequest, Request, identity, members_after};
+use super::state::{MemberInfo, Members, Standing};
 use crate::base::version::Version;
 use crate::replicate::engine::newcomer::{Newcomer, answers};
 use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation};
 
 impl Engine {
-    /// Why a request is impossible or unwise right now, if it is.
-    pub(super) fn objection_to(&self, wish: &Wish) -> Option<String> {
-        let seats = &self.state.seats;
-        if let Wish::Add(seat, peer, client) = wish {
+    /// The error for a request that is impossible or unsafe right now, if it is.
+    pub(super) fn objection_to(&self, request: &Request) -> Option<String> {
+        let members = &self.state.members;
+        if let Request::Add(member, peer, client) = request {
             let newcomer = Newcomer {
-                identity: identity(seat),
+                identity: identity(member),
                 peer,
                 client,
             };
-            let members: Vec<Identity> = seats.iter().map(identity).collect();
-            let objection = newcomer.objection(&members, &self.common.links, &self.common.store);
+            let identities: Vec<Identity> = members.iter().map(identity).collect();
+            let objection = newcomer.objection(&identities, &self.common.links, &self.common.store);
             if objection.is_some() {
                 return objection;
             }
         }
-        match wanted(seats, wish) {
+
+        match members_after(members, request) {
             Err(text) => Some(text),
-            Ok(next) => self.danger(&next),
+            Ok(next) => self.quorum_objection(&next),
         }
     }
 
-    /// Why the group could stand still once others vote than now, if so.
-    fn danger(&self, next: &Seats) -> Option<String> {
-        let voters = |seats: &Seats| -> Vec<NodeId> {
-            let voters = seats.iter().filter(|seat| seat.standing == Standing::Voter);
-            voters.map(|seat| seat.node).collect()
+    /// The error for a change of the voters after which no majority of them would be responsive.
+    fn quorum_objection(&self, next: &Members) -> Option<String> {
+        let voters_of = |members: &Members| -> Vec<NodeId> {
+            let voters = members
+                .iter()
+                .filter(|member| member.standing == Standing::Voter);
+            voters.map(|member| member.node).collect()
         };
-        let (now, voters) = (voters(&self.state.seats), voters(next));
-        let is_there =
+        let current_voters = voters_of(&self.state.members);
+        let next_voters = voters_of(next);
+
+        let is_responsive =
             |node: &&NodeId| **node == self.own.node || answers(&self.common.links, **node);
-        let (heard, needed) = (voters.iter().filter(is_there).count(), voters.len() / 2 + 1);
-        (voters != now && heard < needed).then(|| {
+        let heard = next_voters.iter().filter(is_responsive).count();
+        let needed = next_voters.len() / 2 + 1;
+        (next_voters != current_voters && heard < needed).then(|| {
             format!("ERR of the voters after this change {heard} have answered lately, and {needed} are a majority")
         })
     }
 
-    /// The leader makes known where it listens, and forgets who left.
-    pub(super) fn tell_addresses(&mut self) {
-        if self.leadership.is_some() && !self.is_vacant() {
-            let (peer, client) = (self.common.settings.peer(), self.common.settings.client());
+    /// On a leader, updates the addresses in the map: its own, those of members that have moved,
+    /// and those of nodes that have left.
+    pub(super) fn update_addresses(&mut self) {
+        if self.leadership.is_some() && !self.is_in_transition() {
+            let peer = self.common.settings.peer();
+            let client = self.common.settings.client();
             let node = self.own.node;
-            if self.announce(node, &peer, &client) {
-                self.forget_strangers();
+            if self.publish_address(node, &peer, &client) {
+                self.forget_non_members();
             }
-            let members: Vec<Identity> = self.state.seats.iter().map(identity).collect();
+
+            let members: Vec<Identity> = self.state.members.iter().map(identity).collect();
             for member in members {
                 if let Some((peer, client)) = self.common.links.moved(member) {
-                    self.announce(member.node, &peer, &client);
+                    self.publish_address(member.node, &peer, &client);
                 }
             }
         }
     }
 
-    /// Does what is possible now for operators and newcomers. A change of members comes after all that was gathered.
-    pub(super) fn tend_members(&mut self) {
+    /// Proposes the next membership change, and replies to the requests that have ended.
+    pub(super) fn advance_admin_requests(&mut self) {
+        // No entry can follow a stop, so the writes that were accepted must be proposed first.
         if self.leadership.is_some()
-            && !self.is_vacant()
-            && self.gathering.is_empty()
+            && !self.is_in_transition()
+            && self.next_batch.is_empty()
             && let Some(next) = self.next_members()
         {
             self.stop(&next);
         }
-        let tasks = core::mem::take(&mut self.members.tasks);
-        let waiting = tasks.into_iter().filter(|task| !self.conclude(task));
-        self.members.tasks = waiting.collect();
+
+        let requests = core::mem::take(&mut self.admin.pending);
+        let waiting = requests
+            .into_iter()
+            .filter(|pending| !self.reply_if_done(pending));
+        self.admin.pending = waiting.collect();
     }
 
-    /// The members of the next epoch, if there is reason for one.
-    fn next_members(&mut self) -> Option<Seats> {
-        let seats = self.state.seats.clone();
-        let wishes: Vec<Wish> = self
-            .members
-            .tasks
+    /// The members of the next epoch, if a change is due. Operators' requests come before
+    /// promotions.
+    fn next_members(&mut self) -> Option<Members> {
+        let members = self.state.members.clone();
+        let requests: Vec<Request> = self
+            .admin
+            .pending
             .iter()
-            .map(|it| it.wish.clone())
+            .map(|pending| pending.request.clone())
             .collect();
-        for wish in wishes {
-            if let Wish::Add(seat, peer, client) = &wish
-                && !self.announce(seat.node, peer, client)
+        for request in requests {
+            if let Request::Add(member, peer, client) = &request
+                && !self.publish_address(member.node, peer, client)
             {
-                // Everybody has to know where it is before it belongs to them.
+                // All nodes must know the new node's addresses before it becomes a member.
                 return None;
             }
-            match wanted(&seats, &wish) {
-                Ok(next) if next != seats => return Some(next),
+            match members_after(&members, &request) {
+                Ok(next) if next != members => return Some(next),
                 Ok(_) | Err(_) => {}
             }
         }
+
+        // No request needs a change, so promote a newcomer that has caught up, if there is one.
         let decided = self.machine.chosen().number();
-        let caught_up = seats.iter().find(|seat| {
-            let there = self.heard.get(&seat.node);
-            let is_near = there.is_some_and(|there| {
-                there.epoch == seats.epoch() && decided <= there.decided + PROMOTION_LAG_MAX
+        let caught_up = members.iter().find(|member| {
+            let peer = self.peer_progress.get(&member.node);
+            let is_near = peer.is_some_and(|peer| {
+                peer.epoch == members.epoch() && decided <= peer.decided + PROMOTION_LAG_MAX
             });
-            seat.standing == Standing::Newcomer && is_near && answers(&self.common.links, seat.node)
+            member.standing == Standing::Newcomer
+                && is_near
+                && answers(&self.common.links, member.node)
         })?;
-        Some(seats.with(Seat {
+        Some(members.with(MemberInfo {
             standing: Standing::Voter,
             ..*caught_up
         }))
     }
 
     /// Replies to the operator if the request has succeeded or failed. Returns whether it replied.
-    fn conclude(&mut self, task: &Task) -> bool {
-        let Task { wish, asker, end } = task;
-        let seats = &self.state.seats;
-        let is_true = match wish {
-            Wish::Lead(node) => self.leader() == Some(*node),
-            Wish::Remove(node) => seats.find(*node).is_none(),
-            Wish::Add(seat, ..) => seats.find(seat.node).is_some_and(|known| {
-                known.incarnation == seat.incarnation
-                    && self.common.store.address(seat.node.value()).is_some()
+    fn reply_if_done(&mut self, pending: &PendingRequest) -> bool {
+        let PendingRequest {
+            request,
+            asker,
+            deadline,
+        } = pending;
+        let members = &self.state.members;
+        // Success is judged by the state, so it does not matter which leader has made the change.
+        let is_done = match request {
+            Request::Lead(node) => self.leader() == Some(*node),
+            Request::Remove(node) => members.find(*node).is_none(),
+            Request::Add(member, ..) => members.find(member.node).is_some_and(|known| {
+                known.incarnation == member.incarnation
+                    && self.common.store.address(member.node.value()).is_some()
             }),
-            Wish::Demote(_) | Wish::Promote(_) => wanted(seats, wish).as_ref() == Ok(seats),
+            Request::Demote(_) | Request::Promote(_) => {
+                members_after(members, request).as_ref() == Ok(members)
+            }
         };
-        if is_true {
+        if is_done {
             let ok = |encoder: &mut resp::encode::Encoder<'_>| encoder.ok();
             asker.outbox.fill(asker.place, asker.protocol, ok);
             return true;
         }
-        let text = match wanted(seats, wish) {
+
+        // A change that is given up may have been proposed, and may still be decided.
+        let text = match members_after(members, request) {
             Err(text) => text,
-            Ok(_) if Clock::now() >= *end => "UNCERTAIN that was not possible in time".into(),
-            Ok(_) if self.leadership.is_none() && !self.is_vacant() && self.leader().is_some() => {
+            Ok(_) if Clock::now() >= *deadline => "UNCERTAIN that was not possible in time".into(),
+            Ok(_)
+                if self.leadership.is_none()
+                    && !self.is_in_transition()
+                    && self.leader().is_some() =>
+            {
                 "UNCERTAIN the leadership was lost during the change".into()
             }
             Ok(_) => return false,
@@ -146,44 +181,52 @@ impl Engine {
         true
     }
 
-    /// Makes known where a node listens. Says whether everybody knows.
-    fn announce(&mut self, node: NodeId, peer: &str, client: &str) -> bool {
+    /// Returns whether the map has these addresses for `node`. If not, tries to batch a write of
+    /// them.
+    fn publish_address(&mut self, node: NodeId, peer: &str, client: &str) -> bool {
         let node = node.value();
         let known = self.common.store.address(node);
         if known.is_some_and(|known| *known.peer == *peer && *known.client == *client) {
             return true;
         }
-        self.gather(Change::Address { node, peer, client });
+
+        self.batch_address_change(Change::Address { node, peer, client });
         false
     }
 
-    /// Forgets where those listen who are no members.
-    fn forget_strangers(&mut self) {
+    /// Removes the addresses of nodes that are not members, and are not being added.
+    fn forget_non_members(&mut self) {
         let known = self.common.store.addresses().map(|(node, _)| node);
-        let is_awaited = |node: u64| {
-            let mut tasks = self.members.tasks.iter();
-            tasks.any(|task| matches!(&task.wish, Wish::Add(seat, ..) if seat.node.value() == node))
+        let is_being_added = |node: u64| {
+            let mut requests = self.admin.pending.iter().map(|pending| &pending.request);
+            requests
+                .any(|request| matches!(request, Request::Add(new, ..) if new.node.value() == node))
         };
-        let strangers = known.filter(|node| {
-            self.state.seats.find(NodeId::new(*node)).is_none() && !is_awaited(*node)
+        let non_members = known.filter(|node| {
+            self.state.members.find(NodeId::new(*node)).is_none() && !is_being_added(*node)
         });
-        let strangers: Vec<u64> = strangers.collect();
-        for node in strangers {
-            self.gather(Change::Forget { node });
+        let non_members: Vec<u64> = non_members.collect();
+        for node in non_members {
+            self.batch_address_change(Change::Forget { node });
         }
     }
 
-    /// Batches one change of the leader's own; the next is looked for once this one is applied. All
-    /// releases can decode it, so there is no version check.
-    fn gather(&mut self, change: Change<'_>) {
+    /// Batches an address change, unless the previous one is not applied yet. All releases can
+    /// decode such a change, so there is no version check.
+    fn batch_address_change(&mut self, change: Change<'_>) {
         debug_assert_eq!(change.version(), Version::FIRST);
-        if self.members.said.is_some_and(|slot| self.applied <= slot) {
+        if self
+            .admin
+            .address_slot
+            .is_some_and(|slot| self.applied <= slot)
+        {
             return;
         }
+
         let stamp = self.time().time;
-        // If there is no room for it there will be.
-        if self.gathering.add(&Operation { stamp, change }).is_ok() {
-            self.members.said = Some(self.machine.window().end);
+        // If the batch is full, a later turn tries again.
+        if self.next_batch.add(&Operation { stamp, change }).is_ok() {
+            self.admin.address_slot = Some(self.machine.window().end);
         }
     }
 }

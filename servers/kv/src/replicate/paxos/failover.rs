@@ -1,7 +1,9 @@
-//! Fast failover on Paxos.
+//! Fast failover on Paxos: followers replace a leader whose process has ended without waiting for a
+//! timeout.
 //!
-//! Every follower grants a lease, and each leader decides for itself whether to use it. A leader that
-//! does not sends a *waiver* for its ballot. Only then do followers act on evidence that it is down.
+//! Every follower grants a lease, and each leader decides for itself whether to use it for reads. A
+//! leader that does not sends a *waiver* for its ballot. Only then do followers act on evidence
+//! that it is down.
 
 use std::collections::BTreeMap;
 
@@ -11,37 +13,44 @@ use quorum::NodeId;
 
 use super::Engine;
 use super::message::{Body, WAIVER_VERSION};
-use super::speak::send;
+use super::send::send;
 
 #[derive(Debug, Default)]
 pub(super) struct Waivers {
     /// The highest ballot whose leader has waived its lease.
     pub(super) received: Option<Ballot>,
-    /// For each member: the ballot that this node has waived, and on which connection.
+    /// For each member: the ballot of the last waiver sent to it, and the number of that
+    /// connection.
     sent: BTreeMap<NodeId, (Ballot, u64)>,
 }
 
 impl Engine {
+    /// Sends the waiver to all members that lack it, if this node leads without lease reads.
     pub(super) fn waive_lease(&mut self) {
         let Some(ballot) = self.leadership.filter(|_| self.timing.drift.is_none()) else {
             return self.waivers.sent.clear();
         };
-        let (here, links) = (self.whereabouts(), &self.common.links);
+
+        let progress = self.own_progress();
+        let links = &self.common.links;
         for (node, link) in links.iter() {
+            // Each new connection gets the waiver again, because the member may have restarted.
             let waiver = (ballot, link.connections());
             if link.is_connected()
                 && link.reads_messages.get() >= WAIVER_VERSION
                 && self.waivers.sent.insert(node, waiver) != Some(waiver)
             {
-                send(links, here, node, &Body::Waiver(ballot));
+                send(links, progress, node, &Body::Waiver(ballot));
             }
         }
     }
 
+    /// Gives the machine evidence that a peer's process has ended.
     pub(super) fn handle_peer_down(&mut self, peer: NodeId) {
-        if let Some(member) = self.state.seats.member(peer) {
+        if let Some(rank) = self.state.members.rank_of(peer) {
             let now = self.now();
-            (self.machine).handle_peer_down(now, member, self.waivers.received);
+            self.machine
+                .handle_peer_down(now, rank, self.waivers.received);
         }
     }
 
@@ -50,8 +59,13 @@ impl Engine {
         if now < self.machine.poll_timeout() {
             return;
         }
+
         let decided = self.machine.chosen().number();
-        let is_ahead = |node| self.heard.get(&node).is_some_and(|it| it.decided > decided);
+        let is_ahead = |node| {
+            self.peer_progress
+                .get(&node)
+                .is_some_and(|peer| peer.decided > decided)
+        };
         if !self.candidates().any(is_ahead) {
             self.machine.fail_over(now);
         }

@@ -6,7 +6,8 @@
 //! entry:  0 (no-op), or 1 (batch) or 2 (stop) | length u32 | bytes
 //! ```
 //!
-//! The state names the snapshot that the node has received last. A base beyond that one is a cut.
+//! `base` is the first slot of the window. The state names the snapshot that the node has received
+//! last. A base beyond that snapshot is a cut: the window was compacted without a snapshot.
 
 use clocks::Canonical;
 use paxos_core::Ballot;
@@ -18,12 +19,16 @@ use crate::io::storage::{Base, CUT_SIZE, Format};
 
 const NOOP: u8 = 0;
 const BATCH: u8 = 1;
+/// An entry's kind and length.
 const ENTRY_HEADER_BYTES: usize = 5;
 
+/// The format of Paxos records.
 #[derive(Debug)]
 pub(super) struct Records;
 
+/// Removes the first vote from `votes`, and returns its slot and its encoded entry.
 fn take_vote<'a>(votes: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
+    // The ballot that follows the slot is skipped.
     let (slot, _) = u64::take(votes.split_off(..16)?).ok()?;
     let len = match votes.split_first()? {
         (&NOOP, _) => 1,
@@ -35,10 +40,12 @@ fn take_vote<'a>(votes: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
 impl Format for Records {
     fn base(&self, record: &[u8]) -> Option<Base> {
         let (State { mut snapshot, .. }, rest) = State::take(record)?;
+        // The base follows the promise.
         if let Some(Ok((base, _))) = rest.get(8..).map(u64::take)
             && base > snapshot.last.index.value()
         {
-            (snapshot.last.index, snapshot.size) = (LogIndex::new(base), CUT_SIZE);
+            snapshot.last.index = LogIndex::new(base);
+            snapshot.size = CUT_SIZE;
         }
         Some(Base {
             snapshot,
@@ -47,9 +54,11 @@ impl Format for Records {
     }
 
     fn entries<'a>(&self, record: &'a [u8], each: &mut dyn FnMut(u64, &'a [u8])) {
+        // The votes follow the promise, the base and the chosen slot.
         let votes = State::take(record).and_then(|(_, rest)| rest.get(24..));
         let mut votes = votes.unwrap_or_default();
         while let Some((slot, entry)) = take_vote(&mut votes) {
+            // Slots count from 0, and the indexes of the journal from 1.
             each(slot + 1, entry);
         }
     }

@@ -11,30 +11,31 @@ use quorum::NodeId;
 use raft_core::LogIndex;
 
 use super::batch::Batch;
-use super::state::{ELECTION_TIMEOUT, Rule, Seats};
+use super::state::{ELECTION_TIMEOUT, Members, Rule};
 use crate::io::settings::{Timing, seed};
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
-/// The slots of the window. A slot holds many writes.
+/// The capacity of the window, in slots. A slot holds many writes.
 pub(super) const SLOTS: usize = 16 * 1024;
 
 /// How long an acceptor stays with its leader after accepting. Lease reads rely on this, and each
 /// leader decides for itself whether to use them.
 const LEASE: Duration = Duration::from_micros(3 * ELECTION_TIMEOUT.as_micros());
 
-/// Enough for some copies of a machine, which is moved while it is made.
+/// Room for several copies of a machine, which is moved while it is built.
 const STACK_BYTES: usize = 64 * 1024 * 1024;
 
-/// A member's machine. The last place is that of nodes that are no members.
+/// A node's state machine. It has one more rank than a group has members, for a node that is not a
+/// member.
 pub(super) type Machine = Multi<Batch, Rule, Rule, { MEMBERS_MAX + 1 }, SLOTS>;
-/// What a journal comes to.
-pub(super) type Memory = Recovered<Batch, SLOTS>;
+/// The promise and the votes that replaying a journal yields.
+pub(super) type RecoveredLog = Recovered<Batch, SLOTS>;
 
 /// Runs `work` on a thread with a large stack. A machine is large, and cannot be built in place.
 ///
 /// # Errors
 /// The thread cannot be spawned.
-pub(super) fn with_room<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
+pub(super) fn with_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().stack_size(STACK_BYTES);
         let thread = builder.spawn_scoped(scope, work)?;
@@ -42,27 +43,32 @@ pub(super) fn with_room<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Res
     })
 }
 
-/// The machine of a node that holds `memory`, and whose map contains the slots before `applied`.
+/// Builds the machine of a node whose map contains the slots before `applied`.
 ///
 /// # Errors
-/// The two do not belong together.
+/// The membership is invalid, or `recovered` does not match the map.
 pub(super) fn restore(
-    memory: Memory,
-    (seats, applied): (&Seats, Slot),
+    recovered: RecoveredLog,
+    (members, applied): (&Members, Slot),
     node: NodeId,
     now: Instant,
     timing: Timing,
 ) -> anyhow::Result<Box<Machine>> {
-    let config = seats.config(node);
+    let config = members.config(node);
     let config = config.context("the membership is invalid")?;
+
     // A longer election timeout adds rounds. Longer rounds would space out the heartbeats, and
     // need a longer lease, which must be the same on all members.
-    let rounds = match seats.voters().len() {
+    let rounds = match members.voters().len() {
         1 => 0,
-        _ => (timing.extra_wait().as_micros()).div_ceil(ELECTION_TIMEOUT.as_micros()),
+        _ => timing
+            .extra_wait()
+            .as_micros()
+            .div_ceil(ELECTION_TIMEOUT.as_micros()),
     };
     let rounds = u8::try_from(rounds).unwrap_or(u8::MAX);
-    let restored = Machine::restore(config, memory, applied, rounds, seed(), now);
+
+    let restored = Machine::restore(config, recovered, applied, rounds, seed(), now);
     let machine = restored.map_err(|error| anyhow!("the log cannot be used: {error:?}"))?;
     Ok(Box::new(machine.with_lease(
         now,
@@ -71,42 +77,46 @@ pub(super) fn restore(
     )))
 }
 
-/// The machine that takes the place of `old` when a node begins an epoch.
+/// Builds the machine that replaces `old` when a node enters the epoch of `members`.
 ///
 /// # Errors
 /// The node is in that epoch already; otherwise as for [`restore`].
 pub(super) fn begin(
     old: &Machine,
-    (seats, applied): (&Seats, Slot),
+    (members, applied): (&Members, Slot),
     node: NodeId,
     now: Instant,
     timing: Timing,
 ) -> anyhow::Result<Box<Machine>> {
-    with_room(|| {
-        let memory = match applied.number().checked_sub(1) {
+    with_large_stack(|| {
+        // The last applied slot is passed as the stop of the previous epoch.
+        let recovered = match applied.number().checked_sub(1) {
             Some(stop) => {
-                let epoch = Epoch::new(seats.epoch()).context("the epochs are used up")?;
+                let epoch = Epoch::new(members.epoch()).context("the epochs are used up")?;
                 let entered = old.enter(epoch, Slot::new(stop));
                 entered.map_err(|error| anyhow!(error))?
             }
-            None => Memory::blank(),
+            None => RecoveredLog::blank(),
         };
-        restore(memory, (seats, applied), node, now, timing)
+        restore(recovered, (members, applied), node, now, timing)
     })?
 }
 
-/// The place of a write among all: that of its slot, then its number in the batch.
-pub(super) fn place(slot: Slot, number: u64) -> LogIndex {
+/// The position of a write among all writes: its slot, then its number in the batch in the low 16
+/// bits. Writes count from 1, so number 0 is the position just before the slot.
+pub(super) fn write_index(slot: Slot, number: u64) -> LogIndex {
     LogIndex::new((slot.number() << 16) + number)
 }
 
-/// A number for people that grows with each leader: the epoch, then six digits of the round in it.
-pub(super) fn term(seats: &Seats, machine: &Machine) -> u64 {
-    term_at(seats, machine.ballot())
+/// The term that operators see. It grows with each leader: the epoch, followed by six decimal
+/// digits for the round.
+pub(super) fn term(members: &Members, machine: &Machine) -> u64 {
+    term_at(members, machine.ballot())
 }
 
-pub(super) fn term_at(seats: &Seats, ballot: Option<Ballot>) -> u64 {
+/// Like `term`, for a given ballot.
+pub(super) fn term_at(members: &Members, ballot: Option<Ballot>) -> u64 {
     const ROUNDS: u64 = 1_000_000;
     let round = ballot.map_or(0, |ballot| ballot.round());
-    u64::from(seats.epoch()) * ROUNDS + round.min(ROUNDS - 1)
+    u64::from(members.epoch()) * ROUNDS + round.min(ROUNDS - 1)
 }

@@ -14,37 +14,37 @@ use raft_core::Snapshot;
 
 use super::state::{State, encode_snapshot, take_snapshot};
 
-/// The longest piece of a snapshot.
+/// The longest chunk of a snapshot.
 pub(super) const PIECE_BYTES_MAX: u64 = 512 * 1024;
 
 /// The version of these messages that has added [`Body::Waiver`].
 pub(super) const WAIVER_VERSION: u8 = 2;
 
-/// Where the sender of a message is.
+/// The sender's position in the log, which every message carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Whereabouts {
-    /// The epoch whose members it knows.
+pub(super) struct Progress {
+    /// The sender's current epoch.
     pub(super) epoch: u32,
-    /// Everything before this slot is decided, and durable there.
+    /// The first slot that the sender does not know to be decided.
     pub(super) decided: u64,
 }
 
-/// What is said.
+/// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Body<'a> {
     /// A frame of the machine.
     Frame(&'a [u8]),
-    /// Which state do you have?
+    /// Requests an `Offer`.
     Ask,
-    /// This one.
+    /// The sender's members, and the snapshot that can be fetched from it.
     Offer(State),
-    /// Send me this snapshot, from here on.
+    /// Requests the chunk of this snapshot that begins at this offset.
     Fetch(Snapshot, u64),
-    /// Here it is: a part of it, and where that begins.
+    /// A chunk of this snapshot, and its offset.
     Piece(Snapshot, u64, &'a [u8]),
-    /// Lead in my place.
+    /// Asks the receiver to take over the leadership.
     TakeOver,
-    /// In this epoch, this incarnation of yours has acknowledged every slot before `held`.
+    /// In this epoch, this incarnation of the receiver has acknowledged every slot before `held`.
     Acknowledged { incarnation: u32, held: u64 },
     /// The sender leads in this ballot, and serves no lease read in it.
     Waiver(Ballot),
@@ -59,11 +59,13 @@ const TAKE_OVER: u8 = 6;
 const ACKNOWLEDGED: u8 = 7;
 const WAIVER: u8 = 8;
 
-/// What goes before the bytes that a body lends, if it lends any.
-pub(super) fn encode(whereabouts: Whereabouts, body: &Body<'_>) -> Vec<u8> {
+/// Encodes a message without the bytes that a `Frame` or a `Piece` borrows. The caller sends those
+/// after the result, which saves a copy.
+pub(super) fn encode(progress: Progress, body: &Body<'_>) -> Vec<u8> {
     let mut out = Vec::new();
-    out.extend_from_slice(&whereabouts.epoch.to_be_bytes());
-    out.extend_from_slice(&whereabouts.decided.to_be_bytes());
+    out.extend_from_slice(&progress.epoch.to_be_bytes());
+    out.extend_from_slice(&progress.decided.to_be_bytes());
+
     match body {
         Body::Frame(_) => out.push(FRAME),
         Body::Ask => out.push(ASK),
@@ -98,10 +100,11 @@ pub(super) fn encode(whereabouts: Whereabouts, body: &Body<'_>) -> Vec<u8> {
 }
 
 /// Reads a message; `None` if it is damaged.
-pub(super) fn decode(bytes: &[u8]) -> Option<(Whereabouts, Body<'_>)> {
+pub(super) fn decode(bytes: &[u8]) -> Option<(Progress, Body<'_>)> {
     let (epoch, rest) = u32::take(bytes).ok()?;
     let (decided, rest) = u64::take(rest).ok()?;
     let (kind, rest) = u8::take(rest).ok()?;
+
     let (body, rest) = match kind {
         FRAME => (Body::Frame(rest), &[][..]),
         ASK => (Body::Ask, rest),
@@ -129,20 +132,21 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Whereabouts, Body<'_>)> {
         }
         _ => return None,
     };
-    let whereabouts = Whereabouts { epoch, decided };
-    rest.is_empty().then_some((whereabouts, body))
+
+    let progress = Progress { epoch, decided };
+    rest.is_empty().then_some((progress, body))
 }
 
 #[cfg(test)]
 mod tests {
     use quorum::NodeId;
 
-    use super::super::state::Seats;
+    use super::super::state::Members;
     use super::*;
 
     #[test]
-    fn messages_are_read_as_they_were_written_and_damaged_ones_never_a_panic() {
-        let whereabouts = Whereabouts {
+    fn messages_round_trip_and_truncated_ones_cause_no_panic() {
+        let progress = Progress {
             epoch: 3,
             decided: 70_000,
         };
@@ -151,7 +155,7 @@ mod tests {
             ..Snapshot::default()
         };
         let state = State {
-            seats: Seats::of_founder(NodeId::new(4), 2),
+            members: Members::bootstrap(NodeId::new(4), 2),
             snapshot,
         };
         let acknowledged = Body::Acknowledged {
@@ -159,12 +163,13 @@ mod tests {
             held: 69_000,
         };
         let fixture = include_bytes!("../../../tests/specimens/paxos.acknowledged");
-        assert_eq!(encode(whereabouts, &acknowledged), fixture);
+        assert_eq!(encode(progress, &acknowledged), fixture);
         let fixture = include_bytes!("../../../tests/specimens/paxos.waiver");
         let epoch = paxos_core::Epoch::new(3).unwrap();
         let waiver = Body::Waiver(Ballot::first(epoch, quorum::Member::new(1).unwrap()));
-        assert_eq!(encode(whereabouts, &waiver), fixture);
-        for (body, lent) in [
+        assert_eq!(encode(progress, &waiver), fixture);
+
+        for (body, payload) in [
             (waiver, &b""[..]),
             (Body::Frame(b"frame"), b"frame"),
             (Body::Ask, b""),
@@ -174,9 +179,9 @@ mod tests {
             (Body::TakeOver, b""),
             (acknowledged, b""),
         ] {
-            let mut bytes = encode(whereabouts, &body);
-            bytes.extend_from_slice(lent);
-            assert_eq!(decode(&bytes), Some((whereabouts, body)));
+            let mut bytes = encode(progress, &body);
+            bytes.extend_from_slice(payload);
+            assert_eq!(decode(&bytes), Some((progress, body)));
             for end in 0..bytes.len() {
                 let _ = decode(&bytes[..end]);
             }

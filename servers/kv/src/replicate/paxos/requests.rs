@@ -6,8 +6,8 @@ use std::time::Instant as Clock;
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, LogIndex};
 
-use super::batch::{BATCH_BYTES_MAX, Operations, Unfit};
-use super::machine::{self, place};
+use super::batch::{AddError, BATCH_BYTES_MAX, Operations};
+use super::machine::{self, write_index};
 use super::{Engine, VACANCY_TIME_MAX};
 use crate::base::outbox::{Asker, Outbox};
 use crate::io::script::Horizon;
@@ -22,9 +22,9 @@ use resp::Protocol;
 use resp::encode::Encoder;
 
 impl Engine {
-    /// The client is to try again when a turn says so.
-    fn stall(&mut self) -> Taken {
-        self.has_stalled = true;
+    /// Defers a request. Its client retries after a turn has reported that there is room.
+    fn defer(&mut self) -> Taken {
+        self.has_deferred = true;
         Taken::NoRoom
     }
 }
@@ -47,17 +47,24 @@ impl Replica for Engine {
     }
 
     fn members(&self) -> Vec<NodeId> {
-        self.state.seats.iter().map(|seat| seat.node).collect()
+        self.state
+            .members
+            .iter()
+            .map(|member| member.node)
+            .collect()
     }
 
     fn applied(&self) -> LogIndex {
-        place(self.applied, 0)
+        write_index(self.applied, 0)
     }
 
     fn has_caught_up(&self) -> bool {
-        // A new leader decides again what was decided before the start. It may not know of all that this node has accepted.
+        // A new leader decides again the slots from before the start, so wait for the whole
+        // restored log. But the leader may not know of all that this node has accepted, so the wait
+        // is limited.
         let is_over = |since: Clock| since.elapsed() > VACANCY_TIME_MAX;
-        (self.ready_since).is_some_and(|since| self.applied >= self.found_end || is_over(since))
+        self.ready_since
+            .is_some_and(|since| self.applied >= self.restored_end || is_over(since))
     }
 
     fn write(
@@ -68,11 +75,13 @@ impl Replica for Engine {
         protocol: Protocol,
     ) -> Taken {
         let refuse = |text: &str| outbox.reply(|out| Encoder::new(out, protocol).error(text));
-        self.follow_leadership();
-        if self.is_vacant() || self.common.long.is_busy() {
-            return self.stall();
+        self.update_leadership();
+        if self.is_in_transition() || self.common.long.is_busy() {
+            return self.defer();
         }
-        // A stalled node has stepped down. If no other node has taken over, clients are told why.
+
+        // A node with a stalled disk has stepped down. If no other node has taken over, clients are
+        // told why.
         let is_last_resort = self.machine.is_stalled() && self.leader().is_none();
         if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
             && (self.leadership.is_some() || is_last_resort)
@@ -80,24 +89,27 @@ impl Replica for Engine {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
         }
+
         let Some(leadership) = self.leadership else {
             outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
             return Taken::Yes;
         };
+
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if let Some(objection) = self.objection(operation.change.version()) {
             refuse(&objection);
             return Taken::Yes;
         }
-        match self.gathering.add(&operation) {
+
+        match self.next_batch.add(&operation) {
             Ok(number) => {
                 let asker = Asker::reserve(outbox, reply.size(), protocol);
                 self.common
                     .pending
-                    .push(self.name(leadership, number), asker, reply);
+                    .push(self.write_id(leadership, number), asker, reply);
             }
-            Err(Unfit::Now) => return self.stall(),
-            Err(Unfit::Ever) => refuse(&format!(
+            Err(AddError::BatchFull) => return self.defer(),
+            Err(AddError::TooLarge) => refuse(&format!(
                 "ERR the write is too large: it may have at most {BATCH_BYTES_MAX} bytes"
             )),
         }
@@ -111,28 +123,30 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        self.follow_leadership();
-        if self.is_vacant() || self.common.long.is_busy() {
-            return self.stall();
+        self.update_leadership();
+        if self.is_in_transition() || self.common.long.is_busy() {
+            return self.defer();
         }
         if self.leadership.is_none() {
             outbox.reply(|out| self.redirect(key, out, protocol));
             return Taken::Yes;
         }
+
+        // The read must see every write that was accepted before it, even those not proposed yet.
         let asker = Asker::reserve(outbox, question.size(), protocol);
-        let position = place(self.machine.window().end, self.gathering.len());
-        let told = self.common.store.clock();
+        let position = write_index(self.machine.window().end, self.next_batch.len());
+        let latest_stamp = self.common.store.clock();
         self.reads
-            .park(position, self.term(), told, question, asker);
+            .park(position, self.term(), latest_stamp, question, asker);
         Taken::Yes
     }
 
     fn outlook(&mut self) -> Outlook {
-        self.follow_leadership();
+        self.update_leadership();
         let end = self.machine.window().end;
         // The slots of an earlier leader have to be applied first.
-        if self.is_vacant() || self.common.long.is_busy() || self.is_taking_over() {
-            self.stall();
+        if self.is_in_transition() || self.common.long.is_busy() || self.is_taking_over() {
+            self.defer();
             return Outlook::Soon;
         }
         if self.leadership.is_none() {
@@ -141,24 +155,29 @@ impl Replica for Engine {
         Outlook::Clear(Horizon {
             leadership: self.withdrawals,
             applied: self.applied(),
-            end: place(end, self.gathering.len()),
+            end: write_index(end, self.next_batch.len()),
         })
     }
 
     fn show_log(&self, after: LogIndex, show: &mut dyn FnMut(LogIndex, &[u8])) {
         let mut show_slot = |slot, operations: Operations<'_>| {
-            let places = (1..).map(|number| place(slot, number));
-            let later = places.zip(operations).filter(|(index, _)| *index > after);
+            let indexes = (1..).map(|number| write_index(slot, number));
+            let later = indexes.zip(operations).filter(|(index, _)| *index > after);
             later.for_each(|(index, operation)| show(index, operation));
         };
+
         for (slot, batch) in &self.proposed {
-            if let Some((_, operations)) = batch.read().filter(|_| place(slot.plus(1), 0) > after) {
+            if let Some((_, operations)) = batch
+                .read()
+                .filter(|_| write_index(slot.plus(1), 0) > after)
+            {
                 show_slot(*slot, operations);
             }
         }
+
         let end = self.machine.window().end;
-        if place(end, self.gathering.len()) > after {
-            show_slot(end, self.gathering.operations());
+        if write_index(end, self.next_batch.len()) > after {
+            show_slot(end, self.next_batch.operations());
         }
     }
 
@@ -167,15 +186,16 @@ impl Replica for Engine {
     }
 
     fn is_taking_over(&self) -> bool {
-        let first = self
+        // All slots before this leader's first unapplied proposal are applied, or were inherited.
+        let first_own = self
             .proposed
             .front()
             .map_or(self.machine.window().end, |(slot, _)| *slot);
-        self.leadership.is_some() && first > self.applied
+        self.leadership.is_some() && first_own > self.applied
     }
 
     fn term_number(&self) -> u64 {
-        machine::term(&self.state.seats, &self.machine)
+        machine::term(&self.state.members, &self.machine)
     }
 
     fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
@@ -195,15 +215,15 @@ impl Replica for Engine {
     }
 
     fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
-        self.hear(from, frame)
+        self.receive_message(from, frame)
     }
 
     fn receive_part(&mut self, from: NodeId) {
-        self.transfer.hear_part(from, Clock::now());
+        self.transfer.receive_part(from, Clock::now());
     }
 
     fn unreachable(&mut self, _: NodeId) -> anyhow::Result<()> {
-        // What was lost is said again when nothing comes of it.
+        // Lost messages are sent again when they get no answer.
         Ok(())
     }
 
@@ -212,14 +232,14 @@ impl Replica for Engine {
     }
 
     fn report(&mut self, done: Done) -> anyhow::Result<()> {
-        self.report_done(done)
+        self.handle_storage_report(done)
     }
 
     fn deadline(&self) -> Option<Clock> {
         let timeout = self.machine.poll_timeout().max(self.timeouts_from());
         let machine = Some(self.common.watch.when(timeout));
-        let all = [machine, self.common.deadline(), self.members.deadline()];
-        all.into_iter().flatten().min()
+        let deadlines = [machine, self.common.deadline(), self.admin.deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
     fn pump(&mut self) -> anyhow::Result<bool> {
@@ -227,7 +247,7 @@ impl Replica for Engine {
     }
 
     fn hand_over(&mut self) -> bool {
-        let successor = self.successor();
+        let successor = self.best_successor();
         let successor = successor.filter(|_| self.leadership.is_some());
         successor.inspect(|to| self.hand_over_to(*to)).is_some()
     }
@@ -239,8 +259,8 @@ impl Replica for Engine {
     fn give_up(&mut self) {
         self.common
             .pending
-            .lose(place(paxos_core::multi::Slot::ZERO, 0));
-        self.members.give_up();
+            .lose(write_index(paxos_core::multi::Slot::ZERO, 0));
+        self.admin.give_up();
         self.reads.refuse("TRYAGAIN this node is ending");
     }
 

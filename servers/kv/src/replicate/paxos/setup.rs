@@ -12,8 +12,8 @@ use raft_core::{GroupId, Identity, Incarnation, Snapshot};
 
 use super::batch::Batch;
 use super::format::Records;
-use super::machine::{self, Machine, Memory, with_room};
-use super::state::{Seats, State};
+use super::machine::{self, Machine, RecoveredLog, with_large_stack};
+use super::state::{Members, State};
 use crate::base::version::Version;
 use crate::io::settings::{Kind, Settings, Timing};
 use crate::io::storage::{self, DataDirectory, Format, Index, NewDirectory, Opened};
@@ -21,49 +21,52 @@ use crate::replicate::setup::Survivor;
 use crate::state::operation::version_of;
 use crate::state::store::Store;
 
-/// What an engine begins with.
+/// A Paxos node as restored from its data directory, from which an engine is created.
 #[derive(Debug)]
 pub struct Member {
     pub(super) own: Identity,
     pub(super) group: GroupId,
     pub(super) state: State,
     pub(super) machine: Box<Machine>,
-    /// The first slot of its epoch that the journal has.
+    /// The first slot of the current epoch that the journal has.
     pub(super) epoch_start: u64,
-    /// That of the latest operation in the log.
+    /// The latest version of an operation in the log.
     pub(super) version: Version,
     pub(super) timing: Timing,
 }
 
 impl Member {
-    /// Its group.
+    /// The id of the node's group.
     pub fn group(&self) -> GroupId {
         self.group
     }
 
-    /// What the node holds, in the terms of a Raft survivor. Its last term is its highest ballot.
+    /// Summarises the node's journal in Raft's terms. The term of its last entry is the highest
+    /// ballot in which it has voted.
     pub(crate) fn survivor(&self) -> Survivor {
-        let seat = self.state.seats.find(self.own.node);
+        let member = self.state.members.find(self.own.node);
         let highest = self.votes().map(|(ballot, _)| ballot).max();
-        // After a change of members the node may have no vote in its epoch yet.
-        let term = |ballot: Option<Ballot>| machine::term_at(&self.state.seats, ballot);
+        // After a membership change the node may not have voted in its epoch yet.
+        let term = |ballot: Option<Ballot>| machine::term_at(&self.state.members, ballot);
         Survivor {
             group: self.group,
             own: self.own,
-            standing: seat.map(|seat| format!("{:?}", seat.standing)),
+            standing: member.map(|member| format!("{:?}", member.standing)),
             last: (term(highest), self.machine.window().end.number()),
             commit: self.machine.chosen().number(),
             term: term(self.machine.ballot()),
         }
     }
 
+    /// The accepted entries of the window, each with its ballot.
     fn votes(&self) -> impl Iterator<Item = (Ballot, &Entry<Batch>)> {
         let window = self.machine.window();
         let slots = (window.start.number()..window.end.number()).map(Slot::new);
         slots.filter_map(|slot| self.machine.vote(slot))
     }
 
-    /// The operations of all its votes behind the stored map, whether they are decided or not.
+    /// The operations of all accepted entries after the stored map, whether they are decided or
+    /// not.
     pub(crate) fn operations(&self) -> impl Iterator<Item = &[u8]> {
         let batches = self.votes().filter_map(|(_, entry)| match entry {
             Entry::Command(batch) => batch.read(),
@@ -74,9 +77,9 @@ impl Member {
 
     /// The first record of a group in which this node is alone, and which begins with `snapshot`.
     pub(crate) fn record_of_founder(&self, snapshot: Snapshot) -> Vec<u8> {
-        let seats = Seats::of_founder(self.own.node, self.own.incarnation.value());
+        let members = Members::bootstrap(self.own.node, self.own.incarnation.value());
         let mut record = Vec::new();
-        State { seats, snapshot }.encode(&mut record);
+        State { members, snapshot }.encode(&mut record);
         record
     }
 }
@@ -93,9 +96,15 @@ pub fn found(
     seed: u64,
     snapshot: Snapshot,
 ) -> anyhow::Result<()> {
-    let life = incarnation(seed);
-    let seats = Seats::of_founder(NodeId::new(settings.id), life);
-    create(directory, settings, seed, life, State { seats, snapshot })
+    let incarnation = incarnation_from(seed);
+    let members = Members::bootstrap(NodeId::new(settings.id), incarnation);
+    create(
+        directory,
+        settings,
+        seed,
+        incarnation,
+        State { members, snapshot },
+    )
 }
 
 /// Creates the data directory of a node that will join a group, and returns its incarnation.
@@ -108,92 +117,109 @@ pub fn join(
     group: GroupId,
     seed: u64,
 ) -> anyhow::Result<u32> {
-    let life = incarnation(seed);
-    create(directory, settings, group.value(), life, State::default())?;
-    Ok(life)
+    let incarnation = incarnation_from(seed);
+    create(
+        directory,
+        settings,
+        group.value(),
+        incarnation,
+        State::default(),
+    )?;
+    Ok(incarnation)
 }
 
-/// A number that another incarnation of the same id is unlikely to have.
-fn incarnation(seed: u64) -> u32 {
+/// Derives a nonzero incarnation from `seed`. Another incarnation of the same id is unlikely to
+/// have it.
+fn incarnation_from(seed: u64) -> u32 {
     let [.., a, b, c, d] = seed.to_be_bytes();
     u32::from_be_bytes([a, b, c, d]).max(1)
 }
 
+/// Writes the identity, the settings and the first record, which holds only `state`.
 fn create(
     directory: &NewDirectory,
     settings: &Settings,
     group: u64,
-    life: u32,
+    incarnation: u32,
     state: State,
 ) -> anyhow::Result<()> {
     let mut record = Vec::new();
     state.encode(&mut record);
-    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(life));
+    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
     let identity = storage::identity(GroupId::new(group), own);
-    let settings = settings.encode(Kind::Paxos { group, life });
+    let settings = settings.encode(Kind::Paxos {
+        group,
+        life: incarnation,
+    });
     directory.create(&identity, &settings, &record)
 }
 
-/// Finds the node in a data directory.
+/// Restores the node, its storage and its map from a data directory.
 ///
 /// # Errors
-/// One line that says what is wrong: in use, damaged.
+/// A one-line message if the directory is in use or damaged.
 pub fn find(
     mut directory: DataDirectory,
     settings: &Settings,
     group: u64,
-    life: u32,
+    incarnation: u32,
     timing: Timing,
 ) -> anyhow::Result<(Member, (Opened, Store))> {
-    let (member, index, base) = replay(&mut directory, settings, (group, life), timing)?;
+    let (member, index, base) = replay(&mut directory, settings, (group, incarnation), timing)?;
     let identity = storage::identity(member.group, member.own);
     Ok((member, directory.rebuild(index, base, identity)?))
 }
 
-/// Reads the journal, and also returns the map's position. It changes no file.
+/// Reads the journal without changing any file. Returns the node, the journal's index, and the
+/// position in the log at which the stored map ends.
 pub(crate) fn replay(
     directory: &mut DataDirectory,
     settings: &Settings,
-    (group, life): (u64, u32),
+    (group, incarnation): (u64, u32),
     timing: Timing,
 ) -> anyhow::Result<(Member, Index, Snapshot)> {
-    with_room(|| read(directory, settings, group, life, timing))?
+    with_large_stack(|| read(directory, settings, group, incarnation, timing))?
 }
 
+/// The body of `replay`, which needs a large stack.
 fn read(
     directory: &mut DataDirectory,
     settings: &Settings,
     group: u64,
-    life: u32,
+    incarnation: u32,
     timing: Timing,
 ) -> anyhow::Result<(Member, Index, Snapshot)> {
-    let mut memory = Memory::blank();
+    let mut recovered = RecoveredLog::blank();
     let mut state = State::default();
     let mut version = Version::FIRST;
-    let (mut base, mut epoch_start) = (Snapshot::default(), 0);
+    let mut base = Snapshot::default();
+    let mut epoch_start = 0;
+
     let index = directory.replay(&Records, |record| {
-        let (known, rest) = State::take(record).context("a record is invalid")?;
+        let (recorded, rest) = State::take(record).context("a record is invalid")?;
         base = Records.base(record).unwrap_or_default().snapshot;
-        if known.seats.epoch() > state.seats.epoch() {
-            // What the members of an epoch have promised means nothing in the next.
-            memory = Memory::blank();
+        if recorded.members.epoch() > state.members.epoch() {
+            // Promises and votes of one epoch mean nothing in the next.
+            recovered = RecoveredLog::blank();
             epoch_start = base.last.index.value();
         }
-        state = known;
+        state = recorded;
         match rest {
+            // A new node's first record has only the state.
             [] => Ok(()),
             rest => {
-                memory.replay(rest).map_err(|error| anyhow!(error))?;
+                recovered.replay(rest).map_err(|error| anyhow!(error))?;
                 version = version.max(version_in(record));
                 Ok(())
             }
         }
     })?;
+
     let applied = Slot::new(base.last.index.value());
-    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(life));
+    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
     let machine = machine::restore(
-        memory,
-        (&state.seats, applied),
+        recovered,
+        (&state.members, applied),
         own.node,
         Instant::ZERO,
         timing,
@@ -211,11 +237,14 @@ fn read(
     Ok((member, index, base))
 }
 
-/// That of the latest operation in a record of the machine. The node may be asked for all of them before it has applied any.
+/// The latest version of an operation in a record. The node may be asked for these operations
+/// before it has applied any of them.
 fn version_in(record: &[u8]) -> Version {
     let mut version = Version::FIRST;
     Records.entries(record, &mut |_, entry| {
-        Records.operations(entry, &mut |it| version = version.max(version_of(it)));
+        Records.operations(entry, &mut |operation| {
+            version = version.max(version_of(operation))
+        });
     });
     version
 }

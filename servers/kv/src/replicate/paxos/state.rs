@@ -14,47 +14,46 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
-/// The length of a round of the election, and after how long what nobody answers is said again.
+/// The length of an election round, and the timeout after which unanswered messages are resent.
 pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
 
-/// How many have to agree.
+/// The quorum system of both phases: a majority of the voters.
 pub(super) type Rule = Threshold;
-/// What a member may do.
+
+/// Whether a member votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// It decides.
+    /// Counts towards quorums.
     Voter,
-    /// It will, once it has caught up.
+    /// A learner that becomes a voter once it has caught up.
     Newcomer,
-    /// It is only told.
+    /// Receives the log, but does not vote.
     Learner,
 }
 
-/// A member.
+/// A member of an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seat {
-    /// Its id.
+pub(super) struct MemberInfo {
     pub(super) node: NodeId,
-    /// Which life of that id.
+    /// Tells this member from earlier nodes that had the same id.
     pub(super) incarnation: u32,
-    /// What it may do.
     pub(super) standing: Standing,
 }
 
 /// The members of an epoch, in the order of their ids. Before the first epoch there are none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Seats {
+pub(super) struct Members {
     epoch: u32,
-    seats: Vec<Seat>,
+    members: Vec<MemberInfo>,
 }
 
-impl Seats {
-    /// A group of one.
-    pub(super) fn of_founder(node: NodeId, incarnation: u32) -> Self {
+impl Members {
+    /// The first epoch, in which the bootstrap node is the only member.
+    pub(super) fn bootstrap(node: NodeId, incarnation: u32) -> Self {
         let standing = Standing::Voter;
         Self {
             epoch: 1,
-            seats: vec![Seat {
+            members: vec![MemberInfo {
                 node,
                 incarnation,
                 standing,
@@ -62,76 +61,76 @@ impl Seats {
         }
     }
 
-    /// The number of the epoch.
     pub(super) fn epoch(&self) -> u32 {
         self.epoch
     }
 
-    /// All members.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Seat> {
-        self.seats.iter()
+    pub(super) fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
+        self.members.iter()
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
-        self.seats.len()
+        self.members.len()
     }
 
-    /// The seat of a node, if it has one.
-    pub(super) fn find(&self, node: NodeId) -> Option<&Seat> {
-        self.seats.iter().find(|seat| seat.node == node)
+    pub(super) fn find(&self, node: NodeId) -> Option<&MemberInfo> {
+        self.members.iter().find(|member| member.node == node)
     }
 
-    /// What the machine calls a node.
-    pub(super) fn member(&self, node: NodeId) -> Option<Member> {
-        Member::new(self.seats.iter().position(|seat| seat.node == node)?)
+    /// A node's rank in id order, by which the machine identifies it.
+    pub(super) fn rank_of(&self, node: NodeId) -> Option<Member> {
+        Member::new(self.members.iter().position(|member| member.node == node)?)
     }
 
-    /// Whom the machine means.
-    pub(super) fn node(&self, member: Member) -> Option<NodeId> {
-        Some(self.seats.get(member.index())?.node)
+    /// The node that has this rank.
+    pub(super) fn node_at(&self, rank: Member) -> Option<NodeId> {
+        Some(self.members.get(rank.index())?.node)
     }
 
-    /// The next epoch, in which this node has this seat, whatever it had before.
-    pub(super) fn with(&self, seat: Seat) -> Self {
-        let mut next = self.without(seat.node);
-        next.seats.push(seat);
-        next.seats.sort_by_key(|seat| seat.node);
+    /// The next epoch, with `member` added, or replacing the member that has its id.
+    pub(super) fn with(&self, member: MemberInfo) -> Self {
+        let mut next = self.without(member.node);
+        next.members.push(member);
+        next.members.sort_by_key(|member| member.node);
         next
     }
 
-    /// The next epoch, in which this node has none.
+    /// The next epoch, with `node` removed.
     pub(super) fn without(&self, node: NodeId) -> Self {
-        let others = self.seats.iter().filter(|seat| seat.node != node);
+        let others = self.members.iter().filter(|member| member.node != node);
         Self {
             epoch: self.epoch + 1,
-            seats: others.copied().collect(),
+            members: others.copied().collect(),
         }
     }
 
-    /// The members that decide, as the machine knows them.
+    /// The ranks of the voters.
     pub(super) fn voters(&self) -> MemberSet {
-        self.members(|standing| standing == Standing::Voter)
+        self.ranks_where(|standing| standing == Standing::Voter)
     }
 
-    fn members(&self, is_meant: impl Fn(Standing) -> bool) -> MemberSet {
-        let seats = self.seats.iter().enumerate();
-        let meant = seats.filter(|(_, seat)| is_meant(seat.standing));
-        meant.filter_map(|(index, _)| Member::new(index)).collect()
+    fn ranks_where(&self, predicate: impl Fn(Standing) -> bool) -> MemberSet {
+        let members = self.members.iter().enumerate();
+        let matching = members.filter(|(_, member)| predicate(member.standing));
+        matching
+            .filter_map(|(index, _)| Member::new(index))
+            .collect()
     }
 
-    /// What the machine of `node` has to know. One that has no seat hears and decides nothing.
+    /// The configuration of `node`'s machine. A non-member gets a spare rank, so it receives and
+    /// decides nothing.
     pub(super) fn config(&self, node: NodeId) -> Option<Config<Rule, Rule>> {
+        // A node that is joining knows no members yet, but a quorum rule needs a voter.
         let voters = match self.voters() {
             MemberSet::EMPTY => MemberSet::first(1),
             voters => voters,
         };
         let majority = voters.len() / 2 + 1;
         Some(Config {
-            me: self.member(node).or_else(|| Member::new(MEMBERS_MAX))?,
+            me: self.rank_of(node).or_else(|| Member::new(MEMBERS_MAX))?,
             epoch: Epoch::new(self.epoch)?,
             rule: read_write(voters, majority, majority).ok()?,
-            learners: self.members(|standing| standing != Standing::Voter),
+            learners: self.ranks_where(|standing| standing != Standing::Voter),
             patience: ELECTION_TIMEOUT,
         })
     }
@@ -139,11 +138,11 @@ impl Seats {
     /// Appends the encoding.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.epoch.to_be_bytes());
-        out.push(u8::try_from(self.seats.len()).unwrap_or(u8::MAX));
-        for seat in &self.seats {
-            out.extend_from_slice(&seat.node.value().to_be_bytes());
-            out.extend_from_slice(&seat.incarnation.to_be_bytes());
-            out.push(match seat.standing {
+        out.push(u8::try_from(self.members.len()).unwrap_or(u8::MAX));
+        for member in &self.members {
+            out.extend_from_slice(&member.node.value().to_be_bytes());
+            out.extend_from_slice(&member.incarnation.to_be_bytes());
+            out.push(match member.standing {
                 Standing::Voter => 0,
                 Standing::Newcomer => 1,
                 Standing::Learner => 2,
@@ -151,16 +150,17 @@ impl Seats {
         }
     }
 
-    /// Reads what [`Seats::encode`] writes, and returns what follows it.
+    /// Reads what [`Members::encode`] writes, and returns what follows it.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (epoch, rest) = u32::take(bytes).ok()?;
         let (count, mut rest) = u8::take(rest).ok()?;
-        let mut seats: Vec<Seat> = Vec::new();
+
+        let mut members: Vec<MemberInfo> = Vec::new();
         for _ in 0..count {
             let (node, tail) = u64::take(rest).ok()?;
             let (incarnation, tail) = u32::take(tail).ok()?;
             let (standing, tail) = u8::take(tail).ok()?;
-            let seat = Seat {
+            let member = MemberInfo {
                 node: NodeId::new(node),
                 incarnation,
                 standing: match standing {
@@ -170,23 +170,24 @@ impl Seats {
                     _ => return None,
                 },
             };
-            if seats.last().is_some_and(|last| last.node >= seat.node) {
+            // Ranks depend on the order, so the ids must ascend strictly.
+            if members.last().is_some_and(|last| last.node >= member.node) {
                 return None;
             }
-            seats.push(seat);
+            members.push(member);
             rest = tail;
         }
-        let is_possible = seats.len() <= MEMBERS_MAX && Epoch::new(epoch).is_some();
-        is_possible.then_some((Self { epoch, seats }, rest))
+
+        let is_valid = members.len() <= MEMBERS_MAX && Epoch::new(epoch).is_some();
+        is_valid.then_some((Self { epoch, members }, rest))
     }
 }
 
 /// The members, and the map as of some slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
-    /// Who belongs to the group.
-    pub(super) seats: Seats,
-    /// Everything before the slot of its `last` index is in it; without any it is the empty map.
+    pub(super) members: Members,
+    /// Covers all slots before the one that its `last` index names. The default is the empty map.
     pub(super) snapshot: Snapshot,
 }
 
@@ -198,19 +199,19 @@ impl State {
 
     /// Appends the encoding.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        self.seats.encode(out);
+        self.members.encode(out);
         encode_snapshot(&self.snapshot, out);
     }
 
     /// Reads what [`State::encode`] writes, and returns what follows it.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
-        let (seats, rest) = Seats::take(bytes)?;
+        let (members, rest) = Members::take(bytes)?;
         let (snapshot, rest) = take_snapshot(rest)?;
-        Some((Self { seats, snapshot }, rest))
+        Some((Self { members, snapshot }, rest))
     }
 }
 
-/// Appends the name of a snapshot.
+/// Appends a snapshot's position, size and checksum, which identify it.
 pub(super) fn encode_snapshot(snapshot: &Snapshot, out: &mut Vec<u8>) {
     let EntryId { index, term } = snapshot.last;
     out.extend_from_slice(&index.value().to_be_bytes());
@@ -239,25 +240,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_keep_their_order_and_are_read_as_they_were_written() {
+    fn members_stay_sorted_and_round_trip() {
         let [one, two, nine] = [1, 2, 9].map(NodeId::new);
-        let seat = |node, standing| Seat {
+        let member = |node, standing| MemberInfo {
             node,
             incarnation: 7,
             standing,
         };
-        let seats = Seats::of_founder(two, 7)
-            .with(seat(nine, Standing::Learner))
-            .with(seat(one, Standing::Newcomer));
-        assert_eq!((seats.epoch(), seats.len()), (3, 3));
-        assert_eq!(seats.member(two), Member::new(1));
-        assert_eq!(seats.node(Member::new(2).unwrap()), Some(nine));
-        assert_eq!(seats.voters(), MemberSet::single(Member::new(1).unwrap()));
+        let members = Members::bootstrap(two, 7)
+            .with(member(nine, Standing::Learner))
+            .with(member(one, Standing::Newcomer));
+        assert_eq!((members.epoch(), members.len()), (3, 3));
+        assert_eq!(members.rank_of(two), Member::new(1));
+        assert_eq!(members.node_at(Member::new(2).unwrap()), Some(nine));
+        assert_eq!(members.voters(), MemberSet::single(Member::new(1).unwrap()));
+
         let state = State {
-            seats: seats.with(seat(one, Standing::Voter)).without(nine),
+            members: members.with(member(one, Standing::Voter)).without(nine),
             snapshot: Snapshot::default(),
         };
-        assert_eq!(state.seats.voters(), MemberSet::first(2));
+        assert_eq!(state.members.voters(), MemberSet::first(2));
+
         let mut bytes = Vec::new();
         state.encode(&mut bytes);
         assert_eq!(State::take(&bytes), Some((state, &[][..])));

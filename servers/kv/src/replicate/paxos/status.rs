@@ -1,5 +1,7 @@
-//! A Paxos node's status report, in Raft's terms: slots count as entries, and the term combines the
-//! epoch and the current ballot's round.
+//! A Paxos node's status reports, and the `RAFT.*` commands of operators.
+//!
+//! The reports use Raft's terms: slots count as entries, and the term combines the epoch and the
+//! current ballot's round.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -8,9 +10,9 @@ use quorum::NodeId;
 use raft_core::{CatchingUp, Identity, Incarnation, LogIndex, MemberProgress};
 
 use super::Engine;
-use super::machine::{place, term};
-use super::members::Wish;
-use super::state::{Seat, Standing};
+use super::admin::Request;
+use super::machine::{term, write_index};
+use super::state::{MemberInfo, Standing};
 use crate::base::outbox::{Asker, Outbox};
 use crate::base::protocol::Protocol;
 use crate::io::slots::{Node, Topology};
@@ -19,13 +21,14 @@ use crate::replicate::engine::status::tell_status;
 use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica as _;
 use crate::state::command::Raft;
-use resp::Protocol as Spelling;
+use resp::Protocol as RespProtocol;
 use resp::encode::Encoder;
 
 impl Engine {
+    /// The group as clients see it. Members whose address is not in the map yet are left out.
     pub(super) fn describe_group(&self) -> Topology {
-        let nodes = self.state.seats.iter().filter_map(|seat| {
-            let id = seat.node.value();
+        let nodes = self.state.members.iter().filter_map(|member| {
+            let id = member.node.value();
             let (host, port) = self.common.store.address(id)?.client_host_and_port();
             Some(Node {
                 id,
@@ -41,14 +44,15 @@ impl Engine {
             last_leader: self
                 .machine
                 .leader()
-                .and_then(|leader| self.state.seats.node(leader))
+                .and_then(|leader| self.state.members.node_at(leader))
                 .map(NodeId::value),
-            term: term(&self.state.seats, &self.machine),
+            term: term(&self.state.members, &self.machine),
             nodes: nodes.collect(),
         }
     }
 
-    pub(super) fn part(&self) -> RaftFacts {
+    /// This node's replication state.
+    pub(super) fn describe_node(&self) -> RaftFacts {
         let snapshot = self.common.log.latest();
         let decided = self.machine.chosen().number();
         RaftFacts {
@@ -60,16 +64,17 @@ impl Engine {
                 paxos_core::multi::Role::Candidate => "candidate",
                 paxos_core::multi::Role::Leader => "leader",
             },
-            term: term(&self.state.seats, &self.machine),
+            term: term(&self.state.members, &self.machine),
             leader: self.leader().map(NodeId::value),
             commit: decided,
             applied: self.applied.number(),
             last: self.machine.window().end.number(),
+            // While a disk write is in flight, the slots decided since it began are not stored.
             durable: self
                 .common
                 .storing
                 .map_or(decided, |_| self.decided_before_write),
-            members: self.state.seats.len(),
+            members: self.state.members.len(),
             is_voter: self.is_voter(),
             window_used: self.window_used,
             window_len: self.common.log.window_bytes(),
@@ -82,78 +87,84 @@ impl Engine {
     }
 
     fn peers(&self) -> Vec<PeerFacts> {
-        let others = self.state.seats.iter();
-        let others = others.filter(|seat| seat.node != self.own.node);
-        let peer = |seat: &Seat| PeerFacts {
-            is_voter: seat.standing == Standing::Voter,
-            progress: self.leadership.and_then(|_| self.progress(seat.node)),
-            ..self.common.peer_facts(seat.node)
+        let others = self.state.members.iter();
+        let others = others.filter(|member| member.node != self.own.node);
+        let peer = |member: &MemberInfo| PeerFacts {
+            is_voter: member.standing == Standing::Voter,
+            progress: self
+                .leadership
+                .and_then(|_| self.member_progress(member.node)),
+            ..self.common.peer_facts(member.node)
         };
         others.map(peer).collect()
     }
 
-    /// How far another member is, by its own word.
-    fn progress(&self, node: NodeId) -> Option<MemberProgress> {
-        let there = self.heard.get(&node)?;
-        let member = self.state.seats.member(node)?;
-        let index = raft_core::LogIndex::new(there.decided);
-        let is_lagging =
-            self.machine.lagging().contains(member) && !self.common.log.reaches(there.decided);
+    /// Another member's replication progress, as it has reported it.
+    fn member_progress(&self, node: NodeId) -> Option<MemberProgress> {
+        let peer = self.peer_progress.get(&node)?;
+        let rank = self.state.members.rank_of(node)?;
+        let index = raft_core::LogIndex::new(peer.decided);
+        let is_behind_journal =
+            self.machine.lagging().contains(rank) && !self.common.log.reaches(peer.decided);
+        let needs_snapshot = is_behind_journal || peer.epoch < self.state.members.epoch();
         let snapshot = self.common.log.latest().last.index;
         Some(MemberProgress {
             matched: index,
             next: index.next(),
             room: 0,
-            catching_up: match is_lagging || there.epoch < self.state.seats.epoch() {
-                true => CatchingUp::Snapshot {
+            catching_up: if needs_snapshot {
+                CatchingUp::Snapshot {
                     index: snapshot,
                     stored: 0,
-                },
-                false => CatchingUp::Replicating,
+                }
+            } else {
+                CatchingUp::Replicating
             },
             contact: self.now(),
         })
     }
 
+    /// Why this node is not ready for clients, if it is not.
     pub(super) fn find_obstacle(&self) -> Option<String> {
         let leader = self.leader();
         let link = leader.and_then(|leader| self.common.links.find(leader));
         self.common.readiness.obstacle(Place {
             own: self.own.node,
-            is_member: self.state.seats.find(self.own.node).is_some(),
+            is_member: self.state.members.find(self.own.node).is_some(),
             leader,
             silence: link
                 .and_then(|link| link.contact())
                 .or(Some(Duration::ZERO)),
             trouble: self.common.storage_trouble(),
-            applied: place(self.applied, 0),
+            applied: write_index(self.applied, 0),
         })
     }
 
+    /// Answers an operator's query at once, or starts a change whose reply comes later.
     pub(super) fn take_command(
         &mut self,
         command: &Raft<'_>,
         outbox: &Rc<Outbox>,
-        protocol: Spelling,
+        protocol: RespProtocol,
     ) {
         let refuse = |text: &str| outbox.reply(|out| Encoder::new(out, protocol).error(text));
-        let wish = match *command {
+        let request = match *command {
             Raft::Info => {
-                let text = self.part().text();
+                let text = self.describe_node().text();
                 return outbox.reply(|out| Encoder::new(out, protocol).text(&text));
             }
             Raft::Status => {
-                let members = self.state.seats.iter().map(|seat| {
-                    let life = Incarnation::new(seat.incarnation);
-                    let standing = match seat.standing {
+                let members = self.state.members.iter().map(|member| {
+                    let incarnation = Incarnation::new(member.incarnation);
+                    let standing = match member.standing {
                         Standing::Voter => "Voter",
                         Standing::Newcomer | Standing::Learner => "Learner",
                     };
-                    (Identity::new(seat.node, life), standing.to_owned())
+                    (Identity::new(member.node, incarnation), standing.to_owned())
                 });
                 return outbox.reply(|out| {
                     let mut encoder = Encoder::new(out, protocol);
-                    tell_status(&self.part(), members, &self.common, &mut encoder);
+                    tell_status(&self.describe_node(), members, &self.common, &mut encoder);
                 });
             }
             Raft::Backup(question) => {
@@ -176,32 +187,35 @@ impl Engine {
                 let Ok(incarnation) = u32::try_from(incarnation) else {
                     return refuse("ERR an incarnation has 32 bits");
                 };
-                let seat = Seat {
+                let member = MemberInfo {
                     node: NodeId::new(id),
                     incarnation,
                     standing: Standing::Newcomer,
                 };
-                Wish::Add(seat, peer.into(), client.into())
+                Request::Add(member, peer.into(), client.into())
             }
-            Raft::Remove { id } => Wish::Remove(NodeId::new(id)),
-            Raft::Demote { id } => Wish::Demote(NodeId::new(id)),
-            Raft::Promote { id } => Wish::Promote(NodeId::new(id)),
-            Raft::Transfer { to } => match to.map(NodeId::new).or_else(|| self.successor()) {
-                Some(to) => Wish::Lead(to),
+            Raft::Remove { id } => Request::Remove(NodeId::new(id)),
+            Raft::Demote { id } => Request::Demote(NodeId::new(id)),
+            Raft::Promote { id } => Request::Promote(NodeId::new(id)),
+            Raft::Transfer { to } => match to.map(NodeId::new).or_else(|| self.best_successor()) {
+                Some(to) => Request::Lead(to),
                 None => return refuse("ERR no other member that could lead is connected"),
             },
         };
-        // After a change of members another one may wait until it is known who leads.
-        let is_patient = self.is_vacant() && !matches!(wish, Wish::Lead(_));
-        if self.leadership.is_none() && !is_patient {
+
+        // Each membership change is followed by an election. A further change may wait for its
+        // result.
+        let may_wait = self.is_in_transition() && !matches!(request, Request::Lead(_));
+        if self.leadership.is_none() && !may_wait {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
-        if let Some(text) = self.objection_to(&wish) {
+        if let Some(text) = self.objection_to(&request) {
             return refuse(&text);
         }
-        if let Wish::Lead(to) = wish {
-            let seat = self.state.seats.find(to);
-            if seat.is_none_or(|seat| seat.standing != Standing::Voter) {
+
+        if let Request::Lead(to) = request {
+            let member = self.state.members.find(to);
+            if member.is_none_or(|member| member.standing != Standing::Voter) {
                 return refuse(&format!("ERR node {to} has no vote"));
             }
             if to == self.own.node {
@@ -210,6 +224,6 @@ impl Engine {
             self.hand_over_to(to);
         }
         let asker = Asker::reserve(outbox, 0, protocol);
-        self.members.wish(wish, asker);
+        self.admin.push(request, asker);
     }
 }

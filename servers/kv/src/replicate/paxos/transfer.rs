@@ -14,13 +14,14 @@ use super::message::Body;
 use super::state::State;
 use crate::io::storage::{Job, Storage};
 
-/// How often the same is said again.
+/// How often offers and requests for offers are repeated.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// After how long a piece that does not come is asked for again.
+/// How long to wait for a chunk before requesting it again.
 const PIECE_TIME_MAX: Duration = Duration::from_secs(1);
-/// After how long another source is tried.
+/// How long a source may make no progress before it is given up, so that another can be tried.
 const SOURCE_TIME_MAX: Duration = Duration::from_secs(4);
-/// How long parts of frames count as progress. They may belong to other frames than the piece.
+/// How long partial frames count as progress. The limit is needed because they may belong to other
+/// frames than the chunk.
 const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A transfer to this node.
@@ -28,33 +29,37 @@ const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(60);
 struct Incoming {
     from: NodeId,
     state: State,
+    /// The offset of the next chunk to request.
     offset: u64,
-    /// When the transfer began, or its last piece was stored.
+    /// When the transfer began, or its last chunk was stored.
     stored: Clock,
-    /// When the source last made progress, and when the next piece was last asked for.
+    /// When the source last made progress.
     progress: Clock,
+    /// When the next chunk was last requested, or was last seen arriving.
     asked: Clock,
+    /// A chunk is being written to disk.
     is_storing: bool,
 }
 
+/// The snapshot that this node is receiving, if any, and the timer for offers.
 #[derive(Debug, Default)]
 pub(super) struct Transfer {
-    spoken: Option<Clock>,
+    /// When `is_due` last returned `true`.
+    last_due: Option<Clock>,
     incoming: Option<Incoming>,
 }
 
 impl Transfer {
-    /// Whether it is time to say again who lacks what.
+    /// Whether it is time to repeat offers and requests. If so, the timer restarts.
     pub(super) fn is_due(&mut self) -> bool {
         let now = Clock::now();
-        let is_due = self.spoken.is_none_or(|at| now >= at + INTERVAL);
+        let is_due = self.last_due.is_none_or(|at| now >= at + INTERVAL);
         if is_due {
-            self.spoken = Some(now);
+            self.last_due = Some(now);
         }
         is_due
     }
 
-    /// Whether this node is being sent one.
     pub(super) fn is_receiving(&self) -> bool {
         self.incoming.is_some()
     }
@@ -62,12 +67,17 @@ impl Transfer {
     /// Begins to fetch an offered snapshot, and returns the first request. A running transfer gives
     /// way only to its own source, which offers another snapshot once it has dropped the old one.
     pub(super) fn begin(&mut self, from: NodeId, state: State) -> Option<(NodeId, Body<'static>)> {
-        let goes_on =
-            |it: &Incoming| it.is_storing || it.from != from || it.state.snapshot == state.snapshot;
-        if self.incoming.as_ref().is_some_and(goes_on) {
+        let continues = |incoming: &Incoming| {
+            incoming.is_storing
+                || incoming.from != from
+                || incoming.state.snapshot == state.snapshot
+        };
+        if self.incoming.as_ref().is_some_and(continues) {
             return None;
         }
-        let (size, last) = (state.snapshot.size, state.snapshot.last.index);
+
+        let size = state.snapshot.size;
+        let last = state.snapshot.last.index;
         info!("receiving a snapshot of {size} bytes as of slot {last} from node {from}");
         let now = Clock::now();
         self.incoming = Some(Incoming {
@@ -79,40 +89,57 @@ impl Transfer {
             asked: now,
             is_storing: false,
         });
-        self.next()
+        self.next_request()
     }
 
-    fn next(&mut self) -> Option<(NodeId, Body<'static>)> {
+    /// The request for the next chunk, and the node to send it to.
+    fn next_request(&mut self) -> Option<(NodeId, Body<'static>)> {
         let incoming = self.incoming.as_mut()?;
         incoming.asked = Clock::now();
         let fetch = Body::Fetch(incoming.state.snapshot, incoming.offset);
         Some((incoming.from, fetch))
     }
 
-    /// The piece that was asked for may be arriving.
-    pub(super) fn hear_part(&mut self, from: NodeId, now: Clock) {
-        let counts = |it: &&mut Incoming| it.from == from && now < it.stored + ARRIVAL_TIME_MAX;
-        if let Some(incoming) = self.incoming.as_mut().filter(counts) {
-            (incoming.asked, incoming.progress) = (now, now);
+    /// Notes that part of a frame has arrived. It may be the requested chunk on a slow link, so the
+    /// timeouts restart.
+    pub(super) fn receive_part(&mut self, from: NodeId, now: Clock) {
+        let is_progress = |incoming: &&mut Incoming| {
+            incoming.from == from && now < incoming.stored + ARRIVAL_TIME_MAX
+        };
+        if let Some(incoming) = self.incoming.as_mut().filter(is_progress) {
+            incoming.asked = now;
+            incoming.progress = now;
         }
     }
 
-    /// What to ask again, and whom; gives up a source that does not answer.
+    /// Returns the request to repeat, if a chunk is overdue. Gives up a source that does not
+    /// answer.
     pub(super) fn tick(&mut self) -> Option<(NodeId, Body<'static>)> {
-        let incoming = self.incoming.as_ref().filter(|it| !it.is_storing)?;
+        let incoming = self
+            .incoming
+            .as_ref()
+            .filter(|incoming| !incoming.is_storing)?;
         if incoming.progress.elapsed() > SOURCE_TIME_MAX {
             info!("node {} does not send its snapshot", incoming.from);
             self.incoming = None;
             return None;
         }
-        match incoming.asked.elapsed() > PIECE_TIME_MAX {
-            true => self.next(),
-            false => None,
+
+        if incoming.asked.elapsed() > PIECE_TIME_MAX {
+            self.next_request()
+        } else {
+            None
         }
     }
 
-    /// Stores a piece, if it is the next.
-    pub(super) fn store(&mut self, snapshot: Snapshot, offset: u64, data: &[u8], to: &Storage) {
+    /// Writes a chunk to disk if it is the expected one, and ignores it otherwise.
+    pub(super) fn store(
+        &mut self,
+        snapshot: Snapshot,
+        offset: u64,
+        data: &[u8],
+        storage: &Storage,
+    ) {
         let Some(incoming) = &mut self.incoming else {
             return;
         };
@@ -121,25 +148,30 @@ impl Transfer {
         if incoming.is_storing || !is_next || data.is_empty() || end > snapshot.size {
             return;
         }
-        (incoming.is_storing, incoming.offset) = (true, end);
-        to.submit(Job::Piece {
+
+        incoming.is_storing = true;
+        incoming.offset = end;
+        storage.submit(Job::Piece {
             snapshot,
             offset,
             data: data.to_vec(),
         });
     }
 
-    /// A piece was stored. Returns the state when it is complete.
+    /// Handles the result of storing a chunk. Returns the state once its snapshot is complete.
     pub(super) fn stored(&mut self, stored: anyhow::Result<()>) -> Option<State> {
         match stored {
             Ok(()) => {
                 let incoming = self.incoming.as_mut()?;
                 let now = Clock::now();
-                (incoming.is_storing, incoming.stored, incoming.progress) = (false, now, now);
-                let whole = self
+                incoming.is_storing = false;
+                incoming.stored = now;
+                incoming.progress = now;
+
+                let complete = self
                     .incoming
-                    .take_if(|it| it.offset == it.state.snapshot.size);
-                whole.map(|it| it.state)
+                    .take_if(|incoming| incoming.offset == incoming.state.snapshot.size);
+                complete.map(|incoming| incoming.state)
             }
             Err(failure) => {
                 error!("cannot store a snapshot chunk: {failure:#}");
@@ -149,10 +181,12 @@ impl Transfer {
         }
     }
 
-    /// What to ask for after a piece was stored.
-    pub(super) fn go_on(&mut self) -> Option<(NodeId, Body<'static>)> {
-        self.incoming.as_ref().filter(|it| !it.is_storing)?;
-        self.next()
+    /// The request that follows a stored chunk, if the transfer continues.
+    pub(super) fn resume(&mut self) -> Option<(NodeId, Body<'static>)> {
+        self.incoming
+            .as_ref()
+            .filter(|incoming| !incoming.is_storing)?;
+        self.next_request()
     }
 }
 
@@ -175,7 +209,7 @@ mod tests {
         assert!(transfer.begin(SOURCE, offer(1)).is_none());
         assert!(transfer.begin(NodeId::new(2), offer(2)).is_none());
         let fetch = transfer.begin(SOURCE, offer(2));
-        assert!(matches!(fetch, Some((SOURCE, Body::Fetch(it, 0))) if it.size == 2));
+        assert!(matches!(fetch, Some((SOURCE, Body::Fetch(snapshot, 0))) if snapshot.size == 2));
     }
 
     #[test]
@@ -183,8 +217,8 @@ mod tests {
         let mut transfer = Transfer::default();
         transfer.begin(SOURCE, offer(1));
         let began = transfer.incoming.as_ref().unwrap().stored;
-        transfer.hear_part(SOURCE, began + SOURCE_TIME_MAX);
-        transfer.hear_part(SOURCE, began + ARRIVAL_TIME_MAX);
+        transfer.receive_part(SOURCE, began + SOURCE_TIME_MAX);
+        transfer.receive_part(SOURCE, began + ARRIVAL_TIME_MAX);
         assert_eq!(transfer.incoming.unwrap().progress, began + SOURCE_TIME_MAX);
     }
 }

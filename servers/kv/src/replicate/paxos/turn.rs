@@ -8,9 +8,9 @@ use raft_core::{EntryId, LogIndex, Term};
 use tracing::info;
 
 use super::batch::{self, Batch, OPERATIONS_MAX};
-use super::machine::{SLOTS, place};
+use super::machine::{SLOTS, write_index};
 use super::message::Body;
-use super::state::Seats;
+use super::state::Members;
 use super::{Engine, STOP_DELAY_MAX, UNDECIDED_MAX};
 use crate::base::outbox::Asker;
 use crate::replicate::common::APPLY_MAX;
@@ -22,104 +22,130 @@ use crate::state::operation::Operation;
 use crate::state::store::FETCHED_MAX;
 
 impl Engine {
+    /// Does all work that is due. Returns whether deferred requests should be retried.
     pub(super) fn turn(&mut self) -> anyhow::Result<bool> {
-        // Not in the turn that has applied the stop: the news of it leaves first.
+        // This comes first, so that an epoch does not end in the turn that applies its stop. That
+        // turn must still announce the decision.
         self.end_epoch()?;
+
         let now = self.now();
         if now >= self.timeouts_from() {
             self.report_links();
             self.fail_over(now);
             self.machine.handle_timeout(now);
-            // A new round may have begun.
+            // A report counts for one election round, and the timeout may have begun a new one.
             self.report_links();
         }
-        self.succeed();
-        self.follow_leadership();
-        self.give_way();
-        self.dismiss_reads();
+        self.try_take_over();
+        self.update_leadership();
+        self.hand_over_if_unfit();
+
+        self.reject_stale_reads();
         self.apply()?;
         self.answer_reads();
         self.compact();
-        self.tell_addresses();
+
+        self.update_addresses();
         self.propose();
-        self.tend_members();
-        self.ask_for_reads();
+        self.advance_admin_requests();
+        self.confirm_reads();
+
         self.common.links.require(self.common.store.version());
         if self.common.storing.is_none() {
             self.decided_before_write = self.decided_last_turn;
         }
         self.decided_last_turn = self.machine.chosen().number();
         self.persist()?;
+
         self.transmit()?;
         self.waive_lease();
-        self.lend();
-        self.speak_of_states();
-        self.settle();
-        let (term, applied) = (self.term(), place(self.applied, 0));
-        let decided = self.leadership.map(|_| place(self.machine.chosen(), 0));
+        self.start_log_reads();
+        self.exchange_offers();
+
+        self.reject_failed_requests();
+        let term = self.term();
+        let applied = write_index(self.applied, 0);
+        let decided = self
+            .leadership
+            .map(|_| write_index(self.machine.chosen(), 0));
         self.common.readiness.tick(term, applied, decided);
         if self.common.readiness == Readiness::CaughtUp {
             self.ready_since.get_or_insert_with(Clock::now);
         }
-        let has_room = self.gathering.is_empty() && !self.is_vacant();
-        Ok(has_room && core::mem::take(&mut self.has_stalled))
+
+        let has_room = self.next_batch.is_empty() && !self.is_in_transition();
+        Ok(has_room && core::mem::take(&mut self.has_deferred))
     }
 
+    /// The round of the promised ballot, as a Raft term.
     pub(super) fn term(&self) -> Term {
         self.machine.ballot().map_or(Term::new(0), super::term_of)
     }
 
-    /// Applies what is decided, and answers.
+    /// Applies decided slots up to one turn's budget, and answers their clients.
     pub(super) fn apply(&mut self) -> anyhow::Result<()> {
-        let me = self.state.seats.member(self.own.node);
-        let mut applied = 0;
+        let own_rank = self.state.members.rank_of(self.own.node);
+        let mut steps = 0;
         self.common.store.begin_turn();
-        while applied < APPLY_MAX
+
+        while steps < APPLY_MAX
             && !self.common.store.is_turn_over()
             && !self.common.is_loading
             && let Some(Chosen { slot, entry }) = self.machine.poll_chosen()
         {
-            applied += 1;
+            steps += 1;
             self.applied = slot.plus(1);
             self.window_used += batch::size(entry);
-            self.proposed.pop_front_if(|(own, _)| *own <= slot);
+            self.proposed
+                .pop_front_if(|(proposed, _)| *proposed <= slot);
+
             let batch = match entry {
                 Entry::Command(batch) => batch,
                 Entry::Noop => {
-                    let nobody = EntryId::new(place(slot, OPERATIONS_MAX), Term::new(0));
-                    self.common.pending.pass(nobody);
+                    // Any writes that this node proposed in the slot have not taken effect.
+                    let end_of_slot = EntryId::new(write_index(slot, OPERATIONS_MAX), Term::new(0));
+                    self.common.pending.pass(end_of_slot);
                     continue;
                 }
                 Entry::Stop(next) => {
-                    let next = Seats::take(next.bytes());
+                    let next = Members::take(next.bytes());
                     let (next, _) = next.context("the next membership cannot be decoded")?;
                     info!("the members change after slot {}", slot.number());
-                    self.next = Some((next, Clock::now() + STOP_DELAY_MAX));
+                    self.next_epoch = Some((next, Clock::now() + STOP_DELAY_MAX));
                     if let Some(leader) = self.other_leader() {
                         self.changed_at = Some(self.now());
-                        // Any message tells the leader that this node knows.
+                        // Any message carries the progress that tells the leader that this node has
+                        // the stop.
                         self.send_all([(leader, Body::Ask)]);
                     }
                     continue;
                 }
             };
+
             let (ballot, operations) = batch
                 .read()
                 .with_context(|| format!("cannot read slot {}", slot.number()))?;
             self.common.decided.push(slot.number(), ballot);
-            let term = match Some(ballot.member()) == me {
-                true => super::term_of(ballot),
-                false => Term::new(0),
+            // No pending write has term zero, so another node's batch acknowledges none.
+            let term = if Some(ballot.member()) == own_rank {
+                super::term_of(ballot)
+            } else {
+                Term::new(0)
             };
-            let (mut next, mut now) = (operations.clone(), Clock::now());
+
+            let mut to_prefetch = operations.clone();
+            let mut now = Clock::now();
             for (operation, number) in operations.zip(1..) {
+                // Keys are prefetched, and the clock is read, once for each group of operations.
                 if number % FETCHED_MAX as u64 == 1 {
-                    self.common.store.fetch(next.by_ref().take(FETCHED_MAX));
+                    self.common
+                        .store
+                        .fetch(to_prefetch.by_ref().take(FETCHED_MAX));
                     now = Clock::now();
                 }
-                applied += 1;
-                let id = EntryId::new(place(slot, number), term);
-                // A read sees what was taken before it came, and nothing that came later.
+                steps += 1;
+                let id = EntryId::new(write_index(slot, number), term);
+                // A read sees the writes that were accepted before it arrived, and no later ones.
                 self.reads.answer_before(id, &self.common.store);
                 let operation = Operation::decode(operation)
                     .with_context(|| format!("cannot apply slot {}", slot.number()))?;
@@ -128,121 +154,143 @@ impl Engine {
                     .apply(id, &operation, &mut self.common.store, now);
             }
         }
+
         self.common.pending.hub.flush();
-        self.common.is_behind = applied >= APPLY_MAX
+        // Another turn follows at once if the budget ran out, or to end the epoch after a stop.
+        self.common.is_behind = steps >= APPLY_MAX
             || self.common.store.is_turn_over()
-            || (applied > 0 && self.next.is_some());
+            || (steps > 0 && self.next_epoch.is_some());
         Ok(())
     }
 
-    /// Proposes what has been gathered, unless enough is on its way.
+    /// Proposes the next batch, unless too many slots are in flight or the window is full.
     pub(super) fn propose(&mut self) {
-        let Some(leadership) = self.leadership.filter(|_| !self.gathering.is_empty()) else {
+        let Some(leadership) = self.leadership.filter(|_| !self.next_batch.is_empty()) else {
             return;
         };
         let window = self.machine.window();
         if window.end.since(self.machine.chosen()) >= UNDECIDED_MAX {
             return;
         }
+
         let is_full = window.end.since(window.start) >= SLOTS as u64;
         if is_full || self.window_used >= self.common.log.window_bytes() {
             self.common.cuts.run_short();
             return;
         }
-        let batch = self.gathering.seal(leadership);
+
+        let batch = self.next_batch.seal(leadership);
         match self.machine.propose(batch.clone()) {
             Ok(slot) => self.proposed.push_back((slot, batch)),
             Err(refused) => {
                 self.is_stopping |= matches!(refused, ProposeError::Stopping(_));
-                self.withdraw();
+                self.withdraw_batch();
             }
         }
     }
 
-    /// Ends the epoch, so that the next one begins with these members. Says whether that is on its way.
-    pub(super) fn stop(&mut self, next: &Seats) -> bool {
+    /// Proposes the stop that ends the epoch and names the `next` members. Returns whether the
+    /// machine accepted it.
+    pub(super) fn stop(&mut self, next: &Members) -> bool {
         let mut bytes = Vec::new();
         next.encode(&mut bytes);
         self.is_stopping = self.machine.stop(Batch::new(&bytes)).is_ok();
         self.is_stopping
     }
 
-    /// One round of contacts for all reads that came since the last one, or none under a lease.
-    pub(super) fn ask_for_reads(&mut self) {
+    /// Confirms the leadership for waiting reads: at once under a lease, and otherwise with one
+    /// heartbeat round for all reads that arrived since the last round.
+    pub(super) fn confirm_reads(&mut self) {
         let now = self.now();
         if self.reads.want_ticket() && self.timing.drift.is_some() && self.machine.is_fresh(now) {
             self.reads.prove();
-            let applied = place(self.applied, 0);
+            let applied = write_index(self.applied, 0);
             self.reads.answer_proven(applied, now, &self.common.store);
             return;
         }
-        if self.question.is_none()
+
+        if self.read_ticket.is_none()
             && self.reads.want_ticket()
             && let Ok(ticket) = self.machine.read()
         {
             self.reads.ask(ticket);
-            self.question = Some(ticket);
+            self.read_ticket = Some(ticket);
         }
     }
 
+    /// Takes the result of the heartbeat round, and answers the reads that are confirmed.
     pub(super) fn answer_reads(&mut self) {
-        if let Some(ticket) = self.question {
+        if let Some(ticket) = self.read_ticket {
             let proof = match self.machine.read_state(&ticket) {
                 ReadState::Pending => return,
                 ReadState::Ready => Proof::Given,
                 ReadState::Lost => Proof::None,
             };
-            self.question = None;
+            self.read_ticket = None;
             self.reads.conclude(&ticket, proof);
         }
-        let (applied, now) = (place(self.applied, 0), self.now());
+
+        let applied = write_index(self.applied, 0);
+        let now = self.now();
         self.reads.answer_proven(applied, now, &self.common.store);
     }
 
     /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
     /// known.
-    pub(super) fn dismiss_reads(&mut self) {
+    pub(super) fn reject_stale_reads(&mut self) {
         let is_proof_possible = self.leadership.is_some() && self.reads.term() == self.term();
-        if !self.reads.is_empty() && !is_proof_possible && !self.is_vacant() {
+        if !self.reads.is_empty() && !is_proof_possible && !self.is_in_transition() {
             let redirect = self.redirection();
             self.reads.refuse(&redirect);
         }
     }
 
-    /// Answers those who cannot get what they wait for.
-    pub(super) fn settle(&mut self) {
-        self.dismiss_reads();
+    /// Replies to the requests that cannot complete on this node.
+    pub(super) fn reject_failed_requests(&mut self) {
+        self.reject_stale_reads();
+
+        // These writes certainly have not taken effect, so their clients can retry at the leader.
         if let Some(overwritten) = self.common.pending.take_overwritten() {
             let text = self.redirection();
             let refuse = |asker: Asker| asker.refuse(&text);
             overwritten.into_iter().for_each(refuse);
         }
+
         if self.common.trouble.text().is_some() && self.leadership.is_none() {
-            // Nothing more is applied here until there is room.
+            // Nothing more is applied here until the disk has room, so the outcome stays unknown.
             self.common.pending.lose(LogIndex::ZERO);
         }
-        let led = self.leadership.map(|_| self.term());
-        self.common.pending.settle(led, Clock::now());
+
+        let leader_term = self.leadership.map(|_| self.term());
+        self.common.pending.settle(leader_term, Clock::now());
     }
 
+    /// Hands the next record to the journal, unless a write is in flight or a failed one is waiting
+    /// for its retry.
     pub(super) fn persist(&mut self) -> anyhow::Result<()> {
         if self.common.storing.is_some() || self.common.trouble.is_pausing() {
             return Ok(());
         }
         self.versions_known_in = self.leadership;
-        // A cut does not wait for the next write: on a full disk none may come.
-        let write = match self.common.is_cut_at(self.machine.window().start.number()) {
-            true => self.machine.poll_persist(),
-            false => self.machine.persist_everything(),
+
+        // A cut does not wait for the next write, because on a full disk none may come. So if the
+        // journal lacks the cut, the whole window is written now.
+        let write = if self.common.is_cut_at(self.machine.window().start.number()) {
+            self.machine.poll_persist()
+        } else {
+            self.machine.persist_everything()
         };
         let Some(write) = write else {
             return Ok(());
         };
-        // The next leader replicates this, applied or not.
+
+        // The next leader replicates these entries, applied or not, so peers must support their
+        // version.
         let versions = write.slots().map(|(_, _, entry)| batch::version(entry));
         self.common
             .links
             .require(versions.max().unwrap_or_default());
+
         let mut record = core::mem::take(&mut self.common.spare_record);
         self.state.encode(&mut record);
         let start = record.len();
@@ -250,30 +298,34 @@ impl Engine {
             Entry::Noop => 0,
             Entry::Command(batch) | Entry::Stop(batch) => batch.bytes().len(),
         });
-        // The slot, the ballot, the kind of entry and its length; and before all of them three numbers.
+        // Each vote has 21 bytes for its slot, ballot, kind and length. Before the votes come 24
+        // bytes for the promise, the base and the chosen slot.
         let len = lens.map(|len| 21 + len).sum::<usize>() + 24;
         record.resize(start + len, 0);
         let room = record.get_mut(start..).unwrap_or_default();
         let written = write.record(room).map(<[u8]>::len);
         let written = written.map_err(|error| anyhow!(error))?;
         record.truncate(start + written);
-        self.ticket = Some(write.into_ticket());
+
+        self.persist_ticket = Some(write.into_ticket());
         self.common.append(record);
         Ok(())
     }
 
     /// On a leader, the first slot that each connected member lacks; zero if it has not said so.
     fn matched(&self) -> Vec<u64> {
-        let nodes = self.state.seats.iter().map(|seat| seat.node);
+        let nodes = self.state.members.iter().map(|member| member.node);
         let connected =
             nodes.filter(|node| self.leadership.is_some() && self.common.is_connected(*node));
-        let held = connected.map(|node| self.machine.held(self.state.seats.member(node)?));
+        let held = connected.map(|node| self.machine.held(self.state.members.rank_of(node)?));
         held.map(|held| held.map_or(0, Slot::number)).collect()
     }
 
-    /// Cuts the window when it is time. The end of an epoch stays in it.
+    /// Cuts the window when that is due. After a stop it does not, so that the stop stays in the
+    /// window.
     fn compact(&mut self) {
-        let (window, applied) = (self.machine.window(), self.applied.number());
+        let window = self.machine.window();
+        let applied = self.applied.number();
         let is_half_full = self.window_used >= self.common.log.window_bytes() / 2
             || window.end.since(window.start) >= SLOTS as u64 / 2;
         let window = Window {
@@ -283,7 +335,8 @@ impl Engine {
             is_half_full,
             matched: &self.matched(),
         };
-        if self.next.is_none()
+
+        if self.next_epoch.is_none()
             && let Some(index) = self.common.compact(window)
         {
             let base = self.machine.compact(Slot::new(index)).number();
@@ -292,30 +345,36 @@ impl Engine {
         }
     }
 
-    /// Begins the next epoch. The leader waits until the others know the stop, since they would need a
-    /// snapshot later. The others wait for the leader, so that they elect no other one meanwhile.
+    /// Enters the next epoch, if a stop is applied and the waiting is over.
+    ///
+    /// The leader waits until the others know of the stop, since they would need a snapshot later.
+    /// The others wait for the leader, so that they elect no other one meanwhile. Both waits are
+    /// limited.
     pub(super) fn end_epoch(&mut self) -> anyhow::Result<()> {
-        let Some((seats, until)) = &self.next else {
+        let Some((members, until)) = &self.next_epoch else {
             return Ok(());
         };
-        let (epoch, mut heard) = (self.state.seats.epoch(), self.heard.iter());
-        let is_awaited = match self.leadership {
+
+        let epoch = self.state.members.epoch();
+        let mut peers = self.peer_progress.iter();
+        let must_wait = match self.leadership {
             Some(_) => {
                 Clock::now() < *until
-                    && heard.any(|(node, there)| {
-                        there.epoch == epoch
-                            && there.decided < self.applied.number()
+                    && peers.any(|(node, peer)| {
+                        peer.epoch == epoch
+                            && peer.decided < self.applied.number()
                             && self.common.is_connected(*node)
                     })
             }
             None => {
-                Clock::now() < *until + STOP_DELAY_MAX
-                    && heard.all(|(_, there)| there.epoch <= epoch)
+                Clock::now() < *until + STOP_DELAY_MAX && peers.all(|(_, peer)| peer.epoch <= epoch)
             }
         };
-        let is_stored = self.common.is_cut_at(self.machine.window().start.number());
-        if is_stored && !is_awaited && !self.common.is_loading {
-            self.enter(seats.clone())?;
+
+        // Entering the epoch makes a new cut, which must not replace one that is not stored yet.
+        let is_cut_stored = self.common.is_cut_at(self.machine.window().start.number());
+        if is_cut_stored && !must_wait && !self.common.is_loading {
+            self.enter(members.clone())?;
         }
         Ok(())
     }

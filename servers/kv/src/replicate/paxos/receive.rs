@@ -1,0 +1,278 @@
+//! A Paxos node's input: peer messages and storage completions.
+
+use std::time::Instant as Clock;
+
+use anyhow::anyhow;
+use paxos_core::multi::{FrameError, Slot};
+use quorum::NodeId;
+use tracing::{debug, info, warn};
+
+use super::Engine;
+use super::machine::{self, write_index};
+use super::message::{self, Body, PIECE_BYTES_MAX, Progress};
+use super::send::send;
+use super::state::{Members, State};
+use crate::io::storage::Done;
+use crate::replicate::amnesia;
+use crate::replicate::common::LOADING;
+use crate::replicate::engine::readiness::Readiness;
+
+impl Engine {
+    /// Handles a message from a peer.
+    pub(super) fn receive_message(&mut self, from: NodeId, message: &[u8]) -> anyhow::Result<()> {
+        let Some((sender, body)) = message::decode(message) else {
+            warn!("a message of node {from} is damaged");
+            self.common.metrics.bad_frames.inc();
+            return Ok(());
+        };
+        if self.state.members.find(from).is_some() {
+            self.peer_progress.insert(from, sender);
+        }
+
+        // The sender is in a later epoch. The stop may have arrived since the last turn, so try to
+        // enter that epoch now. Dropping its first frame would cost an election.
+        if sender.epoch > self.state.members.epoch()
+            && self.leadership.is_none()
+            && self.reads.is_empty()
+        {
+            self.apply()?;
+            self.end_epoch()?;
+        }
+
+        let epoch = self.state.members.epoch();
+        match body {
+            Body::Frame(frame) if sender.epoch == epoch => self.receive_frame(from, sender, frame),
+            // The sender has missed a membership change, or this node has.
+            Body::Frame(_) if sender.epoch < epoch => self.offer(from),
+            Body::Frame(_) => self.ask(from),
+            Body::Ask => {
+                // The sender cannot lead without the slots that have left this window, and only a
+                // leader can send it the log. If no third node leads, it needs a snapshot with
+                // them.
+                let is_behind =
+                    sender.epoch == epoch && sender.decided < self.machine.window().start.number();
+                if is_behind && self.leader().is_none_or(|leader| leader == from) {
+                    self.common.log.withhold(sender.decided + 1);
+                }
+                self.offer(from);
+            }
+            // A later epoch lacks this node, so it was removed without seeing the stop.
+            Body::Offer(state)
+                if state.members.epoch() > epoch
+                    && self.is_member_of(&self.state.members)
+                    && !self.is_member_of(&state.members) =>
+            {
+                self.common.is_removed = true;
+            }
+            Body::Offer(state) => {
+                // A node that has applied the stop can enter the next epoch without a snapshot.
+                if self.is_newer(&state) && self.next_epoch.is_none() {
+                    let fetch = self.transfer.begin(from, state);
+                    self.send_all(fetch);
+                }
+            }
+            // The requested snapshot is no longer available, so offer the current one.
+            Body::Fetch(snapshot, _) if Some(snapshot) != self.common.log.sendable() => {
+                self.offer(from)
+            }
+            Body::Fetch(snapshot, offset) => {
+                let progress = self.own_progress();
+                if let Some(piece) =
+                    self.common
+                        .log
+                        .chunk(offset, PIECE_BYTES_MAX, &self.common.storage)
+                {
+                    send(
+                        &self.common.links,
+                        progress,
+                        from,
+                        &Body::Piece(snapshot, offset, &piece),
+                    );
+                }
+            }
+            Body::Piece(snapshot, offset, data) => {
+                self.transfer
+                    .store(snapshot, offset, data, &self.common.storage);
+            }
+            Body::TakeOver if self.is_voter() => {
+                info!("node {from} is transferring leadership");
+                self.await_leader();
+                self.takeover_end = self.vacancy_end;
+                self.try_take_over();
+            }
+            Body::TakeOver => {}
+            Body::Waiver(ballot) => self.waivers.received = self.waivers.received.max(Some(ballot)),
+            Body::Acknowledged { incarnation, held } => {
+                // The notice may concern an earlier incarnation of this id, or another epoch.
+                let is_for_us =
+                    incarnation == self.own.incarnation.value() && sender.epoch == epoch;
+                if is_for_us && self.machine.has_lost(Slot::new(held)) {
+                    return Err(amnesia::stop(
+                        &self.common.storage,
+                        self.own.node,
+                        from,
+                        held - 1,
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes a frame of the current epoch to the machine.
+    pub(super) fn receive_frame(&mut self, from: NodeId, sender: Progress, frame: &[u8]) {
+        let Some(rank) = self.state.members.rank_of(from) else {
+            return;
+        };
+
+        let now = self.now();
+        match self.machine.handle_frame(now, rank, frame) {
+            Ok(()) => {}
+            Err(FrameError::Malformed(damage)) => {
+                warn!("a frame of node {from} is damaged: {damage}");
+                self.common.metrics.bad_frames.inc();
+            }
+            Err(FrameError::Refused(refused)) => {
+                debug!("dropped a frame of node {from}: {refused:?}");
+                self.common.metrics.dropped.inc();
+            }
+        }
+
+        // A member should soon know the decided slots that it has acknowledged. If it does not, it
+        // may have lost them.
+        let held = self.machine.held(rank).map_or(0, Slot::number);
+        let expected = held.min(self.machine.chosen().number());
+        if self
+            .suspects
+            .observe(from, sender.decided, expected, Clock::now())
+            && let Some(member) = self.state.members.find(from)
+        {
+            let incarnation = member.incarnation;
+            self.send_all([(from, Body::Acknowledged { incarnation, held })]);
+        }
+
+        // After a start, this node is ready once it has applied all that its leader has decided by
+        // now.
+        if self.machine.leader() == Some(rank)
+            && let Readiness::Starting(_) = self.common.readiness
+            && let Some(ballot) = self.machine.ballot()
+        {
+            let end = write_index(Slot::new(sender.decided), 0);
+            self.common.readiness = Readiness::CatchingUp(super::term_of(ballot), end);
+        }
+    }
+
+    /// Handles a job that the storage threads have finished.
+    pub(super) fn handle_storage_report(&mut self, done: Done) -> anyhow::Result<()> {
+        let now = self.now();
+        match done {
+            Done::Appended(record, stored) => {
+                let is_stored = self.common.appended(record, stored)?;
+                // Without a ticket, the write belonged to the machine of the previous epoch.
+                if let Some(ticket) = self.persist_ticket.take() {
+                    let result = if is_stored {
+                        self.machine.handle_persisted(now, &ticket)
+                    } else {
+                        self.machine.handle_persist_failed(&ticket)
+                    };
+                    result.map_err(|error| anyhow!(error))?;
+                }
+            }
+            Done::Stored(stored) => {
+                // This node may have caught up from the log while the snapshot was arriving.
+                if let Some(state) = self
+                    .transfer
+                    .stored(stored)
+                    .filter(|state| self.is_newer(state))
+                {
+                    self.reads.refuse(LOADING);
+                    self.common.load(&state.snapshot)?;
+                    self.loading = Some(state);
+                }
+                let fetch = self.transfer.resume();
+                self.send_all(fetch);
+            }
+            Done::Loaded(loaded) => {
+                if let Some(state) = self.loading.take() {
+                    self.common.loaded(loaded, write_index(state.slot(), 0))?;
+                    self.install(state)?;
+                }
+            }
+            Done::Lent(loan) => {
+                let loan = self.common.log.lent(loan);
+                self.finish_log_read(loan);
+            }
+            Done::Saved(saved) => self.common.log.saved(saved),
+        }
+        Ok(())
+    }
+
+    /// Whether the offered snapshot is newer than our state, and can be loaded now.
+    fn is_newer(&self, state: &State) -> bool {
+        let is_later =
+            (state.members.epoch(), state.slot()) > (self.state.members.epoch(), self.applied);
+        is_later && state.snapshot.size > 0 && !self.common.is_loading
+    }
+
+    /// Continues from a received state, whose snapshot has just been loaded into the map.
+    fn install(&mut self, state: State) -> anyhow::Result<()> {
+        self.applied = state.slot();
+        self.window_used = 0;
+        self.state.snapshot = state.snapshot;
+        if state.members.epoch() > self.state.members.epoch() {
+            return self.enter(state.members);
+        }
+        self.machine.install(self.applied);
+        self.machine.compact(self.applied);
+        Ok(())
+    }
+
+    /// Enters the epoch of `members` with the map as it is. The journal holds the log that led to
+    /// it.
+    pub(super) fn enter(&mut self, members: Members) -> anyhow::Result<()> {
+        let was_leader = self.leadership.is_some();
+        self.common.is_removed |=
+            self.is_member_of(&self.state.members) && !self.is_member_of(&members);
+        self.withdraw_batch();
+
+        self.machine = machine::begin(
+            &self.machine,
+            (&members, self.applied),
+            self.own.node,
+            self.now(),
+            self.timing,
+        )?;
+        let now = self.now();
+        self.changed_at = Some(now);
+
+        let names: Vec<String> = members
+            .iter()
+            .map(|member| format!("{} {:?}", member.node, member.standing))
+            .collect();
+        let epoch = members.epoch();
+        info!("members in epoch {epoch}: {}", names.join(", "));
+
+        self.state.members = members;
+        self.window_used = 0;
+        // The new machine cannot send slots of earlier epochs, so a member that lacks one needs a
+        // snapshot.
+        self.common.log.withhold(self.applied.number());
+        self.next_epoch = None;
+        // These tickets belong to the old machine.
+        self.persist_ticket = None;
+        self.read_ticket = None;
+        self.common.have_members_changed = true;
+        self.await_leader();
+        self.update_leadership();
+
+        // A new epoch has no leader. The previous one campaigns or names a successor at once, so
+        // that the others need not wait for a timeout.
+        if was_leader && self.is_voter() {
+            self.machine.campaign(now);
+        } else if was_leader && let Some(to) = self.best_successor() {
+            self.successor = Some(to).filter(|_| self.common.is_removed);
+            self.send_all([(to, Body::TakeOver)]);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,174 @@
+//! A Paxos node's outgoing messages.
+
+use std::time::Instant as Clock;
+
+use anyhow::anyhow;
+use paxos_core::multi::may_overtake;
+use quorum::{MemberSet, NodeId};
+
+use super::Engine;
+use super::message::{self, Body, Progress};
+use super::state::State;
+use crate::base::version::Version;
+use crate::io::transport::Links;
+
+impl Engine {
+    /// The progress that this node reports in its messages.
+    pub(super) fn own_progress(&self) -> Progress {
+        Progress {
+            epoch: self.state.members.epoch(),
+            decided: self.machine.chosen().number(),
+        }
+    }
+
+    /// Tells the machine about long transfers, so that they cause neither an election nor a
+    /// retransmission.
+    pub(super) fn report_links(&mut self) {
+        for (node, link) in self.common.links.iter() {
+            let Some(rank) = self.state.members.rank_of(node) else {
+                continue;
+            };
+            if link.advanced().is_some() {
+                self.machine.handle_contact(rank);
+            }
+            if link.is_carrying() {
+                self.machine.handle_backlog(rank);
+            }
+        }
+    }
+
+    /// Queues the machine's frames on the links that have room for them.
+    pub(super) fn transmit(&mut self) -> anyhow::Result<()> {
+        let progress = self.own_progress();
+        let members = &self.state.members;
+        if members.rank_of(self.own.node).is_none() {
+            return Ok(());
+        }
+
+        // A leader that has only a decision to announce holds it back briefly for the next
+        // proposal.
+        let is_staying =
+            self.leadership.is_some() && !self.is_stopping && self.next_epoch.is_none();
+        let is_idle =
+            is_staying && self.machine.window().end == self.applied && self.reads.is_empty();
+        if self
+            .common
+            .pacing
+            .holds(is_idle.then_some(progress.decided), Clock::now())
+        {
+            return Ok(());
+        }
+
+        self.common.links.ready(&mut self.common.ready);
+        if self.versions_known_in != self.leadership {
+            // A new leader proposes again the entries that it has learned from others. Until
+            // `persist` has checked their versions, only peers that read every version are sent
+            // any.
+            let reads = |node| self.common.links.find(node).and_then(|link| link.reads());
+            self.common
+                .ready
+                .retain(|node| reads(*node) >= Some(Version::LATEST));
+        }
+        // Lagging members are served from the journal instead, see `catch_up`.
+        let ready = self
+            .common
+            .ready
+            .iter()
+            .filter_map(|node| members.rank_of(*node));
+        let mut ready = ready
+            .collect::<MemberSet>()
+            .difference(self.machine.lagging());
+
+        while let Some(frame) = self
+            .machine
+            .poll_frame_to(ready, &mut self.frame)
+            .map_err(|error| anyhow!(error))?
+        {
+            let node = members.node_at(frame.to);
+            let link = node.and_then(|node| self.common.links.find(node));
+            let Some(link) = link.filter(|link| link.is_connected()) else {
+                continue;
+            };
+
+            let parts = [
+                &message::encode(progress, &Body::Frame(&[]))[..],
+                frame.bytes,
+            ];
+            if may_overtake(frame.bytes) {
+                link.push_urgent(&parts);
+            } else {
+                link.push_parts(&parts);
+            }
+            if link.is_full() {
+                ready.remove(frame.to);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Body<'static>)>) {
+        for (to, body) in messages {
+            send(&self.common.links, self.own_progress(), to, &body);
+        }
+    }
+
+    /// Offers the members and the snapshot. An offer without a snapshot still tells a node that it
+    /// was removed.
+    pub(super) fn offer(&self, to: NodeId) {
+        let members = self.state.members.clone();
+        let snapshot = self.common.log.sendable().unwrap_or_default();
+        self.send_all([(to, Body::Offer(State { members, snapshot }))]);
+    }
+
+    /// Asks a peer for an offer, unless this node is about to enter the next epoch or is already
+    /// receiving a snapshot.
+    pub(super) fn ask(&mut self, peer: NodeId) {
+        if self.next_epoch.is_none() && !self.transfer.is_receiving() {
+            self.send_all([(peer, Body::Ask)]);
+        }
+    }
+
+    /// Periodically offers a snapshot to members that need one, and asks for one if this node does.
+    pub(super) fn exchange_offers(&mut self) {
+        if !self.transfer.is_due() {
+            return;
+        }
+
+        let retry = self.transfer.tick();
+        self.send_all(retry);
+
+        for (node, first) in self.lagging_members() {
+            // Lagging members get no ordinary frames, so this is their heartbeat.
+            self.send_slots(node, first, &[]);
+            if !self.common.log.reaches(first.number()) {
+                self.offer(node);
+            }
+        }
+
+        // Another member has compacted slots that this node needs before it can lead.
+        if let Some(rank) = self.machine.ahead() {
+            // It may instead be this node's own window that has to advance.
+            self.common.cuts.run_short();
+            if let Some(node) = self.state.members.node_at(rank) {
+                self.ask(node);
+            }
+        }
+    }
+}
+
+/// Sends a message if its receiver is connected, and drops it otherwise. Callers rely on retries.
+pub(super) fn send(links: &Links, progress: Progress, to: NodeId, body: &Body<'_>) {
+    let Some(link) = links.find(to).filter(|link| link.is_connected()) else {
+        return;
+    };
+    let payload = match body {
+        Body::Frame(bytes) | Body::Piece(_, _, bytes) => *bytes,
+        Body::Ask
+        | Body::Offer(_)
+        | Body::Fetch(..)
+        | Body::TakeOver
+        | Body::Waiver(_)
+        | Body::Acknowledged { .. } => &[],
+    };
+    link.push_parts(&[&message::encode(progress, body), payload]);
+}
