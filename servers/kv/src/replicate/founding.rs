@@ -1,12 +1,14 @@
-//! The first phases of a group that `kv init` or `kv restore` has created.
+//! The bootstrap ("founding") phases of a group that `kv init` or `kv restore` has created.
 //!
-//! A restored group with a list of members takes no write until all of them vote. A new group has
-//! no release to go back to, so it then raises its log to the latest version, while all members are
-//! connected to say that they read it. It waits for its third member, so that older nodes can still
-//! join a smaller one, and because a smaller one needs all its members for every write anyway.
+//! A restored group with a list of members takes no write until all of them are voters. A new group
+//! has no earlier release to go back to, so it then raises its log to the latest version, while all
+//! members are connected to confirm that they support it. It waits for its third member, so that
+//! older nodes can still join a smaller group, and because a smaller group needs all its members
+//! for every write anyway.
 //!
-//! Each node keeps its phase in the file `founding`. A node that joins copies it from `RAFT.STATUS`,
-//! and a node that has missed the end of a phase learns that from the health reports.
+//! Each node keeps its phase in the file `founding`. A node that joins copies it from
+//! `RAFT.STATUS`, and a node that has missed the end of a phase learns that from the health
+//! reports.
 
 use core::fmt;
 use core::str::FromStr;
@@ -18,26 +20,28 @@ use super::replica::Replica;
 use crate::base::version::Version;
 use crate::io::storage::history::FOUNDING;
 
+/// A new group raises its version once it has this many members.
 const MEMBERS_MIN: usize = 3;
 
-/// A phase. A node only moves on to later ones.
+/// The phase of a group's bootstrap. A node only moves on to later phases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Founding {
     /// The listed members have not all joined.
     Restoring {
         /// Identifies the backup.
         backup: u64,
-        /// Their ids, in ascending order.
+        /// The ids of the listed members, in ascending order.
         members: Vec<u64>,
     },
     /// The version is not raised yet.
     New,
-    /// Also the phase of each group that an earlier release has created.
+    /// The bootstrap is complete. Also the phase of each group that an earlier release has created.
     #[default]
     Over,
 }
 
 impl Founding {
+    /// The phase's code in health reports. Later phases have higher numbers.
     pub(super) const fn number(&self) -> u8 {
         match self {
             Self::Restoring { .. } => 0,
@@ -63,15 +67,17 @@ impl Founding {
         let Self::Restoring { members, .. } = &engine.common().founding else {
             return None;
         };
+
         let facts = engine.raft_facts();
-        let votes = |id: u64| {
+        let is_voter = |id: u64| {
             let is_peer = facts
                 .peers
                 .iter()
                 .any(|peer| peer.id == id && peer.is_voter);
             is_peer || (id == facts.id && facts.is_voter)
         };
-        let missing = members.iter().filter(|id| !votes(**id));
+
+        let missing = members.iter().filter(|id| !is_voter(**id));
         let missing: Vec<String> = missing.map(u64::to_string).collect();
         (!missing.is_empty()).then(|| {
             let missing = missing.join(", ");
@@ -84,7 +90,8 @@ pub(crate) fn is_over(engine: &dyn Replica) -> bool {
     engine.common().founding == Founding::Over
 }
 
-/// Advances the phase, and returns the new one, which is to be stored. Called ten times a second.
+/// Advances the phase if possible, and returns the new one, which the caller must store. Called ten
+/// times a second.
 pub(crate) fn tick(engine: &mut dyn Replica) -> Option<Founding> {
     let common = engine.common();
     let furthest = common.health.furthest_phase();

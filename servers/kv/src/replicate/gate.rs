@@ -1,7 +1,9 @@
-//! Decides whether a shard accepts a request for a slot now, and where to redirect it otherwise.
+//! Decides whether a shard accepts a request for a hash slot now, and where to redirect it
+//! otherwise.
 //!
-//! The map checks ownership again when a write is applied and when a read is answered. The check on
-//! arrival keeps such refusals rare: it lets requests wait while their slot is moving.
+//! A *move* transfers slots from a source shard to a target. The map checks ownership again when a
+//! write is applied and when a read is answered. The check on arrival keeps such refusals rare: it
+//! lets requests wait while their slot is moving.
 
 use core::cell::{Cell, RefCell};
 use core::time::Duration;
@@ -20,69 +22,81 @@ use crate::state::store::{Peer, Shard, View, slot_of};
 
 /// How long a request waits for a move, and a move for its target, without progress.
 pub(crate) const WAITING_TIME_MAX: Duration = Duration::from_secs(2);
-/// How long a request with keys of two slots counts against `kv cluster create`.
+/// For how long after a request with keys of several slots `kv cluster create` refuses to run
+/// without `--force`.
 const CROSSING_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// The steps of a look at every slot and every shard.
+/// The budget steps of a request that visits every slot and every shard.
 pub(crate) const SURVEY_STEPS: usize = 512 * ITEM;
 
 pub(crate) const MOVING: &str = "TRYAGAIN the slot is moving, or its shard has a new leader";
 const RECOVERED: &str = "CLUSTERDOWN this shard was recovered, and has not heard the others yet";
 
-/// What a node knows about slots besides its log.
+/// The state for routing requests that is not in the replicated log.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
     /// The slots of a `Freeze` that is in flight.
     pub(crate) freezing: Cell<Option<Slots>>,
     /// When the target of a move last made progress.
     pub(crate) progress: Cell<Option<Instant>>,
-    /// What the other shards say while this one has no leader to put it into the log.
+    /// The views that other shards have sent while this one has no leader to put them into the log.
     pub(crate) heard: RefCell<BTreeMap<u16, View>>,
-    /// For each source, the move for whose decision requests have waited here, and since when.
+    /// For each source shard: the number of the move whose decision requests have waited for, and
+    /// since when.
     awaited: RefCell<BTreeMap<u16, (u64, Instant)>>,
-    /// At the end of the last turn this node led the shard, and had applied what it inherited.
+    /// At the end of the last turn this node led the shard, and had applied all entries of earlier
+    /// leaders.
     is_established: Cell<bool>,
     /// At the last tick this node heard no leader, or led without hearing a majority.
     pub(crate) is_cut_off: Cell<bool>,
+    /// When a request last had keys of several slots.
     crossed: Cell<Option<Instant>>,
 }
 
 impl Gate {
-    /// Lets a request for these slots wait. But a source that is down must not stall the target's
-    /// connections again and again, so the time counts once for each arriving batch.
-    fn wait(&self, shard: &Shard, is_meant: impl Fn(Slots) -> bool) -> Verdict {
-        let (mut awaited, now) = (self.awaited.borrow_mut(), Instant::now());
-        for of in shard.undecided().filter(|of| is_meant(of.slots)) {
-            let known = awaited.entry(of.source).or_insert((of.number, now));
-            if known.0 != of.number {
-                *known = (of.number, now);
+    /// Lets a request wait for the moves of the slots that `is_affected` selects. A source that is
+    /// down must not stall the target's connections again and again, so all requests share one time
+    /// limit for each arriving move.
+    fn wait(&self, shard: &Shard, is_affected: impl Fn(Slots) -> bool) -> Verdict {
+        let mut awaited = self.awaited.borrow_mut();
+        let now = Instant::now();
+        for arrival in shard
+            .undecided()
+            .filter(|arrival| is_affected(arrival.slots))
+        {
+            let (number, since) = awaited
+                .entry(arrival.source)
+                .or_insert((arrival.number, now));
+            if *number != arrival.number {
+                *number = arrival.number;
+                *since = now;
             }
-            if now - known.1 >= WAITING_TIME_MAX {
+            if now - *since >= WAITING_TIME_MAX {
                 return Verdict::Refuse(MOVING.into());
             }
         }
         Verdict::Wait
     }
 
-    /// A request has keys of two slots.
+    /// Notes that a request has keys of several slots.
     pub(crate) fn cross(&self) {
         self.crossed.set(Some(Instant::now()));
     }
 
-    /// How long ago that was, if it was lately.
+    /// How long ago a request had keys of several slots, if that was recently.
     pub(crate) fn crossed(&self) -> Option<Duration> {
         Some(self.crossed.get()?.elapsed()).filter(|ago| *ago < CROSSING_TIME_MAX)
     }
 }
 
-/// What becomes of a request.
+/// The decision on a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It is served as in an unsharded group.
+    /// Serve it as in an unsharded group.
     Pass,
-    /// Only a leader says this.
+    /// Try again later. Only a leader decides this.
     Wait,
-    /// It is answered with this error.
+    /// Reply with this error.
     Refuse(String),
 }
 
@@ -91,7 +105,7 @@ pub(crate) fn is_sharded(common: &Common) -> bool {
     common.store.shard().is_some() || common.links.version() >= Version::SIXTH
 }
 
-/// The usual case, in which [`judge`] lets any request for this one key pass.
+/// The fast path for the usual case: whether [`judge`] would let any request for this key pass.
 #[inline]
 pub(crate) fn is_open<'k>(engine: &dyn Replica, key: impl FnOnce() -> Option<&'k [u8]>) -> bool {
     let common = engine.common();
@@ -103,7 +117,8 @@ pub(crate) fn is_open<'k>(engine: &dyn Replica, key: impl FnOnce() -> Option<&'k
         && key().is_some_and(|key| shard.is_writable(slot_of(key)))
 }
 
-/// The engine has taken a turn. It cannot lose and regain the leadership before the next one.
+/// Updates the fast path after a turn of the engine. The node cannot lose and regain the leadership
+/// before the next turn.
 pub(crate) fn follow(engine: &dyn Replica) {
     let common = engine.common();
     if common.store.shard().is_some() {
@@ -112,10 +127,11 @@ pub(crate) fn follow(engine: &dyn Replica) {
     }
 }
 
-/// Judges a request for a slot.
+/// Decides on a request for a slot.
 pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict {
     let common = engine.common();
-    // Its predecessor may have frozen or received the slot.
+    // The previous leader may have frozen or received the slot, in entries that are not applied
+    // yet.
     if is_sharded(common) && engine.is_taking_over() {
         return Verdict::Wait;
     }
@@ -125,23 +141,26 @@ pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict 
     if shard.group() != engine.group().value() {
         return Verdict::Refuse(RECOVERED.into());
     }
+
     let is_freezing = common
         .gate
         .freezing
         .get()
-        .is_some_and(|it| it.contains(slot));
+        .is_some_and(|slots| slots.contains(slot));
     match shard.route(slot, access) {
         Route::Here if !is_freezing || access == Access::Read => Verdict::Pass,
         Route::Here | Route::Wait if engine.leads() => {
             common.gate.wait(shard, |slots| slots.contains(slot))
         }
+        // A follower does not wait for a move. Its engine redirects what only the leader can serve.
         Route::Here | Route::Wait if shard.holds(slot) => Verdict::Pass,
         Route::Here | Route::Wait => Verdict::Refuse(engine.topology().redirection(slot)),
         Route::Elsewhere(_) | Route::Down => {
+            // While the log cannot advance, the other shards may know a newer owner.
             let heard = common.gate.heard.borrow();
             let owner = heard
                 .values()
-                .find(|view| claims(view, shard).any(|it| it.contains(slot)));
+                .find(|view| claims(view, shard).any(|slots| slots.contains(slot)));
             let moved = owner.map(|view| topology(&view.own).redirection(slot));
             moved
                 .or_else(|| shard.refusal(slot, access))
@@ -150,7 +169,7 @@ pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict 
     }
 }
 
-/// Judges `FLUSHALL`.
+/// Decides on `FLUSHALL`, which is a write to every slot.
 pub(crate) fn judge_clear(engine: &dyn Replica) -> Verdict {
     if is_sharded(engine.common()) && engine.is_taking_over() {
         return Verdict::Wait;
@@ -161,43 +180,55 @@ pub(crate) fn judge_clear(engine: &dyn Replica) -> Verdict {
     if is_recovering(engine) {
         return Verdict::Refuse(RECOVERED.into());
     }
-    match shard.can_clear() && engine.common().gate.freezing.get().is_none() {
-        true => Verdict::Pass,
-        false => engine.common().gate.wait(shard, |_| true),
+    if shard.can_clear() && engine.common().gate.freezing.get().is_none() {
+        Verdict::Pass
+    } else {
+        engine.common().gate.wait(shard, |_| true)
     }
 }
 
 /// Whether the shard serves nothing because it may have forgotten moves.
 pub(crate) fn is_recovering(engine: &dyn Replica) -> bool {
     let shard = engine.store().shard();
-    shard.is_some_and(|it| it.is_recovering() || it.group() != engine.group().value())
+    shard.is_some_and(|shard| shard.is_recovering() || shard.group() != engine.group().value())
 }
 
-/// The slot for a redirection to the leader. Clients note it, so it should not be another shard's.
+/// The slot to name in a redirection to the leader: the key's, or the next one that this shard
+/// holds. Clients cache it, so it should not be another shard's.
 pub(super) fn own_slot(shard: Option<&Shard>, key: Option<&[u8]>) -> u16 {
     let slot = key.map_or(0, slot_of);
-    let held = shard.and_then(|shard| (slot..SLOTS).chain(0..slot).find(|it| shard.holds(*it)));
+    let held = shard.and_then(|shard| {
+        (slot..SLOTS)
+            .chain(0..slot)
+            .find(|candidate| shard.holds(*candidate))
+    });
     held.unwrap_or(slot)
 }
 
 /// Whether a reply sends its client to another shard.
 pub(crate) fn leads_abroad(engine: &dyn Replica, reply: &[u8]) -> bool {
-    let (true, Some(shard)) = (reply.starts_with(b"-MOVED "), engine.store().shard()) else {
+    if !reply.starts_with(b"-MOVED ") {
+        return false;
+    }
+    let Some(shard) = engine.store().shard() else {
         return false;
     };
+
     let text = String::from_utf8_lossy(reply);
     let address = text.split_whitespace().nth(2);
     let mut members = shard.peers().flat_map(|peer| &peer.members);
-    members.any(|(_, at)| Some(&*at.client.replace(['[', ']'], "")) == address)
+    members.any(|(_, member)| Some(&*member.client.replace(['[', ']'], "")) == address)
 }
 
-/// The slots that another shard says it holds, unless this one knows better.
+/// The slots that another shard says it holds, except those for which this shard knows a later
+/// claim.
 fn claims(view: &View, shard: &Shard) -> impl Iterator<Item = Slots> {
     let held = view.runs.iter().filter(|run| run.is_held);
     held.filter(|run| run.claim >= shard.claim(run.slots.first))
         .map(|run| run.slots)
 }
 
+/// Another shard as clients see it, with all nodes online.
 fn topology(peer: &Peer) -> Topology {
     let nodes = peer.members.iter().map(|(id, address)| {
         let (host, port) = address.client_host_and_port();
@@ -222,6 +253,7 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
     let Some(shard) = engine.store().shard() else {
         return own.into();
     };
+
     let heard = engine.common().gate.heard.borrow();
     let peers = shard.peers().chain(heard.values().map(|view| &view.own));
     let peers = peers.filter(|peer| !peer.members.is_empty());
@@ -232,11 +264,13 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
         }
     }
     shards.insert(shard.id(), own);
+
     let mut runs: Vec<_> = shard
         .runs()
         .iter()
         .map(|run| (run.slots, run.claim.owner))
         .collect();
+    // Views that are not in the log yet override the owners that the log has.
     if !heard.is_empty() {
         let mut owners: Vec<_> = (0..SLOTS).map(|slot| shard.claim(slot).owner).collect();
         for (id, view) in heard.iter() {
@@ -246,19 +280,25 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
         }
         runs = (0..SLOTS).map(Slots::one).zip(owners).collect();
     }
-    // Some clients cannot connect unless every slot has an owner.
+
+    // Some clients cannot connect unless every slot has an owner, so this shard stands in for
+    // unknown ones.
     for (_, owner) in runs
         .iter_mut()
         .filter(|(_, owner)| !shards.contains_key(owner))
     {
         *owner = shard.id();
     }
-    runs.dedup_by(|next, run| {
-        if next.1 == run.1 {
-            run.0.last = next.0.last;
+
+    // Merge adjacent runs that have the same owner.
+    runs.dedup_by(|(next_slots, next_owner), (slots, owner)| {
+        let is_same_owner = *next_owner == *owner;
+        if is_same_owner {
+            slots.last = next_slots.last;
         }
-        next.1 == run.1
+        is_same_owner
     });
+
     Map {
         own: shard.id(),
         is_recovering: is_recovering(engine),

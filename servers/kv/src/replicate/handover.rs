@@ -28,13 +28,15 @@ impl Handover {
         let to = match self.0 {
             None => best,
             Some((at, _)) if now < at + INTERVAL => None,
+            // The next higher id, wrapping around to the lowest.
             Some((_, last)) => candidates.min_by_key(|node| (*node <= last, *node)),
         }?;
         self.0 = Some((now, to));
         Some(to)
     }
 
-    /// The node accepts writes. If its disk fills up again, it begins with the best candidate.
+    /// Called while the node accepts writes. If its disk fills up again after the interval, it
+    /// begins with the best candidate.
     pub(super) fn reset(&mut self) {
         self.0.take_if(|(at, _)| at.elapsed() >= INTERVAL);
     }
@@ -46,7 +48,8 @@ mod tests {
 
     #[test]
     fn a_leader_with_a_full_disk_tries_each_member_in_turn_and_pauses_between_attempts() {
-        let (mut handover, start) = (Handover::default(), Instant::now());
+        let mut handover = Handover::default();
+        let start = Instant::now();
         let candidates = [5, 2, 4].map(NodeId::new);
         let best = Some(NodeId::new(4));
         // Without a connected member there is no attempt, and so no pause.

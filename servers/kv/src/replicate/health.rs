@@ -1,9 +1,10 @@
 //! Failure detection for clients: which nodes are online, still loading, or have failed.
 //!
 //! Each node reports its own state to the other members twice a second, and at once when it
-//! changes. A member that is silent for three seconds has failed. The leader adds its verdicts, and
-//! what it has learned from the other shards, so all nodes of a group tell clients the same. A node
-//! that gets no such report judges for itself. No verdict is stored, and safety rests on none.
+//! changes. A member that is silent for three seconds has failed. The leader adds its *verdicts*,
+//! the health of each member, and the health that the other shards have reported, so all nodes of a
+//! group tell clients the same. A node that gets no such report judges for itself. No verdict is
+//! stored, and safety rests on none.
 //!
 //! Time is counted in ticks, so a process that was suspended hears its peers before it judges them.
 //!
@@ -30,7 +31,9 @@ use crate::state::operation::{DecodeError, Layout, layout};
 
 /// No frame of Raft or Paxos begins like this. Nodes before [`Version::SEVENTH`] are sent none.
 const PREFIX: [u8; 4] = [0xff; 4];
+/// The interval between reports. A tick is a tenth of a second.
 const REPORT_TICKS: u32 = 5;
+/// After this many ticks without a report, a member has failed, and a leader's verdicts expire.
 const SILENT_TICKS_MAX: u32 = 30;
 
 /// The health of each node of a group.
@@ -48,13 +51,16 @@ pub(crate) struct Monitor(RefCell<Inner>);
 struct Inner {
     /// What each other member has last reported, and how many ticks ago.
     reports: BTreeMap<u64, (Health, u32)>,
+    /// The current verdicts on this group, including this node.
     members: Members,
+    /// The health of the nodes of each other shard.
     shards: BTreeMap<u16, Members>,
     /// For how many more ticks the leader's verdicts hold.
     lease: u32,
     /// The latest report that was sent, its list of sound voters, and how many connections had been
     /// made by then.
     sent: (Vec<u8>, Vec<u8>, u64),
+    /// The ticks since the last periodic report.
     ticks: u32,
     start: Start,
     /// The latest phase of the founding that a member has reported.
@@ -69,18 +75,20 @@ pub(super) enum Start {
     Alone,
     /// No log: it has just joined.
     Empty,
+    /// A log, as one of several members.
     #[default]
     Member,
 }
 
-/// A node that the verdicts do not name yet has just joined.
+/// The health of `node` in `members`. A node that is not listed yet has just joined, and counts as
+/// loading.
 fn find(members: &Members, node: u64) -> Health {
     let found = members.iter().find(|(id, _)| *id == node);
     found.map_or(Health::Loading, |(_, health)| *health)
 }
 
 impl Monitor {
-    /// The process starts.
+    /// Records the state in which the process starts.
     pub(crate) fn begin(&self, facts: &RaftFacts) {
         self.0.borrow_mut().start = match facts {
             _ if facts.members == 1 && facts.is_voter => Start::Alone,
@@ -112,23 +120,27 @@ impl Monitor {
         self.0.borrow().soundness.objection_to_removal(node)
     }
 
-    /// That of a node of another shard. A shard that has not said counts as online.
+    /// The health of a node of another shard. The nodes of a shard that has not reported count as
+    /// online.
     pub(crate) fn abroad(&self, shard: u16, node: u64) -> Health {
         let shards = &self.0.borrow().shards;
-        (shards.get(&shard)).map_or(Health::Online, |members| find(members, node))
+        shards
+            .get(&shard)
+            .map_or(Health::Online, |members| find(members, node))
     }
 
-    /// What other shards are told.
+    /// The verdicts on this group, which other shards are sent.
     pub(crate) fn members(&self) -> Members {
         self.0.borrow().members.clone()
     }
 
-    /// Whether the leader tells this node of the other shards.
+    /// Whether a recent report of the leader covers the other shards, so that this node need not
+    /// ask them.
     pub(crate) fn is_told(&self) -> bool {
         self.0.borrow().lease > 0
     }
 
-    /// Notes what another shard has said; `None` if it cannot say, or is gone.
+    /// Records the health that another shard has reported; `None` if it cannot report, or is gone.
     pub(crate) fn note(&self, shard: u16, members: Option<Members>) {
         let shards = &mut self.0.borrow_mut().shards;
         match members {
@@ -138,7 +150,7 @@ impl Monitor {
     }
 }
 
-/// Takes a peer's frame if it is a report, and says whether it was one.
+/// Handles a peer's frame if it is a health report, and returns whether it was one.
 ///
 /// # Errors
 /// The peer contradicts what this node has applied.
@@ -151,7 +163,9 @@ pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> anyhow::
         common.metrics.bad_frames.inc();
         return Ok(true);
     };
+
     let inner = &mut *common.health.0.borrow_mut();
+    // Reports of the earlier release end before these fields.
     if let Ok((phase, decided)) = <(u8, Decided)>::take(&mut rest) {
         inner.furthest_phase = inner.furthest_phase.max(phase);
         if common.decided.is_overruled_by(&decided) {
@@ -159,18 +173,22 @@ pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> anyhow::
             return Err(amnesia::stop_contradicted(&common.storage, own, from));
         }
     }
-    // A node that can only send falls behind.
+
+    // A node that can send but not receive falls behind, so it counts as silent.
     if common.is_connected(from) {
         inner.reports.insert(from.value(), (health, 0));
     }
+
+    // Only the current leader's verdicts count.
     if let Some((members, shards)) = verdicts.filter(|_| engine.other_leader() == Some(from)) {
         inner.shards = shards.into_iter().collect();
         inner.lease = SILENT_TICKS_MAX;
         inner.soundness.from_leader = Vec::take(&mut rest).ok();
-        let own = common.settings.id;
-        let health = find(&inner.members, own);
+        // This node knows its own health better than the leader does.
+        let own_id = common.settings.id;
+        let own_health = find(&inner.members, own_id);
         inner.members = members;
-        inner.set(own, health);
+        inner.set(own_id, own_health);
     }
     Ok(true)
 }
@@ -180,6 +198,7 @@ pub(crate) fn obstacle(engine: &dyn Replica) -> Option<String> {
     if engine.is_loading() {
         return Some("a snapshot is being loaded".into());
     }
+
     let is_stalled = engine
         .common()
         .health
@@ -198,27 +217,40 @@ pub(crate) fn obstacle(engine: &dyn Replica) -> Option<String> {
 /// Judges the members, and sends this node's report if it is due. Called ten times a second.
 pub(crate) fn tick(engine: &dyn Replica) {
     let common = engine.common();
-    let own = match engine.is_loading() || !engine.has_caught_up() {
-        _ if !engine.leads() && common.storage_trouble().is_some() => Health::Failed,
-        true => Health::Loading,
-        false => Health::Online,
+    let is_loading = engine.is_loading() || !engine.has_caught_up();
+    let own = if !engine.leads() && common.storage_trouble().is_some() {
+        Health::Failed
+    } else if is_loading {
+        Health::Loading
+    } else {
+        Health::Online
     };
-    let (facts, is_ready) = (engine.raft_facts(), obstacle(engine).is_none());
+
+    // These two calls borrow the monitor too, so they come first.
+    let facts = engine.raft_facts();
+    let is_ready = obstacle(engine).is_none();
     let inner = &mut *common.health.0.borrow_mut();
     inner.soundness.tick(&facts, is_ready, inner.lease > 0);
+
+    // Age the reports of the current members.
     let mut others = engine.members();
     others.retain(|node| node.value() != common.settings.id);
-    (inner.reports).retain(|node, _| others.contains(&NodeId::new(*node)));
+    inner
+        .reports
+        .retain(|node, _| others.contains(&NodeId::new(*node)));
     for node in others {
         let report = inner.reports.entry(node.value());
         let report = report.or_insert((Health::Loading, 0));
+        let (health, silent_ticks) = *report;
         *report = match common.links.find(node).and_then(|link| link.reads()) {
-            // It sends no reports, but its connection ends when it answers no pings.
+            // An older release sends no reports, but its connection ends when it answers no pings.
             Some(reads) if reads < Version::SEVENTH => (Health::Online, 0),
-            _ if report.1 >= SILENT_TICKS_MAX => (Health::Failed, report.1),
-            _ => (report.0, report.1 + 1),
+            _ if silent_ticks >= SILENT_TICKS_MAX => (Health::Failed, silent_ticks),
+            _ => (health, silent_ticks + 1),
         };
     }
+
+    // A leader judges the members itself, and so does a node without recent verdicts.
     inner.lease = inner.lease.saturating_sub(1);
     if engine.leads() || inner.lease == 0 {
         let reports = inner.reports.iter();
@@ -228,16 +260,19 @@ pub(crate) fn tick(engine: &dyn Replica) {
     inner.set(common.settings.id, own);
 
     let verdicts = || (inner.members.clone(), Vec::from_iter(inner.shards.clone()));
-    let (report, mut frame): (Report, _) = ((own, engine.leads().then(verdicts)), PREFIX.to_vec());
+    let report: Report = (own, engine.leads().then(verdicts));
+    let mut frame = PREFIX.to_vec();
     report.put(&mut frame);
     common.founding.number().put(&mut frame);
     let mut sound = Vec::new();
     inner.soundness.sound_voters().put(&mut sound);
+
+    // A report is due periodically, when it has changed, and after a new connection.
     let links = || common.links.iter().map(|(_, link)| link);
     let sent = (frame, sound, links().map(|link| link.connections()).sum());
     inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
     if inner.ticks == 0 || sent != inner.sent {
-        // It changes with each write, so it must not make a report due.
+        // The decisions change with each write, so they are left out of the comparison.
         let mut decided = Vec::new();
         common.decided.put(&mut decided);
         for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {

@@ -1,4 +1,4 @@
-//! The text of `INFO`: facts about this node, for people, monitors, and the demonstration.
+//! The text of `INFO`: facts about this node, for operators, monitoring and the demo.
 
 mod raft;
 mod replication;
@@ -12,22 +12,22 @@ pub use raft::{PeerFacts, RaftFacts};
 use resp::decode::Args;
 pub use usage::Usage;
 
-/// What the node knows about itself at one moment.
+/// A node's state at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// Since when it runs.
+    /// The time since the process started.
     pub uptime: Duration,
-    /// The port it serves clients at.
+    /// The port for clients.
     pub port: u16,
-    /// Clients connected.
+    /// The number of connected clients.
     pub clients: usize,
-    /// Requests answered.
+    /// The number of requests since the start.
     pub commands: u64,
-    /// Keys in memory.
+    /// The number of keys in the map.
     pub keys: usize,
-    /// Keys that go away some time.
+    /// The number of keys with a TTL.
     pub keys_expiring: usize,
-    /// Bytes on disk.
+    /// The size of the data directory.
     pub bytes_on_disk: u64,
     /// Why nothing can be made durable at the moment, as when the disk is full.
     pub write_error: Option<String>,
@@ -35,12 +35,12 @@ pub struct Facts {
     pub is_loading: bool,
     /// Whether the group can commit, and how many failures it can take.
     pub health: node_io::health::Health,
-    /// The node's part in the group.
+    /// The node's replication state, with either protocol.
     pub raft: RaftFacts,
 }
 
 impl Facts {
-    /// The sections that are named, or all.
+    /// The text of the named `sections`, or of all if none is named.
     pub fn text(&self, sections: Args<'_>, usage: &Usage) -> String {
         type Section<'a> = &'a dyn Fn(&Facts, &mut String) -> fmt::Result;
         let all: [(&str, Section<'_>); 9] = [
@@ -54,14 +54,16 @@ impl Facts {
             ("Keyspace", &Facts::keyspace),
             ("Raft", &Facts::raft),
         ];
+
         let everything = ["all", "everything", "default"];
         let is_named = |title: &str| {
-            let names = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+            let is_same = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
             sections.is_empty()
                 || sections.iter().any(|word| {
-                    names(word, title) || everything.iter().any(|name| names(word, name))
+                    is_same(word, title) || everything.iter().any(|name| is_same(word, name))
                 })
         };
+
         let mut text = String::new();
         for (title, section) in all {
             if !is_named(title) {
@@ -116,7 +118,8 @@ impl Facts {
     }
 
     fn keyspace(&self, out: &mut String) -> fmt::Result {
-        let (keys, expires) = (self.keys, self.keys_expiring);
+        let keys = self.keys;
+        let expires = self.keys_expiring;
         match keys {
             0 => Ok(()),
             _ => write!(out, "db0:keys={keys},expires={expires},avg_ttl=0\r\n"),
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_told_in_one_line() {
+    fn a_write_error_is_reported_in_one_line() {
         let persistence = text("INFO persistence\n");
         assert!(
             persistence.contains("aof_last_write_status:err\r\naof_last_write_error:disk full\r\n")

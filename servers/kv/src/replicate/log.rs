@@ -1,9 +1,11 @@
 //! The on-disk log and its snapshots: when to snapshot, what to retain, and what to send a member.
 //!
-//! A snapshot is due when the log since the last one is as large as that snapshot, so the bytes written
-//! stay in proportion to the bytes stored, `[Ongaro14 §5.1.2]`. Writes do not wait for it, because the
-//! window is [cut](super::cuts) without one. An older snapshot and the log after it stay while a
-//! connected member needs them, up to a limit.
+//! A snapshot is due when the log since the last one is as large as that snapshot, so the bytes
+//! written stay in proportion to the bytes stored, `[Ongaro14 §5.1.2]`. Writes do not wait for it,
+//! because the window is [cut](super::cuts) without one. An older snapshot and the log after it
+//! stay while a connected member needs them, up to a limit.
+//!
+//! A *loan* is a read of old entries from the journal, for a member that is behind the window.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,7 +20,7 @@ use super::metrics::Metrics;
 use crate::io::storage::{CUT_SIZE, Index, Job, Loan, Source, Storage};
 use crate::state::store::Store;
 
-/// How long to wait after a map could not be saved, besides as long as the attempt took.
+/// The pause after a failed snapshot, in addition to the time that the attempt took.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A snapshot counts as being sent for this long after each chunk.
 const SENDING_TIME: Duration = Duration::from_secs(2);
@@ -27,13 +29,15 @@ const SENDING_TIME: Duration = Duration::from_secs(2);
 const RETAINED_SNAPSHOTS: u64 = 4;
 const RETAINED_WINDOWS: u64 = 16;
 
+/// The progress of saving a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Saving {
     Idle,
-    /// Since then.
+    /// The map is being written, starting at this time.
     Writing(Clock),
-    /// It waits for the record of its cut.
+    /// The file is complete, but counts only once the record of its cut is durable.
     Written(Snapshot),
+    /// An attempt has failed, and the next one waits until this time.
     Paused(Clock),
 }
 
@@ -41,7 +45,7 @@ fn index_of(snapshot: &Snapshot) -> u64 {
     snapshot.last.index.value()
 }
 
-/// A measure of a map that takes no time.
+/// An estimate of a map's size that takes no time to compute.
 fn weight(store: &Store) -> u64 {
     store.used_memory() as u64
 }
@@ -51,7 +55,7 @@ fn is_long(log_bytes: u64, snapshot_bytes: u64, free_bytes: u64) -> bool {
     log_bytes >= snapshot_bytes || free_bytes < snapshot_bytes + snapshot_bytes / 4
 }
 
-/// What the data directory holds of the log.
+/// The journal and the snapshots in the data directory.
 #[derive(Debug)]
 pub(super) struct Log {
     index: Index,
@@ -59,17 +63,17 @@ pub(super) struct Log {
     first: Snapshot,
     /// The snapshot that a start would load.
     latest: Snapshot,
-    /// Whether the files were told of both.
+    /// Whether pruning is up to date with `first` and `latest`.
     is_pruned: bool,
     saving: Saving,
     /// The [`weight`] of the map when it was last saved or loaded.
     weight: u64,
     /// The entries up to here are of no use to other members, which need a snapshot instead.
     withheld: u64,
-    /// The log that makes a snapshot due, however small the map is.
+    /// The fewest bytes of log that make a snapshot due, however small the map is.
     bytes_min: u64,
     window_bytes: u64,
-    /// For each loan that is being read: what `first` was, and the last entry asked for.
+    /// For each loan in flight: `first` at its start, and the last entry that it asks for.
     loans: VecDeque<(Snapshot, u64)>,
     /// The open file of `first`, and when it was read last.
     source: Option<(Source, Clock)>,
@@ -113,15 +117,17 @@ impl Log {
         self.window_bytes
     }
 
-    /// A record is durable.
+    /// Indexes a record that has become durable.
     pub(super) fn appended(&mut self, position: Position, record: &[u8]) {
         self.index.push(position, record);
         if let Some(base) = self.index.cuts().next()
             && base.snapshot.size != CUT_SIZE
             && base.index() > index_of(&self.latest)
         {
-            // It came from another member, so the log before it has a gap.
-            (self.first, self.latest, self.is_pruned) = (base.snapshot, base.snapshot, false);
+            // The snapshot came from another member, so the log before it has a gap.
+            self.first = base.snapshot;
+            self.latest = base.snapshot;
+            self.is_pruned = false;
         }
     }
 
@@ -130,27 +136,29 @@ impl Log {
         matches!(self.saving, Saving::Writing(_))
     }
 
-    /// Notes the size of a map that a snapshot holds.
+    /// Records the size of the map when it is saved or loaded.
     pub(super) fn weigh(&mut self, store: &Store) {
         self.weight = weight(store);
     }
 
-    /// Whether the log is long enough for a snapshot, the map has shrunk to less than half of a large
-    /// one, or a member needs one.
+    /// Whether to take a snapshot: the log is long enough, the map has shrunk to less than half of
+    /// a large snapshot, or a member needs one.
     pub(super) fn is_due(&self, store: &Store, storage: &Storage) -> bool {
-        let (latest, size) = (index_of(&self.latest), self.latest.size);
+        let latest = index_of(&self.latest);
+        let size = self.latest.size;
         let bytes = self.index.bytes_since(latest);
         (bytes >= self.bytes_min && is_long(bytes, size, storage.free_bytes()))
             || (size >= self.bytes_min && weight(store) * 2 < self.weight)
             || latest < self.withheld
     }
 
-    /// Begins to save a map that contains `last`, if that is possible and of use. If so, the next
-    /// cut has to be there.
+    /// Begins to save a map that contains `last`, unless a save is in progress or would gain
+    /// nothing. Returns whether it has begun. If so, the next cut must be at `last`.
     pub(super) fn save(&mut self, store: &mut Store, last: EntryId, storage: &mut Storage) -> bool {
         if self.saving != Saving::Idle || last.index <= self.latest.last.index {
             return false;
         }
+
         info!("saving the map as of entry {}", last.index);
         self.saving = Saving::Writing(Clock::now());
         self.weigh(store);
@@ -160,7 +168,7 @@ impl Log {
         self.is_writing()
     }
 
-    /// The map was saved, or could not be.
+    /// Handles the end of a save.
     pub(super) fn saved(&mut self, saved: io::Result<Snapshot>) {
         let Saving::Writing(start) = self.saving else {
             return;
@@ -176,14 +184,17 @@ impl Log {
         });
     }
 
-    /// Lets a saved snapshot count once its cut is durable.
+    /// Makes a saved snapshot the latest one once its cut is durable, and ends a pause that is
+    /// over.
     fn adopt(&mut self, now: Clock) {
         match self.saving {
             Saving::Paused(until) if now >= until => self.saving = Saving::Idle,
             Saving::Written(saved) if self.index.last_cut() >= index_of(&saved) => {
-                (self.saving, self.is_pruned) = (Saving::Idle, false);
+                self.saving = Saving::Idle;
+                self.is_pruned = false;
                 // A received snapshot or a new epoch may have overtaken it.
-                let (index, size) = (index_of(&saved), saved.size);
+                let index = index_of(&saved);
+                let size = saved.size;
                 if index > index_of(&self.latest) && self.index.cut(index).is_some() {
                     info!("the snapshot as of entry {index} has {size} bytes");
                     self.metrics.snapshots_saved.inc();
@@ -194,21 +205,29 @@ impl Log {
         }
     }
 
-    /// Deletes what neither this node needs nor the members that hold the log up to `matched`.
+    /// Prunes the snapshots and the log that neither this node nor a connected member needs.
+    /// `matched` has the last entry of each such member.
     pub(super) fn review(&mut self, matched: &[u64], storage: &Storage, now: Clock) {
         self.adopt(now);
+
+        // When the disk is nearly full, nothing is retained for other members.
         let is_tight =
             storage.is_on_reserve() || is_long(0, self.latest.size, storage.free_bytes());
         if self.first != self.latest && (is_tight || !self.keeps_first(matched)) {
-            (self.first, self.is_pruned) = (self.latest, false);
+            self.first = self.latest;
+            self.is_pruned = false;
         }
-        let (first, latest) = (self.first, self.latest);
+
+        // An open file is closed once its snapshot is replaced, or is no longer being sent.
+        let first = self.first;
+        let latest = self.latest;
         let is_unused = |(source, at): &mut (Source, Clock)| {
             source.snapshot() != first || now >= *at + SENDING_TIME
         };
         if let Some((source, _)) = self.source.take_if(is_unused) {
             source.close();
         }
+
         if !core::mem::replace(&mut self.is_pruned, true)
             && let Some(position) = self.index.drop_until(index_of(&first))
         {
@@ -220,8 +239,10 @@ impl Log {
         }
     }
 
+    /// Whether the older snapshot and the log after it are still needed, and within the limit.
     fn keeps_first(&self, matched: &[u64]) -> bool {
-        let (first, latest) = (index_of(&self.first), index_of(&self.latest));
+        let first = index_of(&self.first);
+        let latest = index_of(&self.latest);
         let retained = self
             .index
             .bytes_since(first)
@@ -229,7 +250,8 @@ impl Log {
         let size = self.first.size.max(self.latest.size);
         let is_bounded =
             retained <= (RETAINED_SNAPSHOTS * size).max(RETAINED_WINDOWS * self.window_bytes);
-        let is_needed = self.source.is_some() || matched.iter().any(|it| *it < latest);
+
+        let is_needed = self.source.is_some() || matched.iter().any(|index| *index < latest);
         is_needed && is_bounded && first >= self.withheld
     }
 
@@ -258,18 +280,19 @@ impl Log {
         let first = self.sendable()?;
         let mut chunk =
             vec![0; usize::try_from(first.size.checked_sub(offset)?.min(len_max)).ok()?];
+
         let source = match self.source.take() {
             Some((source, _)) if source.snapshot() == first => Ok(source),
             Some(_) | None => storage.snapshots().open(&first),
         };
-        let read = source.and_then(|it| {
-            self.source
-                .insert((it, Clock::now()))
-                .0
-                .read(offset, &mut chunk)
+        let read = source.and_then(|source| {
+            let (source, _) = self.source.insert((source, Clock::now()));
+            source.read(offset, &mut chunk)
         });
+
         if let Err(failure) = read {
             error!("cannot send the snapshot: {failure}");
+            // This stops sending the snapshot, and makes a new one due if no later one exists.
             self.withhold(index_of(&first) + 1);
             return None;
         }
@@ -277,7 +300,7 @@ impl Log {
     }
 
     /// Begins to read entries that the log [reaches](Self::reaches), with the one before them
-    /// unless a snapshot ends there. Loans are reported in this order.
+    /// unless a snapshot ends there. Loans complete in the order in which they began.
     pub(super) fn lend(&mut self, after: u64, last: u64, bytes_max: usize, storage: &Storage) {
         let plan = self.index.plan(after.max(index_of(&self.first) + 1), last);
         self.loans.push_back((self.first, last));
@@ -288,11 +311,13 @@ impl Log {
         });
     }
 
-    /// The oldest loan was read, or could not be.
+    /// Handles the end of the oldest loan, and returns its entries if they were read.
     pub(super) fn lent(&mut self, loan: anyhow::Result<Loan>) -> Option<Loan> {
         let (first, last) = self.loans.pop_front()?;
-        // Otherwise the entries may just have been dropped.
-        if let (Err(failure), true) = (&loan, first == self.first) {
+        // If `first` has moved meanwhile, the entries may just have been pruned, which is no fault.
+        if let Err(failure) = &loan
+            && first == self.first
+        {
             error!("cannot send the log, and sends a snapshot instead: {failure:#}");
             self.withhold(last);
         }

@@ -1,11 +1,12 @@
-//! What a leader does about long strings and large deletions.
+//! How a leader handles long strings and large deletions.
 //!
 //! Peers take frames of 1 MiB, and a longer one would hold up heartbeats. So a longer write enters
-//! the log in [parts](Part), one in each turn. Other requests wait until it is applied:
-//! they would come behind it anyway, and neither scripts nor the quota can look into parts.
+//! the log in [parts](Part), one in each turn. Other requests wait until it is applied: they would
+//! be ordered after it anyway, and neither scripts nor the quota can look into parts.
 //!
-//! A write of an old kind may need the bounds of [`Version::SEVENTH`] too. The leader then commits
-//! an entry of that version first, so that every replica changes its bounds at the same index.
+//! [`Version::SEVENTH`] raises the bounds on strings and deletions. A write of an older kind may
+//! need those bounds too. The leader then commits an entry of that version first, so that every
+//! replica changes its bounds at the same index.
 
 use core::task::{Context, Poll, Waker};
 use std::rc::Rc;
@@ -22,27 +23,30 @@ use crate::state::command::Write;
 use crate::state::operation::Part;
 use crate::state::store::{Cost, STRING_BYTES_MAX};
 
-/// What fits one entry with either protocol.
+/// The longest operation that fits one entry with either protocol.
 const ENTRY_BYTES_MAX: usize = FRAME_BYTES_MAX - 512;
 const PART_BYTES_MAX: usize = 960 * 1024;
 
-/// The state of both procedures.
+/// The progress of a long write, and of raising the bounds.
 #[derive(Debug, Default)]
 pub(super) struct Long {
     /// The write whose last part is not in the log yet.
     unsent: Option<Unsent>,
     /// The last part is in the log, and has not been applied.
     is_in_flight: bool,
-    /// Waits for the entry that raises the bounds.
+    /// Receives the reply to the entry that raises the bounds.
     raising: Rc<Outbox>,
-    /// By how much keys may have grown since no write was in flight.
+    /// By how many bytes keys may have grown since the last time that no write was in flight.
     growth: usize,
 }
 
+/// A long write that is entering the log in parts.
 #[derive(Debug)]
 struct Unsent {
+    /// The whole encoded write.
     operation: Vec<u8>,
     stamp: Timestamp,
+    /// Where the next part begins.
     offset: usize,
     checksum: u64,
     asker: Asker,
@@ -56,7 +60,8 @@ impl Long {
     }
 }
 
-/// Raises the bounds if all members allow it. Says whether the caller has to wait for that.
+/// Proposes to raise the bounds if all members allow it. Returns whether the caller must wait for
+/// that entry.
 pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
     if engine.store().version() >= Version::SEVENTH
         || !engine.leads()
@@ -67,6 +72,7 @@ pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
     if engine.common().long.raising.waiting() > 0 {
         return true;
     }
+
     let outbox = Rc::default();
     let taken = engine.write(
         &Write::RaiseBounds,
@@ -74,17 +80,20 @@ pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
         &outbox,
         Protocol::Resp2,
     );
+    // A write that was taken and awaits no reply has been answered with an error.
     let is_refused = taken == Taken::Yes && outbox.waiting() == 0;
     engine.common_mut().long.raising = outbox;
     !is_refused
 }
 
-/// The same if a write of this cost may need it.
+/// Like `must_raise_bounds`, but only if a write of this cost may need the higher bounds.
 pub(super) fn must_raise_bounds_for(cost: &Cost, engine: &mut dyn Replica) -> bool {
     let common = engine.common_mut();
-    let before = match common.pending.is_empty() {
-        true => 0,
-        false => common.long.growth,
+    // The cost was computed on the applied map, and writes in flight may still grow its keys.
+    let before = if common.pending.is_empty() {
+        0
+    } else {
+        common.long.growth
     };
     common.long.growth = before
         .saturating_add(cost.growth)
@@ -100,10 +109,12 @@ pub(super) fn write(
     outbox: &Rc<Outbox>,
     protocol: Protocol,
 ) -> Taken {
+    // Most writes are far too short for parts, and are not encoded here.
     let strings = write.string_bytes();
     if strings < ENTRY_BYTES_MAX / 2 || !engine.leads() || engine.common().long.is_busy() {
         return engine.write(write, reply, outbox, protocol);
     }
+
     let mut operation = Vec::new();
     let now = reply.time().unwrap_or_else(|| engine.time());
     write.operation(now).encode(&mut operation);
@@ -114,6 +125,7 @@ pub(super) fn write(
              and {ENTRY_BYTES_MAX} bytes besides"
         )),
         len => match engine.objection(Version::SEVENTH) {
+            // Parts cannot be used now, but the write may still fit one entry.
             Some(_) if len <= FRAME_BYTES_MAX => {
                 return engine.write(write, reply, outbox, protocol);
             }
@@ -124,6 +136,7 @@ pub(super) fn write(
         outbox.answer(protocol, |encoder| encoder.error(&text));
         return Taken::Yes;
     }
+
     let asker = Asker::reserve(outbox, reply.size() + operation.len(), protocol);
     engine.common_mut().long.unsent = Some(Unsent {
         checksum: Part::checksum_of(&operation),
@@ -136,7 +149,8 @@ pub(super) fn write(
     Taken::Yes
 }
 
-/// Goes on with a long write after a turn. Says whether that calls for another turn.
+/// Proposes the next part of a long write after a turn. Returns whether another turn should follow
+/// at once.
 pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
     let leads = engine.leads();
     let common = engine.common_mut();
@@ -144,6 +158,7 @@ pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
         common.long.is_in_flight = leads && !common.pending.is_empty();
         return !common.long.is_in_flight;
     }
+
     let Some(mut unsent) = common.long.unsent.take() else {
         return false;
     };
@@ -155,11 +170,16 @@ pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
         bytes: &unsent.operation[unsent.offset..end],
     };
     let part = Write::Part(unsent.stamp, part);
-    let reply = match is_last {
-        true => unsent.reply.clone(),
-        false => Reply::Outcome,
+    let reply = if is_last {
+        unsent.reply.clone()
+    } else {
+        Reply::Outcome
     };
-    let (outbox, asker) = (Rc::<Outbox>::default(), &unsent.asker);
+
+    // The part gets an outbox of its own. A reply that is there at once is a refusal, which ends
+    // the write.
+    let outbox = Rc::<Outbox>::default();
+    let asker = &unsent.asker;
     let taken = engine.write(&part, reply, &outbox, asker.protocol);
     let common = engine.common_mut();
     match outbox.poll_take(&mut Context::from_waker(Waker::noop())) {
@@ -168,6 +188,7 @@ pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
             encoder.encoded(&refusal)
         }),
         Poll::Pending if is_last => {
+            // The client gets the reply to the last part.
             common.pending.readdress_last(unsent.asker);
             common.long.is_in_flight = true;
         }

@@ -4,8 +4,9 @@
 //! So only counters and histograms, which cannot be derived from the state, are stored here. Gauges
 //! are computed from [`Facts`] at each scrape.
 //!
-//! Names are stable: `raft_*` for the node's part in the group, `kv_*` for the server around it. Times are in
-//! seconds, sizes in bytes. No label takes more values than there are members, roles or kinds of snapshot.
+//! Names are stable: `raft_*` for replication, `kv_*` for the server around it. Times are in
+//! seconds, sizes in bytes. No label takes more values than there are members, roles or kinds of
+//! snapshot.
 
 use core::time::Duration;
 
@@ -21,13 +22,13 @@ use quorum::NodeId;
 use crate::io::slots::Health;
 use crate::replicate::info::{Facts, PeerFacts, RaftFacts, Usage};
 
-/// From a fast disk to a client that has given up.
+/// The histograms' buckets: from the sync of a fast disk to the time when a client has given up.
 const SECONDS: &[f64] = &[
     0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
     10.0,
 ];
 
-/// What a node can be, as `raft_role` names it. A diverged node stops, so that series is always 0.
+/// The values of the label of `raft_role`. A diverged node stops, so that series is always 0.
 const ROLES: [&str; 5] = [
     "follower",
     "pre-candidate",
@@ -36,37 +37,38 @@ const ROLES: [&str; 5] = [
     "diverged",
 ];
 
-/// What is counted while the node runs.
+/// The counters and histograms that a running node updates.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// Clients that have connected.
     pub connections: IntCounter,
-    /// Requests taken.
+    /// Requests accepted.
     pub commands: IntCounter,
     /// Turns of the engine.
     pub turns: IntCounter,
-    /// The most CPU time between two of them, in seconds.
+    /// The most CPU time between two turns, in seconds.
     pub longest_turn: prometheus::Gauge,
     /// Frames of peers that could not be decoded.
     pub bad_frames: IntCounter,
     /// Peer connections that this node has refused, or was refused.
     pub refusals: IntCounter,
-    /// Messages that the Raft node did not want.
+    /// Messages of peers that the consensus state machine has dropped.
     pub dropped: IntCounter,
-    /// Candidacies of this node.
+    /// Elections that this node has started.
     pub candidacies: IntCounter,
-    /// Leaders that this node has heard of.
+    /// Changes of leadership that this node has seen.
     pub leader_changes: IntCounter,
-    /// Maps saved.
+    /// Snapshots of the map that were saved.
     pub snapshots_saved: IntCounter,
-    /// Maps that could not be saved.
+    /// Snapshots that could not be saved.
     pub snapshots_failed: IntCounter,
-    /// Snapshots of other nodes that took the place of this node's map.
+    /// Snapshots from other nodes that have replaced this node's map.
     pub snapshots_installed: IntCounter,
-    /// From when a write is taken until it is applied here.
+    /// The time from accepting a write until it is applied here.
     pub commit_time: Histogram,
-    /// What a sync of the journal takes.
+    /// The duration of a sync of the journal.
     pub sync_time: Histogram,
+    /// The family of the three snapshot counters.
     snapshots: IntCounterVec,
 }
 
@@ -74,7 +76,7 @@ impl Metrics {
     /// Creates the metrics, all at zero.
     ///
     /// # Errors
-    /// A name or a bucket that Prometheus does not allow: a mistake of this program.
+    /// Prometheus rejects a name or a bucket, which would be a bug in this program.
     pub fn new() -> prometheus::Result<Self> {
         let counter = |name, help| IntCounter::new(name, help);
         let times = |name: &str, help: &str| {
@@ -88,6 +90,7 @@ impl Metrics {
             &["kind"],
         )?;
         let kind = |kind| snapshots.get_metric_with_label_values(&[kind]);
+
         Ok(Self {
             connections: counter("kv_connections_total", "Clients that have connected.")?,
             commands: counter("kv_commands_total", "Requests taken.")?,
@@ -130,6 +133,7 @@ impl Metrics {
         raft_gauges(&facts.raft, &mut families)?;
         peer_gauges(&facts.raft, &mut families)?;
         member_gauges(facts, &mut families)?;
+
         let counters = [
             &self.connections,
             &self.commands,
@@ -145,6 +149,7 @@ impl Metrics {
         families.extend(self.longest_turn.collect());
         families.extend(self.commit_time.collect());
         families.extend(self.sync_time.collect());
+
         families.sort_by(|a, b| a.name().cmp(b.name()));
         let health = facts.health.gauges(NodeId::new(facts.raft.id));
         Ok(TextEncoder::new().encode_to_string(&families)? + &health.to_string())
@@ -222,7 +227,10 @@ fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Resu
     ] {
         gauge(out, name, help, &[], value.map(|value| ([], value as u64)))?;
     }
-    let expiry = (usage.certificate_expiry).and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+
+    let expiry = usage
+        .certificate_expiry
+        .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     gauge(
         out,
         "kv_certificate_expiry_timestamp_seconds",
@@ -230,9 +238,11 @@ fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         &[],
         expiry.map(|at| ([], at.as_secs())),
     )?;
+
     let refusals = IntCounter::new("kv_oom_refusals_total", "Writes refused with OOM.")?;
     refusals.inc_by(usage.refusals);
     out.extend(refusals.collect());
+
     for &(name, help, value) in &usage.shard {
         let name = format!("kv_shard_{name}");
         if name.ends_with("_total") {
@@ -255,6 +265,7 @@ fn raft_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
         &["role"],
         roles,
     )?;
+
     let has_leader = u64::from(raft.leader.is_some());
     for (name, help, value) in [
         ("raft_term", "The latest term seen.", raft.term),
@@ -302,9 +313,11 @@ fn raft_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
     Ok(())
 }
 
-/// The metrics that the drivers have too, with the same meaning. They include this node.
+/// The gauges that the driver crates export too, with the same meaning. Those per member include
+/// this node.
 fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
-    let (raft, voters) = (&facts.raft, facts.health.voters());
+    let raft = &facts.raft;
+    let voters = facts.health.voters();
     for (name, help, value) in [
         (
             "raft_is_leader",
@@ -315,16 +328,19 @@ fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
     ] {
         gauge(out, name, help, &[], [([], value)])?;
     }
+
     let others = raft
         .peers
         .iter()
         .map(|peer| (peer.id, peer.is_voter, peer.health));
     let describe = |(id, is_voter, health): (u64, bool, Health)| {
-        // Only a sound leader has judged the voters' progress.
+        // Only a sound leader has judged the voters' progress. Otherwise the member's reported
+        // health has to do.
         let is_judged = is_voter && voters.iter().any(|(_, is_sound)| *is_sound);
-        let is_ready = match is_judged {
-            true => voters.contains(&(NodeId::new(id), true)),
-            false => health == Health::Online,
+        let is_ready = if is_judged {
+            voters.contains(&(NodeId::new(id), true))
+        } else {
+            health == Health::Online
         };
         (id.to_string(), u64::from(is_voter), u64::from(is_ready))
     };
@@ -332,6 +348,7 @@ fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         .chain([(raft.id, raft.is_voter, raft.health)])
         .map(describe)
         .collect();
+
     let votes = members.iter().map(|(id, votes, _)| ([id.as_str()], *votes));
     gauge(
         out,
@@ -340,6 +357,7 @@ fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         &["member"],
         votes,
     )?;
+
     let ready = members.iter().map(|(id, _, ready)| ([id.as_str()], *ready));
     gauge(
         out,
@@ -350,7 +368,7 @@ fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
     )
 }
 
-/// One value per peer: of all members what concerns connections, and on the leader how far they are.
+/// The gauges with one value per peer: its connection, and on the leader its replication progress.
 fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
     type Value = fn(&PeerFacts, &RaftFacts) -> Option<u64>;
     const GAUGES: [(&str, &str, Value); 7] = [
@@ -390,12 +408,14 @@ fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
             |peer, raft| peer.lag(raft),
         ),
     ];
+
     let names: Vec<String> = raft.peers.iter().map(|peer| peer.id.to_string()).collect();
     let peers = || raft.peers.iter().zip(&names);
     for (name, help, value) in GAUGES {
         let known = peers().filter_map(|(peer, id)| Some(([id.as_str()], value(peer, raft)?)));
         gauge(out, name, help, &["peer"], known)?;
     }
+
     let name = "raft_peer_contact_seconds";
     let heard = peers().filter_map(|(peer, id)| Some(([id.as_str()], peer.contact?)));
     let contact = prometheus::GaugeVec::new(
@@ -412,6 +432,7 @@ fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
     Ok(())
 }
 
+/// Adds a gauge family with one sample for each of `values`.
 fn gauge<'a, const LABELS: usize>(
     out: &mut Vec<MetricFamily>,
     name: &str,
@@ -428,7 +449,8 @@ fn gauge<'a, const LABELS: usize>(
     Ok(())
 }
 
-/// A family without values, as those of the peers of a lone node, is left out: it may not be shown.
+/// Adds the families that have samples. An empty one, such as a single node's peer gauges, cannot
+/// be encoded.
 fn push(out: &mut Vec<MetricFamily>, families: Vec<MetricFamily>) {
     out.extend(
         families

@@ -22,7 +22,7 @@ use crate::base::budget::STEPS_MAX;
 use crate::base::memory;
 use crate::state::store::{Cost, Shard};
 
-/// The words of Redis, by which client libraries know the error.
+/// Redis's own text, by which client libraries recognise the error.
 pub(super) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 /// A reservation ends if its source is silent for this long before its last piece.
@@ -35,7 +35,7 @@ pub(crate) struct Quota {
     /// The limit for arriving slots if the quota is higher, or off.
     ceiling: Cell<Option<usize>>,
     in_flight: RefCell<InFlight>,
-    /// By source.
+    /// The memory reserved for arriving slots, by source shard.
     reservations: RefCell<BTreeMap<u16, Reservation>>,
     refusals: Cell<u64>,
 }
@@ -48,39 +48,44 @@ struct Reservation {
     renewed_at: Instant,
 }
 
+/// The growth of the map that this leader's unapplied writes may cause.
 #[derive(Debug, Default)]
 struct InFlight {
+    /// The term in which the writes were proposed.
     term: u64,
-    /// Each with its part of the two sums.
+    /// Each write's index, and its shares of `bytes` and `copy_margin`.
     writes: VecDeque<(LogIndex, usize, usize)>,
+    /// The bytes that the writes add, according to their costs.
     bytes: usize,
     /// By how much more any key may grow, because values are renamed or copied to it.
-    doubt: usize,
+    copy_margin: usize,
 }
 
 impl InFlight {
     /// Forgets the writes that are applied, or were lost with the leadership.
     fn settle(&mut self, engine: &dyn Replica) {
-        let (term, applied) = (engine.term_number(), engine.applied());
+        let term = engine.term_number();
+        let applied = engine.applied();
         let is_stale = core::mem::replace(&mut self.term, term) != term;
-        while let Some((_, bytes, doubt)) = self
+        while let Some((_, bytes, copy_margin)) = self
             .writes
             .pop_front_if(|(index, ..)| is_stale || *index <= applied)
         {
             self.bytes -= bytes;
-            self.doubt -= doubt;
+            self.copy_margin -= copy_margin;
         }
     }
 
-    /// By how much the copies of a write may exceed its cost, which saw only the applied map.
-    fn doubt_of(&self, cost: &Cost) -> usize {
+    /// By how much the copies that a write makes may exceed its cost, which was computed on the
+    /// applied map.
+    fn copy_margin_of(&self, cost: &Cost) -> usize {
         cost.copies
-            .saturating_mul(self.bytes + self.doubt)
+            .saturating_mul(self.bytes + self.copy_margin)
             .min(STEPS_MAX)
     }
 }
 
-/// What the quota says to a write.
+/// The quota's decision on a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Pass,
@@ -107,49 +112,61 @@ impl Quota {
         self.max.get().map_or(0, NonZeroUsize::get)
     }
 
-    /// How many writes were refused.
+    /// The number of writes that were refused.
     pub(crate) fn refusals(&self) -> u64 {
         self.refusals.get()
     }
 
-    /// Judges a write, and counts a refusal.
+    /// Decides whether a write fits the quota, and counts a refusal.
     pub(super) fn judge(&self, cost: &Cost, engine: &dyn Replica) -> Verdict {
         let Some(max) = self.max.get().filter(|_| engine.leads()) else {
             return Verdict::Pass;
         };
+
         let in_flight = &mut *self.in_flight.borrow_mut();
         in_flight.settle(engine);
-        let (store, max) = (engine.store(), max.get());
+        let store = engine.store();
+        let max = max.get();
         let reserved = store.shard().map_or(0, |shard| self.reserved(shard));
         let used = store.used_memory() + in_flight.bytes + reserved;
+
+        // A write that stores nothing is never refused, so that clients can free memory.
         if (cost.growth > 0 && used >= max)
             || (cost.bookkeeping > 0 && used >= max.saturating_add(max / 8))
         {
             self.refusals.update(|count| count + 1);
             return Verdict::Refuse;
         }
-        match cost.copies > 0 && used + in_flight.doubt + in_flight.doubt_of(cost) >= max {
-            true => Verdict::Wait,
-            false => Verdict::Pass,
+
+        // A copy may be larger than its cost says, if writes in flight grow its source.
+        if cost.copies > 0 && used + in_flight.copy_margin + in_flight.copy_margin_of(cost) >= max {
+            Verdict::Wait
+        } else {
+            Verdict::Pass
         }
     }
 
-    /// The bytes that are reserved for arriving slots and not used yet.
+    /// Drops the reservations that have ended, and returns the bytes that the others have not used
+    /// yet.
     fn reserved(&self, shard: &Shard) -> usize {
         let reservations = &mut *self.reservations.borrow_mut();
-        reservations.retain(|source, it| {
-            let is_complete = || shard.undecided().any(|of| of.source == *source);
-            !shard.has_closed(*source, it.number)
-                && (it.renewed_at.elapsed() < RESERVATION_TIMEOUT || is_complete())
+        reservations.retain(|source, reservation| {
+            // Once all pieces have arrived, the reservation holds until the move is decided.
+            let is_complete = || shard.undecided().any(|arrival| arrival.source == *source);
+            !shard.has_closed(*source, reservation.number)
+                && (reservation.renewed_at.elapsed() < RESERVATION_TIMEOUT || is_complete())
         });
-        let unused = |(source, it): (&u16, &Reservation)| {
+
+        let unused = |(source, reservation): (&u16, &Reservation)| {
             let staged = shard.staged().find(|(id, _)| id == source);
-            it.bytes.saturating_sub(staged.map_or(0, |it| it.1))
+            reservation
+                .bytes
+                .saturating_sub(staged.map_or(0, |(_, bytes)| bytes))
         };
         reservations.iter().map(unused).sum()
     }
 
-    /// Reserves memory for a move from another shard, or renews that.
+    /// Reserves `bytes` for move `number` from the shard `source`, or renews that reservation.
     ///
     /// # Errors
     /// `OOM` if the map has no room for it, and `TRYAGAIN` if other moves have reserved that room.
@@ -166,6 +183,8 @@ impl Quota {
         ) else {
             return Ok(());
         };
+
+        // Called only to drop the reservations that have ended.
         self.reserved(shard);
         let earlier = self.reservations.borrow_mut().remove(&source);
         let mut reservation = Reservation {
@@ -174,7 +193,7 @@ impl Quota {
             renewed_at: Instant::now(),
         };
         match earlier {
-            // The log refuses a late piece.
+            // The request is from an older move, whose late piece the log will refuse.
             Some(later) if later.number > number => reservation = later,
             Some(same) if same.number == number && same.bytes >= bytes => {
                 reservation.bytes = same.bytes
@@ -182,12 +201,17 @@ impl Quota {
             _ => {
                 let in_flight = &mut *self.in_flight.borrow_mut();
                 in_flight.settle(engine);
-                let (mut used, mut arriving) = (engine.store().used_memory(), self.reserved(shard));
+                // Staged pieces are part of the map's memory already. Count those of other sources
+                // as arriving, and those of this source not at all, since `bytes` includes them.
+                let mut used = engine.store().used_memory();
+                let mut arriving = self.reserved(shard);
                 for (id, staged) in shard.staged() {
                     used = used.saturating_sub(staged);
                     arriving += if id == source { 0 } else { staged };
                 }
-                let (id, room) = (shard.id(), max.saturating_sub(used + in_flight.bytes));
+
+                let id = shard.id();
+                let room = max.saturating_sub(used + in_flight.bytes);
                 if bytes > room {
                     return Err(format!(
                         "OOM shard {id} has room for {room} more bytes of its {max}, and the keys need {bytes}: give it more memory (--max-memory), or choose another shard"
@@ -200,26 +224,29 @@ impl Quota {
                 }
             }
         }
+
         self.reservations.borrow_mut().insert(source, reservation);
         Ok(())
     }
 
-    /// A write has entered the log at its end.
+    /// Accounts for a write that has just been appended to the log.
     pub(super) fn reserve(&self, cost: &Cost, engine: &mut dyn Replica) {
         let bytes = cost.growth + cost.bookkeeping;
         if (bytes == 0 && cost.moved == 0) || self.max.get().is_none() {
             return;
         }
+
         let index = match engine.outlook() {
             Outlook::Clear(horizon) => horizon.end,
-            // A new leader does not know the place yet, but it is behind all that is applied.
+            // A new leader does not know the index yet, but it is after all applied entries.
             Outlook::Soon => engine.applied().next(),
             Outlook::Elsewhere => return,
         };
+
         let in_flight = &mut *self.in_flight.borrow_mut();
-        let doubt = in_flight.doubt_of(cost) + cost.moved.min(STEPS_MAX);
-        in_flight.writes.push_back((index, bytes, doubt));
-        in_flight.doubt += doubt;
+        let copy_margin = in_flight.copy_margin_of(cost) + cost.moved.min(STEPS_MAX);
+        in_flight.writes.push_back((index, bytes, copy_margin));
+        in_flight.copy_margin += copy_margin;
         in_flight.bytes += bytes;
     }
 }

@@ -29,40 +29,40 @@ use crate::replicate::metrics::Metrics;
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::{Raft, Write};
 use crate::state::store::{Mark, Store};
-use resp::Protocol as Spelling;
+use resp::Protocol;
 use resp::encode::Encoder;
 
-/// What became of a request that was handed over.
+/// Whether a replica has accepted a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// It is answered, or will be.
+    /// The request is answered, or will be.
     Yes,
-    /// There is no room for it now: hand it over again later.
+    /// The request cannot be accepted now. Submit it again later.
     NoRoom,
 }
 
 /// Whether a node can predict its map once the whole log is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook {
-    /// It leads, and can [show](Replica::show_log) the entries that are on their way.
+    /// The node leads, and can [show](Replica::show_log) the entries in flight.
     Clear(Horizon),
     /// Not yet: ask again after a turn.
     Soon,
-    /// It does not lead.
+    /// The node does not lead.
     Elsewhere,
 }
 
 /// One member of a group: its map, and the consensus state machine that replicates it.
 pub trait Replica: Debug {
-    // ----- what it is -----
+    // ----- state -----
 
-    /// What does not depend on its protocol.
+    /// The state that does not depend on the protocol.
     fn common(&self) -> &Common;
 
-    /// The same, to be changed.
+    /// Mutable access to the state that does not depend on the protocol.
     fn common_mut(&mut self) -> &mut Common;
 
-    /// Whether a snapshot is taking the place of the map, which must not be read meanwhile.
+    /// Whether a snapshot is replacing the map, which must not be read meanwhile.
     fn is_loading(&self) -> bool {
         self.common().is_loading
     }
@@ -72,18 +72,18 @@ pub trait Replica: Debug {
         self.is_loading() || self.common().is_unfilled()
     }
 
-    /// Who it is in its group.
+    /// The node's id and incarnation.
     fn identity(&self) -> Identity;
 
-    /// Its group.
+    /// The id of the node's group.
     fn group(&self) -> GroupId;
 
-    /// What it was made with.
+    /// The node's id and addresses.
     fn settings(&self) -> &Settings {
         &self.common().settings
     }
 
-    /// All members, this one included.
+    /// All members, including this node.
     fn members(&self) -> Vec<NodeId>;
 
     /// The map, as far as this node has applied it.
@@ -94,30 +94,30 @@ pub trait Replica: Debug {
     /// The last entry that the map contains.
     fn applied(&self) -> LogIndex;
 
-    /// Whether it has applied what the group had agreed on when it started.
+    /// Whether the node has applied all that the group had committed when the process started.
     fn has_caught_up(&self) -> bool;
 
-    /// The subscriptions of its clients.
+    /// The clients' subscriptions.
     fn hub(&self) -> &Rc<Hub> {
         &self.common().pending.hub
     }
 
-    /// What is queued for the other nodes.
+    /// The connections to the other nodes, with their send queues.
     fn links(&mut self) -> &mut Links {
         &mut self.common_mut().links
     }
 
-    /// What is counted.
+    /// The node's counters and histograms.
     fn metrics(&self) -> &Rc<Metrics> {
         &self.common().metrics
     }
 
-    /// How many clients are connected.
+    /// The number of connected clients.
     fn clients(&self) -> usize {
         self.common().clients
     }
 
-    /// A client has come or gone.
+    /// Sets the number of connected clients.
     fn count_clients(&mut self, clients: usize) {
         self.common_mut().clients = clients;
     }
@@ -133,6 +133,8 @@ pub trait Replica: Debug {
         if version <= self.links().version() {
             return None;
         }
+
+        // Every other member must be connected, and support the version.
         let own = self.identity().node;
         let others = self.members().into_iter().filter(|node| *node != own);
         for node in others {
@@ -148,47 +150,51 @@ pub trait Replica: Debug {
                 }
             }
         }
+
         self.links().require(version);
         None
     }
 
-    /// What has kept this node busy for long.
+    /// The operations that have kept this node busy for a long time.
     fn slow_log(&self) -> &SlowLog {
         &self.common().pending.slow_log
     }
 
-    /// The latest version that the log has or can get, going by the members that are connected.
+    /// The latest version that the log has or could get, judging by the members that are connected.
     fn readable(&self) -> Version {
-        let (links, members) = (&self.common().links, self.members());
+        let links = &self.common().links;
+        let members = self.members();
         let reads = members.iter().filter_map(|node| links.find(*node)?.reads());
         reads.fold(Version::LATEST, Ord::min).max(links.version())
     }
 
-    /// Takes a write, whose client hears that reply once it is applied.
+    /// Submits a write. Once it is applied, the client is answered as `reply` describes.
     fn write(
         &mut self,
         write: &Write<'_>,
         reply: Reply,
         outbox: &Rc<Outbox>,
-        protocol: Spelling,
+        protocol: Protocol,
     ) -> Taken;
 
-    /// Takes a read that has to see everything acknowledged before; `key` is the first one.
+    /// Submits a linearizable read, which sees every write acknowledged before it. `key` is its
+    /// first key, for a redirection.
     fn read(
         &mut self,
         question: Inquiry,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
-        protocol: Spelling,
+        protocol: Protocol,
     ) -> Taken;
 
     /// Whether scripts can run here now.
     fn outlook(&mut self) -> Outlook;
 
-    /// Shows the operations behind an entry that is applied or on its way, while the outlook is clear.
+    /// Calls `show` with each operation that follows the entry `after`, which is applied or in
+    /// flight. Only valid while the outlook is clear.
     fn show_log(&self, after: LogIndex, show: &mut dyn FnMut(LogIndex, &[u8]));
 
-    /// Sets the mark at the next change of a key.
+    /// Sets `mark` when `key` next changes.
     fn watch(&mut self, key: &[u8], mark: &Mark) {
         self.common_mut().store.watch(key, mark);
     }
@@ -196,22 +202,22 @@ pub trait Replica: Debug {
     /// Whether this node leads, as far as it knows.
     fn leads(&self) -> bool;
 
-    /// Whether it leads, and has not applied all entries of earlier leaders yet.
+    /// Whether this node leads, and has not applied all entries of earlier leaders yet.
     fn is_taking_over(&self) -> bool;
 
-    /// A number that is another one when another node has led.
+    /// A number that changes whenever another node has led.
     fn term_number(&self) -> u64;
 
-    /// The time at which a write is accepted now.
+    /// The time with which a write that is accepted now is stamped.
     fn time(&self) -> Now {
         Now::read(self.store().clock())
     }
 
-    /// Takes a command of an operator.
-    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Spelling);
+    /// Submits an operator's `RAFT.*` command.
+    fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol);
 
-    /// The same, unless the command would leave the group without a sound majority.
-    fn operate_guarded(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Spelling) {
+    /// Like `operate`, but refuses a command that would leave the group without a sound majority.
+    fn operate_guarded(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Protocol) {
         if let Raft::Remove { id } | Raft::Demote { id } = *command
             && let Some(text) = self.common().health.objection_to_removal(id)
         {
@@ -223,10 +229,10 @@ pub trait Replica: Debug {
     /// The group as clients see it.
     fn topology(&self) -> Topology;
 
-    /// The node's part in the group.
+    /// The node's replication state.
     fn raft_facts(&self) -> RaftFacts;
 
-    /// Facts about this node. It looks at each file of the data directory.
+    /// The node's state for `INFO` and the metrics. This looks at each file of the data directory.
     fn facts(&self) -> Facts {
         self.common().facts(self.raft_facts())
     }
@@ -234,70 +240,71 @@ pub trait Replica: Debug {
     /// Why no clients should be sent to this node now, if so.
     fn obstacle(&self) -> Option<String>;
 
-    /// What this node says to a request that only the leader can serve.
-    fn redirect(&self, key: Option<&[u8]>, out: &mut Vec<u8>, protocol: Spelling) {
+    /// Writes the reply to a request that only the leader can serve.
+    fn redirect(&self, key: Option<&[u8]>, out: &mut Vec<u8>, protocol: Protocol) {
         let slot = super::gate::own_slot(self.store().shard(), key);
         Encoder::new(out, protocol).error(&self.topology().redirection(slot));
     }
 
-    /// The same for requests whose key is not at hand any more.
+    /// The error text of `redirect`, for requests whose key is no longer at hand.
     fn redirection(&self) -> String {
         let mut out = Vec::new();
-        self.redirect(None, &mut out, Spelling::Resp2);
+        self.redirect(None, &mut out, Protocol::Resp2);
         let text = String::from_utf8_lossy(&out);
         text.trim_start_matches('-').trim_end().to_owned()
     }
 
     // ----- for the transport -----
 
-    /// A peer's frame arrived.
+    /// Handles a peer's frame.
     ///
     /// # Errors
     /// The node cannot go on.
     fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()>;
 
-    /// More of an unfinished frame has arrived.
+    /// Reports that more of a peer's unfinished frame has arrived.
     fn receive_part(&mut self, from: NodeId);
 
-    /// The connection to a peer broke.
+    /// Reports that the connection to a peer has broken.
     ///
     /// # Errors
     /// The node cannot go on.
     fn unreachable(&mut self, peer: NodeId) -> anyhow::Result<()>;
 
-    /// There is evidence, which may be false, that a peer's process has ended.
+    /// Reports evidence, which may be false, that a peer's process has ended.
     fn peer_down(&mut self, peer: NodeId);
 
-    /// A peer has connected and said where it listens.
+    /// Records the addresses in the handshake of a peer that has connected.
     fn greet(&mut self, hello: &Hello) {
         self.links().hint(hello);
     }
 
-    /// A peer's address, according to itself, the operator or the group. These may differ after it
-    /// has moved, so attempts rotate through them.
+    /// A peer's address, according to the group, the operator or the peer itself. These may differ
+    /// after it has moved, so attempts rotate through them.
     fn peer_address(&mut self, peer: NodeId, attempt: usize) -> Option<Box<str>> {
         let known = self.store().address(peer.value());
         let known = known.map(|address| address.peer.clone());
         let links = self.links();
-        let mut all = vec![known, links.expected(peer), links.hinted(peer)];
-        all.retain(Option::is_some);
-        all.dedup();
-        let turn = attempt.checked_rem(all.len())?;
-        all.swap_remove(turn)
+        let mut addresses = vec![known, links.expected(peer), links.hinted(peer)];
+        addresses.retain(Option::is_some);
+        addresses.dedup();
+        let position = attempt.checked_rem(addresses.len())?;
+        addresses.swap_remove(position)
     }
 
-    // ----- for the loop -----
+    // ----- for the event loop -----
 
-    /// The storage thread has done something.
+    /// Handles a job that the storage threads have finished.
     ///
     /// # Errors
     /// The node cannot go on.
     fn report(&mut self, done: Done) -> anyhow::Result<()>;
 
-    /// When to pump at the latest.
+    /// The latest time at which to call `pump`.
     fn deadline(&self) -> Option<Clock>;
 
-    /// Lets everything happen that is due. Says whether clients that found no room should try again.
+    /// Runs one turn, which does all work that is due. Returns whether clients that found no room
+    /// should try again.
     ///
     /// # Errors
     /// The node cannot go on.
@@ -308,27 +315,28 @@ pub trait Replica: Debug {
         self.common().is_behind
     }
 
-    /// Whether the members have changed since this was last asked.
+    /// Whether the members have changed since the last call.
     fn take_members_changed(&mut self) -> bool {
         core::mem::take(&mut self.common_mut().have_members_changed)
     }
 
-    // ----- for the end -----
+    // ----- for shutdown -----
 
-    /// Whether the group goes on without this node, for good.
+    /// Whether the group has removed this node for good.
     fn is_removed(&self) -> bool {
         self.common().is_removed
     }
 
-    /// Begins to hand over to another member; says whether anybody will lead instead.
+    /// Begins to transfer the leadership. Returns whether another member will take over.
     fn hand_over(&mut self) -> bool;
 
-    /// Who leads, if it is not this node.
+    /// The leader, if it is known and is not this node.
     fn other_leader(&self) -> Option<NodeId>;
 
-    /// Answers all who wait: there is no time to find out what becomes of their requests.
+    /// Answers all waiting clients, because there is no time left to learn the outcome of their
+    /// requests.
     fn give_up(&mut self);
 
-    /// What finishes what is being stored.
+    /// Drops the replica and returns its storage, so that the writes in flight can finish.
     fn into_storage(self: Box<Self>) -> Storage;
 }

@@ -37,21 +37,23 @@ pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
 /// Bootstraps a group: creates the data directory of its first node.
 ///
 /// # Errors
-/// One line that says why not; nothing was changed.
+/// A one-line message with the reason. Nothing was changed.
 pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow::Result<()> {
-    let made = NewDirectory::open(directory)?;
-    let found = || {
-        made.begin_bootstrap()?;
-        made.store(|folder| Founding::New.store(folder))?;
+    let new_directory = NewDirectory::open(directory)?;
+    let bootstrap = || {
+        new_directory.begin_bootstrap()?;
+        new_directory.store(|folder| Founding::New.store(folder))?;
         match protocol {
-            Protocol::Raft => found_by_raft(&made, settings),
-            Protocol::Paxos => paxos::setup::found(&made, settings, seed(), Snapshot::default()),
+            Protocol::Raft => bootstrap_raft(&new_directory, settings),
+            Protocol::Paxos => {
+                paxos::setup::found(&new_directory, settings, seed(), Snapshot::default())
+            }
         }
     };
-    found().inspect_err(|_| made.undo())
+    bootstrap().inspect_err(|_| new_directory.undo())
 }
 
-fn found_by_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Result<()> {
+fn bootstrap_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Result<()> {
     let window = vec![0; SMALL_WINDOW_BYTES];
     let raft: Machine = Raft::found(
         settings.config(Timing::DEFAULT)?,
@@ -65,23 +67,25 @@ fn found_by_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Resul
 /// Joins the group that serves clients at `member`.
 ///
 /// # Errors
-/// One line that says why not; if the group refused, nothing was changed.
+/// A one-line message with the reason. If the group refused, nothing was changed.
 pub async fn join(
     directory: &Path,
     settings: &Settings,
     member: &Endpoint,
     access: &Access,
 ) -> anyhow::Result<()> {
-    let made = NewDirectory::open(directory)?;
-    let undo = |_: &anyhow::Error| made.undo();
+    let new_directory = NewDirectory::open(directory)?;
+    let undo = |_: &anyhow::Error| new_directory.undo();
     let group = ask_group(member, access).await.inspect_err(undo)?;
-    let incarnation = create_newcomer(&made, settings, &group).inspect_err(undo)?;
+    let incarnation = create_newcomer(&new_directory, settings, &group).inspect_err(undo)?;
+
     match ask_admission(member, settings, incarnation, access).await {
         Ok(()) => Ok(()),
         Err(Denied::Refused(text)) => {
-            made.undo();
+            new_directory.undo();
             bail!("the group refuses to add this node: {text}")
         }
+        // The group may have added this incarnation, so its directory must stay.
         Err(Denied::Unknown(text)) => bail!(
             "no clear answer from the group ({text}); if `RAFT.STATUS` names node {} with \
              incarnation {incarnation:08x} there, `kv serve` will do, else remove {} and join again",
@@ -91,20 +95,21 @@ pub async fn join(
     }
 }
 
-/// Returns the node's incarnation, which is durable before any peer learns of it.
-fn create_newcomer(made: &NewDirectory, settings: &Settings, group: &Group) -> anyhow::Result<u32> {
-    made.store(|folder| group.phase.store(folder))?;
+/// Creates the directory of a node that will join `group`. Returns its incarnation, which is
+/// durable before any peer learns of it.
+fn create_newcomer(
+    new_directory: &NewDirectory,
+    settings: &Settings,
+    group: &Group,
+) -> anyhow::Result<u32> {
+    new_directory.store(|folder| group.phase.store(folder))?;
     match group.protocol {
-        Protocol::Raft => join_by_raft(made, settings, group.id),
-        Protocol::Paxos => paxos::setup::join(made, settings, group.id, seed()),
+        Protocol::Raft => join_raft(new_directory, settings, group.id),
+        Protocol::Paxos => paxos::setup::join(new_directory, settings, group.id, seed()),
     }
 }
 
-fn join_by_raft(
-    directory: &NewDirectory,
-    settings: &Settings,
-    group: GroupId,
-) -> anyhow::Result<u32> {
+fn join_raft(directory: &NewDirectory, settings: &Settings, group: GroupId) -> anyhow::Result<u32> {
     let window = vec![0; SMALL_WINDOW_BYTES];
     let config = settings.config(Timing::DEFAULT)?;
     let raft: Machine = Raft::join(config, group, window, seed(), Instant::ZERO)?;
@@ -127,7 +132,7 @@ pub(crate) fn create(
     )
 }
 
-/// The record with which a machine begins.
+/// The first journal record of a new Raft node.
 pub(crate) fn first_record(mut raft: Machine) -> anyhow::Result<Vec<u8>> {
     let write = raft.poll_persist();
     let write = write.ok_or_else(|| anyhow!("a new node has nothing to store"))?;
@@ -139,7 +144,7 @@ pub(crate) fn first_record(mut raft: Machine) -> anyhow::Result<Vec<u8>> {
     Ok(record)
 }
 
-/// A node as it was found on the disk.
+/// A node as restored from its data directory, before its engine starts.
 #[derive(Debug)]
 pub struct Member {
     settings: Settings,
@@ -148,6 +153,7 @@ pub struct Member {
     machine: Restored,
 }
 
+/// The restored state machine of either protocol.
 #[derive(Debug)]
 enum Restored {
     Raft(Box<Machine>),
@@ -173,16 +179,19 @@ impl Member {
         self,
         window_len: usize,
     ) -> anyhow::Result<(Box<dyn Replica>, UnboundedReceiver<Done>)> {
-        let (id, keys) = (self.settings.id, self.stored.1.len());
+        let id = self.settings.id;
+        let keys = self.stored.1.len();
         let (common, reports) = Common::start(self.stored, self.settings, window_len)?;
         if let Founding::Restoring { members, .. } = &common.founding {
             info!(
                 "the restored group takes no write until all of the nodes {members:?} have joined"
             );
         }
+
         match self.machine {
             Restored::Raft(raft) => {
-                let (group, last) = (raft.group(), raft.last().index);
+                let group = raft.group();
+                let last = raft.last().index;
                 info!("node {id} of group {group}: {keys} keys, log up to entry {last}");
                 Ok((Box::new(Engine::new(*raft, common)), reports))
             }
@@ -197,12 +206,12 @@ impl Member {
     }
 }
 
-/// What the journal of a stopped node holds, with either protocol.
+/// A summary of a stopped node's journal, with either protocol, for `kv recover`.
 #[derive(Debug)]
 pub(crate) struct Survivor {
     pub(crate) group: GroupId,
     pub(crate) own: raft_core::Identity,
-    /// `None` if the node is about to be removed.
+    /// Its role in the membership, such as `Voter`; `None` if the node is about to be removed.
     pub(crate) standing: Option<String>,
     /// The term and the index of its last entry.
     pub(crate) last: (u64, u64),
@@ -217,13 +226,14 @@ pub struct Located {
     pub settings: Settings,
     pub(crate) kind: Kind,
     pub(crate) directory: DataDirectory,
+    /// The settings differ from the stored ones.
     has_changed: bool,
 }
 
 /// Finds the node in a data directory, and applies changes to its addresses in memory.
 ///
 /// # Errors
-/// One line that says what is wrong: no node, in use, damaged.
+/// A one-line message if the directory holds no node, is in use, or is damaged.
 pub fn locate(path: &Path, changes: &Changes) -> anyhow::Result<Located> {
     let directory = DataDirectory::open(path)?;
     let (stored, kind) = Settings::decode(directory.settings()).ok_or_else(|| {
@@ -233,6 +243,7 @@ pub fn locate(path: &Path, changes: &Changes) -> anyhow::Result<Located> {
             directory.shown()
         )
     })?;
+
     let mut settings = stored.with(changes);
     let has_changed = settings != stored;
     settings.is_moved |= has_changed;
@@ -248,7 +259,8 @@ impl Located {
     /// Stores changed addresses, reads the node, and migrates the directory of an earlier release.
     ///
     /// # Errors
-    /// One line that says what is wrong: damaged, no room, an option that is not for this node.
+    /// A one-line message if the directory is damaged, the disk is full, or an option does not
+    /// suit this node.
     pub fn open(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
         timing.check()?;
         self.directory.check_not_retired()?;
@@ -257,6 +269,7 @@ impl Located {
             let settings = self.settings.encode(self.kind);
             self.directory.set_settings(settings)?;
         }
+
         let Kind::Paxos { group, life } = self.kind else {
             return self.open_raft(window_len, timing);
         };
@@ -269,13 +282,17 @@ impl Located {
         })
     }
 
+    /// Refuses the first start of a recovered shard at another peer address than the one that it is
+    /// pinned to: it may be a copy there, which the other shards would take for the shard itself. A
+    /// start at the right address removes the pin.
     fn check_pin(&self) -> anyhow::Result<()> {
-        let (mut folder, shown) = (self.directory.snapshots().folder(), self.directory.shown());
+        let mut folder = self.directory.snapshots().folder();
+        let shown = self.directory.shown();
         let Some(address) = history::pinned(&mut folder)? else {
             return Ok(());
         };
         if address != *self.settings.peer() {
-            let group = Identity::load(&mut folder)?.and_then(|it| it.cluster);
+            let group = Identity::load(&mut folder)?.and_then(|identity| identity.cluster);
             bail!(
                 "{shown} holds a recovered shard, whose address for peers is {address}. At another \
                  address it would take the shard's slots away from any nodes that serve them. To \
@@ -289,7 +306,8 @@ impl Located {
 
     fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
         let (recovered, index) = self.replay_raft(window_len)?;
-        let (config, base) = (self.settings.config(timing)?, recovered.snapshot());
+        let config = self.settings.config(timing)?;
+        let base = recovered.snapshot();
         let raft: Machine =
             Raft::restore(config, recovered, base.last.index, seed(), Instant::ZERO).with_context(
                 || format!("the journal in {} cannot be used", self.directory.shown()),
@@ -303,10 +321,15 @@ impl Located {
     }
 
     /// Reads the journal of a Raft node.
-    pub(crate) fn replay_raft(&mut self, window_len: usize) -> anyhow::Result<(Memory, Index)> {
+    pub(crate) fn replay_raft(
+        &mut self,
+        window_len: usize,
+    ) -> anyhow::Result<(RecoveredLog, Index)> {
         let mut recovered = Recovered::new(vec![0; window_len])
             .with_context(|| format!("a window of {window_len} bytes"))?;
-        // Only the last window has to fit, since a full record needs no earlier one.
+
+        // Only the last window has to fit, since a full record needs no earlier one. So after a
+        // record that is too large, skip to the next one that has a base.
         let mut too_large = None;
         let index = self.directory.replay(&Records, |record| {
             if too_large.is_none() || Records.base(record).is_some() {
@@ -325,11 +348,11 @@ impl Located {
     }
 }
 
-/// What a machine is restored from.
-type Memory = Recovered<Vec<u8>, MEMBERS_MAX>;
+/// The state that replaying a Raft journal yields.
+type RecoveredLog = Recovered<Vec<u8>, MEMBERS_MAX>;
 
 #[test]
-fn the_time_of_a_long_start_counted_as_a_stalled_disk() {
+fn a_long_start_does_not_count_as_a_stalled_disk() {
     let root = tempfile::tempdir().unwrap();
     let (settings, _) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2").unwrap();
     init(root.path(), &settings, Protocol::Raft).unwrap();
@@ -341,7 +364,7 @@ fn the_time_of_a_long_start_counted_as_a_stalled_disk() {
 }
 
 #[test]
-fn lost_and_found_made_a_new_volume_count_as_not_empty() {
+fn a_volume_with_only_lost_and_found_counts_as_empty() {
     let root = tempfile::tempdir().unwrap();
     let (settings, _) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2").unwrap();
     std::fs::create_dir(root.path().join("lost+found")).unwrap();

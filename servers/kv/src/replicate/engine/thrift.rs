@@ -1,9 +1,11 @@
-//! Sends a lone client's entries at once to a quick majority, and in batches to the other members.
+//! Thrifty replication: a single client's entries go at once to a quick majority, and in batches to
+//! the other members.
 //!
 //! A member pays nearly as much for one entry as for ten: a message, a sync and their wake-ups. So
-//! while one entry is in flight at a time, the members that the last commit did not wait for are
-//! sent to only once in [`DELAY`]. That also bounds what a write loses if the majority stalls, and
-//! the next write then goes to all. To Raft this is a slower link, so safety does not depend on it.
+//! while one entry is in flight at a time, the members that the last commit did not wait for get
+//! messages only once per [`DELAY`]. That also bounds the time that a write loses if the majority
+//! stalls, and the next write then goes to all. To Raft this is a slower link, so safety does not
+//! depend on it.
 
 use std::time::{Duration, Instant as Clock};
 
@@ -11,37 +13,46 @@ use quorum::NodeId;
 
 /// The longest that a member's messages are deferred. Slower commits would gain nothing from it.
 const DELAY: Duration = Duration::from_millis(2);
-/// This often one entry goes to all members at once, which shows the quickest.
+/// At this interval one entry goes to all members at once, to find out which are the quickest.
 const RACE_INTERVAL: Duration = Duration::from_millis(100);
 /// A member that lacks more entries is catching up, and is never deferred.
 const LAG_MAX: u64 = 256;
 
-/// Which members a leader leaves out for now.
+/// Decides to which members a leader defers its messages.
 #[derive(Debug, Default)]
 pub(super) struct Thrift {
+    /// The commit index at the last update.
     commit: u64,
     /// When the entry in flight was appended.
     appended: Option<Clock>,
     /// The members that the last commit did not wait for.
     unneeded: Vec<NodeId>,
+    /// When the deferred messages must be sent.
     deferred_until: Option<Clock>,
+    /// When an entry next goes to all members.
     next_race: Option<Clock>,
 }
 
 impl Thrift {
-    /// Follows a turn of the engine. `log` has the commit index and the last index of a leader that
-    /// has nothing but entries to send. Returns whether deferred messages must leave in this turn.
+    /// Updates the state in each turn of the engine. Returns whether deferred messages must be sent
+    /// in this turn.
+    ///
+    /// `log` is the commit index and the last index of a leader that has nothing but entries to
+    /// send, and otherwise `None`. `matched` has each member's match index.
     pub(super) fn follow(
         &mut self,
         log: Option<(u64, u64)>,
         matched: impl Iterator<Item = (NodeId, u64)>,
         now: Clock,
     ) -> bool {
+        // Nothing is deferred while several entries are in flight.
         let Some((commit, last)) = log.filter(|(commit, last)| *last <= commit + 1) else {
             self.unneeded.clear();
             self.appended = None;
             return self.deferred_until.take().is_some();
         };
+
+        // An entry has committed. The members that lack it were not needed for the quorum.
         if core::mem::replace(&mut self.commit, commit) != commit {
             self.unneeded.clear();
             let was_quick = self.appended.take().is_some_and(|at| now < at + DELAY);
@@ -53,12 +64,15 @@ impl Thrift {
                 self.unneeded.extend(behind.map(|(node, _)| node));
             }
         }
+
+        // A new entry was appended.
         if last > commit && self.appended.is_none() {
             self.appended = Some(now);
             if !self.unneeded.is_empty() {
                 self.deferred_until.get_or_insert(now + DELAY);
             }
         }
+
         self.deferred_until.take_if(|until| now >= *until).is_some()
     }
 
@@ -101,22 +115,27 @@ mod tests {
             }
         }
 
-        /// Takes a turn after the followers' answers. Returns whether all is committed.
+        /// Advances by one step, takes the followers' answers, and sends. `micros` has their
+        /// round-trip times. Returns whether the whole log is committed.
         fn step(&mut self, micros: [u64; 2]) -> bool {
             self.now += Duration::from_micros(100);
             for (matched, append) in self.matched.iter_mut().zip(&mut self.in_flight) {
                 let answered = append.take_if(|(at, _)| self.now >= *at);
                 *matched = answered.map_or(*matched, |(_, index)| index);
             }
+
             let commit = self.matched[0].max(self.matched[1]);
             let matched = FOLLOWERS.into_iter().zip(self.matched);
-            (self.thrift).follow(Some((commit, self.last)), matched, self.now);
-            for (at, node) in FOLLOWERS.into_iter().enumerate() {
-                let is_due = self.matched[at] < self.last && self.in_flight[at].is_none();
+            self.thrift
+                .follow(Some((commit, self.last)), matched, self.now);
+
+            for (follower, node) in FOLLOWERS.into_iter().enumerate() {
+                let is_due =
+                    self.matched[follower] < self.last && self.in_flight[follower].is_none();
                 if is_due && !self.thrift.defers(node) {
-                    let answer = self.now + Duration::from_micros(micros[at]);
-                    self.in_flight[at] = Some((answer, self.last));
-                    self.appends[at] += 1;
+                    let answer = self.now + Duration::from_micros(micros[follower]);
+                    self.in_flight[follower] = Some((answer, self.last));
+                    self.appends[follower] += 1;
                 }
             }
             commit == self.last
@@ -135,7 +154,8 @@ mod tests {
 
     #[test]
     fn the_slower_follower_gets_batches_and_lacks_nothing_after_the_delay() {
-        let (mut leader, micros) = (Leader::new(), [200, 300]);
+        let mut leader = Leader::new();
+        let micros = [200, 300];
         assert_eq!(leader.write(1000, micros), [200; 1000]);
         assert!(leader.appends[1] < 200, "{:?}", leader.appends);
         assert!((0..25).all(|_| leader.step(micros)));

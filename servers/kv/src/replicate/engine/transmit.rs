@@ -14,7 +14,9 @@ impl Engine {
         if self.is_pacing() {
             return Ok(());
         }
-        let (raft, common) = (&mut self.raft, &mut self.common);
+
+        let raft = &mut self.raft;
+        let common = &mut self.common;
         let find_ready = |common: &mut Common| {
             common.links.ready(&mut common.ready);
             common.ready.retain(|node| !self.thrift.defers(*node));
@@ -22,7 +24,8 @@ impl Engine {
         find_ready(common);
         while let Some(draft) = raft.poll_draft(now, Ready::Only(&common.ready), &mut self.frame)? {
             if draft.wanted().is_some() {
-                // It names a cut, which has no bytes.
+                // The frame needs snapshot data, but the snapshot that Raft knows is only a cut of
+                // the window, which has no bytes.
                 self.catch_up.want_snapshot(draft.to(), raft, common);
             } else if let Some(link) = common.links.find(draft.to())
                 && let Some(frame) = draft.fill(0, &[])
@@ -33,21 +36,30 @@ impl Engine {
                 }
             }
         }
+
         self.catch_up.serve(raft, common, &mut self.frame);
         Ok(())
     }
 
-    /// Whether a leader has only a commit to tell, which waits for the next append.
+    /// Whether a leader sends nothing in this turn, because it has only a new commit index to
+    /// announce, which can wait for the next append. Also updates `thrift`.
     fn is_pacing(&mut self) -> bool {
-        let (raft, common, now) = (&self.raft, &mut self.common, Clock::now());
+        let raft = &self.raft;
+        let common = &mut self.common;
+        let now = Clock::now();
+
         let is_staying = raft.is_leader() && raft.transferring_to().is_none();
-        // A leader that has removed itself has no later turn to say so.
-        let is_plain = is_staying && raft.configuration_index() <= self.applied;
-        let (commit, last) = (raft.commit().value(), raft.last().index.value());
-        let log = (is_plain && self.reads.is_empty()).then_some((commit, last));
+        // A configuration change is announced at once: a leader that has removed itself has no
+        // later turn to do so.
+        let may_delay = is_staying && raft.configuration_index() <= self.applied;
+
+        let commit = raft.commit().value();
+        let last = raft.last().index.value();
+        let log = (may_delay && self.reads.is_empty()).then_some((commit, last));
         let peers = common.links.iter();
         let matched = peers.filter_map(|(node, _)| Some((node, raft.matched(node)?.value())));
         let is_due = self.thrift.follow(log, matched, now);
+
         let is_idle = log.is_some() && commit == last && !is_due;
         common.pacing.holds(is_idle.then_some(commit), now)
     }

@@ -12,7 +12,7 @@ use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::slots::Health;
 
-/// A node's part in its group.
+/// A node's replication state. A Paxos node reports its state in these terms too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftFacts {
     /// The consensus protocol.
@@ -35,13 +35,13 @@ pub struct RaftFacts {
     pub last: u64,
     /// The last durable index.
     pub durable: u64,
-    /// How many members there are.
+    /// The number of members.
     pub members: usize,
     /// Whether this node has a vote.
     pub is_voter: bool,
     /// The bytes that the log in memory takes.
     pub window_used: u64,
-    /// The bytes that it may take.
+    /// The bytes that the log in memory may take.
     pub window_len: u64,
     /// The last entry in the snapshot; 0 without one.
     pub snapshot: u64,
@@ -64,21 +64,21 @@ pub struct PeerFacts {
     pub is_voter: bool,
     /// Where it serves clients, if that is known.
     pub client: Option<(Box<str>, u16)>,
-    /// Whether it can be sent to.
+    /// Whether this node can send to it.
     pub is_connected: bool,
     /// Whether clients should read from it.
     pub health: Health,
     /// How long ago the latest connection to it was made.
     pub connected: Option<Duration>,
-    /// Connections to it that were made.
+    /// The number of connections made to it.
     pub connections: u64,
-    /// Attempts to connect to it that failed.
+    /// The number of failed attempts to connect to it.
     pub failures: u64,
     /// The bytes that wait to be sent to it.
     pub queued: usize,
-    /// How long ago it was heard.
+    /// The time since its last message.
     pub contact: Option<Duration>,
-    /// Up to which version it reads operations, while it is connected.
+    /// The latest version of operations that it supports; known only while it is connected.
     pub reads: Option<Version>,
     /// Its replication progress; only a leader knows.
     pub progress: Option<MemberProgress>,
@@ -110,11 +110,12 @@ impl RaftFacts {
         let leader = self
             .leader
             .map_or(-1, |leader| i64::try_from(leader).unwrap_or(i64::MAX));
+
         write!(out, "# Raft\r\n")?;
         write!(out, "node_id:{}\r\n", self.id)?;
         write!(out, "state:up\r\n")?;
         write!(out, "role:{}\r\n", self.role)?;
-        write!(out, "is_voting:{}\r\n", yes(self.is_voter))?;
+        write!(out, "is_voting:{}\r\n", yes_or_no(self.is_voter))?;
         write!(out, "leader_id:{leader}\r\n")?;
         write!(out, "current_term:{}\r\n", self.term)?;
         write!(out, "num_nodes:{}\r\n", self.members)?;
@@ -126,6 +127,7 @@ impl RaftFacts {
         for (number, peer) in self.peers.iter().enumerate() {
             write!(out, "node{number}:{peer}\r\n")?;
         }
+
         write!(out, "\r\n# Log\r\n")?;
         write!(
             out,
@@ -136,6 +138,7 @@ impl RaftFacts {
         write!(out, "commit_index:{}\r\n", self.commit)?;
         write!(out, "last_applied_index:{}\r\n", self.applied)?;
         write!(out, "cache_memory_size:{}\r\n", self.window_used)?;
+
         write!(out, "\r\n# Snapshot\r\n")?;
         write!(out, "snapshot_index:{}\r\n", self.snapshot)?;
         write!(out, "snapshot_size:{}\r\n", self.snapshot_len)
@@ -144,9 +147,10 @@ impl RaftFacts {
 
 impl fmt::Display for PeerFacts {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = match self.is_connected {
-            true => "connected",
-            false => "disconnected",
+        let state = if self.is_connected {
+            "connected"
+        } else {
+            "disconnected"
         };
         let (host, port) = match &self.client {
             Some((host, port)) => (&**host, *port),
@@ -154,8 +158,10 @@ impl fmt::Display for PeerFacts {
         };
         let since = self.connected.map(|since| i64::try_from(since.as_secs()));
         let since = since.map_or(-1, |since| since.unwrap_or(i64::MAX));
-        let (id, voting) = (self.id, yes(self.is_voter));
-        let (failures, connections) = (self.failures, self.connections);
+        let id = self.id;
+        let voting = yes_or_no(self.is_voter);
+        let failures = self.failures;
+        let connections = self.connections;
         write!(
             formatter,
             "id={id},state={state},voting={voting},addr={host},port={port},last_conn_secs={since},\
@@ -164,11 +170,8 @@ impl fmt::Display for PeerFacts {
     }
 }
 
-fn yes(is: bool) -> &'static str {
-    match is {
-        true => "yes",
-        false => "no",
-    }
+fn yes_or_no(flag: bool) -> &'static str {
+    if flag { "yes" } else { "no" }
 }
 
 #[cfg(test)]
@@ -186,7 +189,7 @@ mod tests {
             connections: 1,
             ..PeerFacts::default()
         };
-        let stranger = PeerFacts {
+        let disconnected = PeerFacts {
             id: 3,
             failures: 4,
             ..PeerFacts::default()
@@ -200,9 +203,10 @@ mod tests {
             is_voter: true,
             last: 9,
             snapshot: 4,
-            peers: vec![peer, stranger],
+            peers: vec![peer, disconnected],
             ..RaftFacts::default()
         };
+
         let text = facts.text();
         for line in [
             "# Raft",

@@ -9,7 +9,7 @@ use super::raft::{PeerFacts, RaftFacts};
 use crate::io::slots::Health;
 use resp::encode::Encoder;
 
-/// Another member may be behind by as long as that and still count as connected, as in `/readyz`.
+/// The link to the leader counts as down after this much silence, as in `/readyz`.
 const SILENCE_SECONDS_MAX: u64 = 3;
 
 impl RaftFacts {
@@ -18,7 +18,7 @@ impl RaftFacts {
         self.leader == Some(self.id) && self.role == "leader"
     }
 
-    /// The leader, where it serves clients, if that is known.
+    /// The leader, with its host and port for clients, if they are known.
     fn master(&self) -> Option<(&PeerFacts, &str, u16)> {
         let master = self
             .peers
@@ -28,7 +28,7 @@ impl RaftFacts {
         Some((master, host, *port))
     }
 
-    /// The others that can be reached, with their addresses and how far they are.
+    /// The other members that are reachable, with their hosts and ports for clients.
     fn replicas(&self) -> impl Iterator<Item = (&PeerFacts, &str, u16)> {
         let is_reachable = |peer: &&PeerFacts| peer.is_connected && peer.health != Health::Failed;
         self.peers.iter().filter(is_reachable).filter_map(|peer| {
@@ -37,11 +37,15 @@ impl RaftFacts {
         })
     }
 
-    fn link(&self, master: &PeerFacts) -> &'static str {
-        match master.contact.is_some() && silence(master) < SILENCE_SECONDS_MAX {
-            true if self.health == Health::Loading => "sync",
-            true => "connected",
-            false => "connect",
+    /// The state of the link to the leader, as `ROLE` spells it.
+    fn link_state(&self, master: &PeerFacts) -> &'static str {
+        let is_heard = master.contact.is_some() && silence(master) < SILENCE_SECONDS_MAX;
+        if !is_heard {
+            "connect"
+        } else if self.health == Health::Loading {
+            "sync"
+        } else {
+            "connected"
         }
     }
 
@@ -52,7 +56,10 @@ impl RaftFacts {
             encoder.array(3);
             encoder.bulk(b"master");
             encoder.integer(number(self.last));
-            let online = || self.replicas().filter(|it| it.0.health == Health::Online);
+            let online = || {
+                self.replicas()
+                    .filter(|(peer, ..)| peer.health == Health::Online)
+            };
             encoder.array(online().count());
             for (peer, host, port) in online() {
                 encoder.array(3);
@@ -62,8 +69,9 @@ impl RaftFacts {
             }
             return;
         }
+
         let (state, host, port) = match self.master() {
-            Some((master, host, port)) => (self.link(master), host, port),
+            Some((master, host, port)) => (self.link_state(master), host, port),
             None => ("connect", "", 0),
         };
         encoder.array(5);
@@ -74,17 +82,19 @@ impl RaftFacts {
         encoder.integer(number(self.applied));
     }
 
-    /// The section of `INFO`.
+    /// Writes the section `Replication` of `INFO`.
     pub(super) fn write_replication(&self, out: &mut String) -> fmt::Result {
-        let offset = match self.is_leader() {
-            true => self.last,
-            false => self.applied,
+        let offset = if self.is_leader() {
+            self.last
+        } else {
+            self.applied
         };
         if self.is_leader() {
             write!(out, "role:master\r\n")?;
             write!(out, "connected_slaves:{}\r\n", self.replicas().count())?;
             for (number, (peer, host, port)) in self.replicas().enumerate() {
-                let (offset, lag) = (peer.matched().unwrap_or(0), silence(peer));
+                let offset = peer.matched().unwrap_or(0);
+                let lag = silence(peer);
                 let state = match peer.health {
                     Health::Online => "online",
                     Health::Loading | Health::Failed => "send_bulk",
@@ -96,7 +106,9 @@ impl RaftFacts {
             }
         } else {
             let (status, host, port, silence) = match self.master() {
-                Some((master, host, port)) => (self.link(master), host, port, silence(master)),
+                Some((master, host, port)) => {
+                    (self.link_state(master), host, port, silence(master))
+                }
                 None => ("connect", "", 0, 0),
             };
             let is_syncing = u8::from(status == "sync");
@@ -119,6 +131,7 @@ impl RaftFacts {
     }
 }
 
+/// The whole seconds since the peer's last message; 0 if there was none.
 fn silence(peer: &PeerFacts) -> u64 {
     peer.contact.map_or(0, |since| since.as_secs())
 }
@@ -160,7 +173,8 @@ mod tests {
         let expected = "role:master\r\nconnected_slaves:1\r\nslave0:ip=h,port=7,state=online,offset=0,lag=0\r\n";
         assert!(text.starts_with(expected), "{text}");
 
-        (facts.role, facts.leader) = ("follower", Some(2));
+        facts.role = "follower";
+        facts.leader = Some(2);
         assert_eq!(role(&facts), "*5 $5 slave $1 h :7 $9 connected :8 ");
         facts.peers[0].contact = Some(Duration::from_secs(9));
         assert_eq!(role(&facts), "*5 $5 slave $1 h :7 $7 connect :8 ");

@@ -8,9 +8,9 @@ use std::time::SystemTime;
 pub struct Usage {
     /// The keys and their values.
     pub map: usize,
-    /// The limit on that as Redis shows it, where 0 means none.
+    /// The limit on `map` as Redis shows it, where 0 means none.
     pub map_max: usize,
-    /// The whole process, where the system tells it.
+    /// The resident size of the whole process, if the operating system reports it.
     pub resident: Option<usize>,
     /// Replies that are unread or reserved, and long transactions that wait for `EXEC`.
     pub clients: usize,
@@ -22,7 +22,7 @@ pub struct Usage {
     pub refusals: u64,
     /// When the first certificate in use expires.
     pub certificate_expiry: Option<SystemTime>,
-    /// The name, the help and the value of each figure of a shard.
+    /// The name, the help text and the value of each of a shard's metrics.
     pub shard: Vec<(&'static str, &'static str, u64)>,
 }
 

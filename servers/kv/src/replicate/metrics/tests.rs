@@ -33,7 +33,8 @@ fn facts() -> Facts {
     }
 }
 
-/// Every line is a help, a type or a sample, and each sample belongs to the family above it.
+/// Checks that every line is a help text, a type or a sample, and that each sample belongs to the
+/// family above it.
 fn check_format(text: &str) {
     let mut family = String::new();
     for line in text.lines() {
@@ -58,7 +59,7 @@ fn check_format(text: &str) {
 }
 
 #[test]
-fn text_has_the_state_of_the_moment_and_what_was_counted() {
+fn text_has_current_gauges_and_stored_counters() {
     let metrics = Metrics::new().unwrap();
     metrics.commands.inc_by(5);
     metrics.snapshots_saved.inc();
@@ -91,7 +92,7 @@ fn text_has_the_state_of_the_moment_and_what_was_counted() {
 }
 
 #[test]
-fn a_peer_that_left_and_what_is_not_known_are_left_out() {
+fn removed_peers_and_unknown_values_are_omitted() {
     let metrics = Metrics::new().unwrap();
     let mut facts = facts();
     facts.raft.peers.pop();
@@ -100,6 +101,7 @@ fn a_peer_that_left_and_what_is_not_known_are_left_out() {
     check_format(&text);
     assert!(!text.contains("peer=\"3\""));
     assert!(!text.contains("raft_peer_lag_entries"));
+
     facts.raft.peers.clear();
     let text = metrics.text(&facts, &Usage::default()).unwrap();
     check_format(&text);

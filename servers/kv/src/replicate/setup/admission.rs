@@ -1,4 +1,4 @@
-//! A new node's request to join a group.
+//! A new node's requests to a group: for the group's id, and to be added as a member.
 
 use core::time::Duration;
 use std::io;
@@ -23,20 +23,26 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Why a join did not succeed.
 #[derive(Debug, PartialEq)]
 pub(super) enum Denied {
+    /// The node was certainly not added.
     Refused(String),
+    /// The node may have been added.
     Unknown(String),
 }
 
-/// What a member answers, as far as joining goes.
-enum Said {
+/// A member's answer to the request to add a node.
+enum Answer {
     Ok,
+    /// Ask the leader at this address.
     Moved(Endpoint),
+    /// The request had no effect, and may succeed later.
     NotNow(String),
+    /// The request is refused for good.
     No(String),
+    /// The request may have taken effect.
     Unknown(String),
 }
 
-impl Said {
+impl Answer {
     fn of(reply: &Reply<'_>) -> Self {
         let text = match reply {
             Reply::Simple(_) => return Self::Ok,
@@ -56,20 +62,21 @@ impl Said {
     }
 }
 
-/// What a new node has to know of its group.
+/// The facts about its group that a new node needs to create its directory.
 pub(super) struct Group {
     pub(super) id: GroupId,
     pub(super) protocol: Protocol,
     pub(super) phase: Founding,
 }
 
+/// Asks a member for the facts about its group, waiting for it to listen if need be.
 pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Result<Group> {
     let end = Clock::now() + JOIN_TIMEOUT;
-    let mut is_told = false;
+    let mut has_logged = false;
     let mut connection = loop {
         match access.open(member).await {
-            Err(error) if is_absence(&error) && Clock::now() < end => {
-                if !core::mem::replace(&mut is_told, true) {
+            Err(error) if is_connection_refused(&error) && Clock::now() < end => {
+                if !core::mem::replace(&mut has_logged, true) {
                     info!("nothing listens at {member} yet: retrying for {JOIN_TIMEOUT:?}");
                 }
                 sleep(RETRY_DELAY).await;
@@ -77,18 +84,21 @@ pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Res
             opened => break opened?,
         }
     };
-    let group = |reply: &Reply<'_>| match reply {
+
+    // The reply is a flat array of names and values.
+    let parse_status = |reply: &Reply<'_>| match reply {
         Reply::Array(fields) => {
             let find = |name: &[u8]| {
-                let name = fields
+                let position = fields
                     .iter()
                     .position(|field| *field == Reply::Bulk(name))?;
-                match fields.get(name + 1)? {
+                match fields.get(position + 1)? {
                     Reply::Bulk(text) => Some(String::from_utf8_lossy(text).into_owned()),
                     _ => None,
                 }
             };
-            let protocol = find(b"protocol").map_or(Some(Protocol::Raft), |it| Protocol::find(&it));
+            let protocol =
+                find(b"protocol").map_or(Some(Protocol::Raft), |name| Protocol::find(&name));
             let phase = find(b"founding").and_then(|text| text.parse().ok());
             match (find(b"group"), protocol) {
                 (Some(group), Some(protocol)) => Ok((group, protocol, phase.unwrap_or_default())),
@@ -99,7 +109,8 @@ pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Res
         Reply::Error(text) => Err(String::from_utf8_lossy(text).into_owned()),
         _ => Err("it is not a kv node".to_owned()),
     };
-    let answer = connection.call(&[b"RAFT.STATUS"], group).await?;
+
+    let answer = connection.call(&[b"RAFT.STATUS"], parse_status).await?;
     let (text, protocol, phase) =
         answer.map_err(|text| anyhow!("{member} does not tell its group: {text}"))?;
     let number = u64::from_str_radix(&text, 16);
@@ -111,68 +122,76 @@ pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Res
     })
 }
 
-/// Whether nobody listens there, or not yet: a member may have been started just now.
-fn is_absence(error: &anyhow::Error) -> bool {
+/// Whether nothing listens at the address. The member may have been started just now.
+fn is_connection_refused(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<io::Error>();
     error.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
-/// Asks the leader to let a node in, starting with any member.
+/// Asks the leader to add a node to the group, starting with any member.
 pub(super) async fn ask_admission(
     member: &Endpoint,
     settings: &Settings,
     incarnation: u32,
     access: &Access,
 ) -> Result<(), Denied> {
-    let (id, incarnation) = (settings.id.to_string(), incarnation.to_string());
-    let (peer, client) = (settings.peer(), settings.client());
+    let id = settings.id.to_string();
+    let incarnation = incarnation.to_string();
+    let peer = settings.peer();
+    let client = settings.client();
     let words = ["RAFT.NODE", "ADD", &id, &incarnation, &peer, &client];
-    insist(member, &words.map(str::as_bytes), access, JOIN_TIMEOUT).await
+    request_with_retries(member, &words.map(str::as_bytes), access, JOIN_TIMEOUT).await
 }
 
 /// Repeats a request until it is granted or refused. That is safe, because the group grants the
 /// request of an incarnation that it has already added.
 ///
 /// The first uncertain answer may itself take most of the retry period, so it starts a new one.
-async fn insist(
+async fn request_with_retries(
     member: &Endpoint,
     request: &[&[u8]],
     access: &Access,
     retry_period: Duration,
 ) -> Result<(), Denied> {
     // The given member and the last known leader take turns, since either may be gone.
-    let (mut asked, mut spare) = (member.clone(), member.clone());
+    let mut asked = member.clone();
+    let mut alternate = member.clone();
     let mut end = Clock::now() + retry_period;
     // Once a request may have reached the leader, a later silence proves nothing.
     let mut is_unknown = false;
     loop {
-        let said = match access.open(&asked).await {
-            Err(error) => Said::NotNow(error.to_string()),
+        let answer = match access.open(&asked).await {
+            Err(error) => Answer::NotNow(error.to_string()),
             Ok(mut connection) => {
-                let said = connection.call(request, Said::of).await;
-                said.unwrap_or_else(|lost| Said::Unknown(lost.to_string()))
+                let answer = connection.call(request, Answer::of).await;
+                answer.unwrap_or_else(|lost| Answer::Unknown(lost.to_string()))
             }
         };
-        core::mem::swap(&mut asked, &mut spare);
-        let (text, delay) = match said {
-            Said::Ok => return Ok(()),
-            Said::No(text) => return Err(Denied::Refused(text)),
-            Said::Moved(leader) => {
-                (asked, spare) = (leader, member.clone());
+        core::mem::swap(&mut asked, &mut alternate);
+
+        let (text, delay) = match answer {
+            Answer::Ok => return Ok(()),
+            Answer::No(text) => return Err(Denied::Refused(text)),
+            Answer::Moved(leader) => {
+                asked = leader;
+                alternate = member.clone();
                 let text = "the members disagree about the leader";
                 (text.to_owned(), RETRY_DELAY / 10)
             }
-            Said::Unknown(text) if !is_unknown => {
+            Answer::Unknown(text) if !is_unknown => {
                 info!("the outcome is unknown ({text}): asking again");
-                (is_unknown, end) = (true, Clock::now() + retry_period);
+                is_unknown = true;
+                end = Clock::now() + retry_period;
                 continue;
             }
-            Said::NotNow(text) | Said::Unknown(text) => (text, RETRY_DELAY),
+            Answer::NotNow(text) | Answer::Unknown(text) => (text, RETRY_DELAY),
         };
+
         if Clock::now() >= end {
-            return Err(match is_unknown {
-                true => Denied::Unknown(text),
-                false => Denied::Refused(text),
+            return Err(if is_unknown {
+                Denied::Unknown(text)
+            } else {
+                Denied::Refused(text)
             });
         }
         sleep(delay).await;
@@ -192,7 +211,8 @@ mod tests {
     async fn member(replies: &[&str]) -> Endpoint {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let mut replies = Vec::from_iter(replies.iter().map(|it| format!("{it}\r\n"))).into_iter();
+        let mut replies =
+            Vec::from_iter(replies.iter().map(|reply| format!("{reply}\r\n"))).into_iter();
         tokio::spawn(async move {
             loop {
                 let (mut stream, _) = listener.accept().await.unwrap();
@@ -208,17 +228,17 @@ mod tests {
 
     async fn join(replies: &[&str], retry_period: Duration) -> Result<(), Denied> {
         let member = member(replies).await;
-        insist(&member, &[b"ADD"], &Access::default(), retry_period).await
+        request_with_retries(&member, &[b"ADD"], &Access::default(), retry_period).await
     }
 
     #[tokio::test]
-    async fn an_uncertain_answer_at_the_end_of_the_retry_period_was_final() {
+    async fn an_uncertain_answer_starts_a_new_retry_period() {
         assert_eq!(join(&[UNCERTAIN, "+OK"], Duration::ZERO).await, Ok(()));
     }
 
     /// A refusal deletes the directory, whose incarnation may be a member.
     #[tokio::test]
-    async fn a_last_redirection_turned_an_uncertain_join_into_a_refused_one() {
+    async fn an_uncertain_join_stays_uncertain_after_a_redirection() {
         let moved = format!("-MOVED 0 {}", member(&[]).await);
         let outcome = join(&[UNCERTAIN, &moved], Duration::ZERO).await;
         assert!(matches!(outcome, Err(Denied::Unknown(_))), "{outcome:?}");
@@ -227,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_lost_leader_was_asked_after_a_redirection() {
+    async fn the_given_member_is_asked_again_if_the_leader_is_lost() {
         let moved = format!("-MOVED 0 {}", member(&[UNCERTAIN]).await);
         assert_eq!(join(&[&moved, "+OK"], 8 * JOIN_TIMEOUT).await, Ok(()));
     }

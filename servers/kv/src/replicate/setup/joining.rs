@@ -1,8 +1,8 @@
 //! A node of a restored group that joins at its first start.
 //!
-//! With a list of members, `kv restore` runs on every machine before any node serves. The member with
-//! the lowest id founds the group. Each other one stores only the file `joining`, and gets the map
-//! from the founder, so the group has one history by construction.
+//! With a list of members, `kv restore` runs on every machine before any node serves. The member
+//! with the lowest id, the *founder*, bootstraps the group. Each other member stores only the file
+//! `joining`, and gets the map from the founder, so the group has one history by construction.
 //!
 //! ```text
 //! the phase that the founder must report | the founder's client address | the node's settings
@@ -38,17 +38,17 @@ pub struct Joining {
 }
 
 impl Joining {
-    /// Stores it in a new data directory.
+    /// Creates a data directory that holds only this file.
     ///
     /// # Errors
     /// The directory is not empty, or cannot be written.
     pub fn store(&self, directory: &Path) -> anyhow::Result<()> {
-        let made = NewDirectory::open(directory)?;
-        let stored = made.store(|folder| file::store(folder, JOINING, &self.encode()));
-        stored.inspect_err(|_| made.undo())
+        let new_directory = NewDirectory::open(directory)?;
+        let stored = new_directory.store(|folder| file::store(folder, JOINING, &self.encode()));
+        stored.inspect_err(|_| new_directory.undo())
     }
 
-    /// Reads it, if the directory has one.
+    /// Reads the file, if the directory has one.
     ///
     /// # Errors
     /// The file is damaged.
@@ -78,30 +78,38 @@ impl Joining {
         })
     }
 
-    /// Waits for the founder, creates the node, and has it added. It goes on after an interruption.
+    /// Waits for the founder, creates the node, and asks the group to add it. If this is
+    /// interrupted, the next call resumes it.
     ///
     /// # Errors
     /// The founder has another backup or list, or refuses the node.
     pub async fn join(&self, directory: &Path, access: &Access) -> anyhow::Result<()> {
         let founder = &self.founder;
-        let found = locate(directory, &Changes::default());
-        let incarnation = match found.ok().and_then(|node| node.directory.incarnation()) {
+        // An earlier attempt may have created the node, and the group may already know that
+        // incarnation.
+        let located = locate(directory, &Changes::default());
+        let incarnation = match located.ok().and_then(|node| node.directory.incarnation()) {
             Some(incarnation) => incarnation,
             None => self.create(directory, access).await?,
         };
+
         match ask_admission(founder, &self.settings, incarnation, access).await {
             Ok(()) => {}
             Err(Denied::Refused(text) | Denied::Unknown(text)) => {
                 bail!("the group at {founder} has not added this node: {text}; start it again")
             }
         }
+
         let mut folder = Folder::open(directory)?;
         folder.remove(JOINING)?;
         Ok(folder.sync_names()?)
     }
 
+    /// Waits for the founder, checks that it restores the same backup, and creates the node.
+    /// Returns its incarnation.
     async fn create(&self, directory: &Path, access: &Access) -> anyhow::Result<u32> {
-        let (made, founder) = (NewDirectory::open_for_joining(directory)?, &self.founder);
+        let new_directory = NewDirectory::open_for_joining(directory)?;
+        let founder = &self.founder;
         let group = loop {
             match ask_group(founder, access).await {
                 Ok(group) => break group,
@@ -109,8 +117,11 @@ impl Joining {
             }
             sleep(RETRY_DELAY).await;
         };
+
         match &group.phase {
-            phase if *phase == self.phase => create_newcomer(&made, &self.settings, &group),
+            phase if *phase == self.phase => {
+                create_newcomer(&new_directory, &self.settings, &group)
+            }
             Founding::Restoring { .. } => bail!(
                 "the node at {founder} has another backup, protocol or list of members: it is `{}`, and \
                  this node `{}`; at the node that is wrong, move the directory aside and run \
