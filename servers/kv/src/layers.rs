@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+/// From the lowest layer to the highest.
 const LAYERS: [&str; 7] = ["base", "state", "io", "replicate", "run", "admin", "chaos"];
 
 /// The lines of a file that name something outside the `allowed` layers. The file is `depth`
@@ -13,7 +14,9 @@ fn violations<'a>(source: &'a str, depth: usize, allowed: &[&str]) -> Vec<&'a st
         let mut names = path.split(|c: char| !c.is_alphanumeric() && c != '_');
         names.next().is_some_and(|name| allowed.contains(&name))
     };
-    // A path through the root's re-exports, a group or `super` would hide its layer.
+
+    // A path through the root's re-exports, a `{...}` group, or a chain of `super` up to the root
+    // would hide its layer, so those count as violations too.
     let is_violation = |line: &&str| {
         let code = line.split("//").next().unwrap_or_default();
         !code.split("crate::").skip(1).all(is_allowed) || code.contains(&root)

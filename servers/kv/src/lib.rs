@@ -38,7 +38,8 @@ pub mod state;
 #[cfg(test)]
 mod layers;
 
-// Released paths. Code in this crate names the layer instead.
+// These paths were published before the crate had layers. Code in this crate names the layer
+// instead.
 pub use admin::{backup, overview, recover, restore};
 pub use base::{
     allocator, backlog, endpoint, files, glob, outbox, port, protection, protocol, stream,

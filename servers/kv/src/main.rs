@@ -23,6 +23,7 @@ fn main() -> ExitCode {
     if matches!(arguments.command, Command::Serve { .. }) {
         kv::base::allocator::fix_bounds();
     }
+
     let is_colourless = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     tracing_subscriber::fmt()
         .with_env_filter(
@@ -31,9 +32,11 @@ fn main() -> ExitCode {
         )
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal() && !is_colourless)
-        // Where the log cannot be written, as on a full disk, a word about that cannot either; to try it ends the process.
+        // If the log cannot be written, as on a full disk, neither can a message about that, and
+        // trying would end the process.
         .log_internal_errors(false)
         .init();
+
     match run(arguments.command) {
         Ok(code) => code,
         Err(error) => {
@@ -47,7 +50,9 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Init { place, agreement } => {
             let settings = place.settings()?;
-            // A wrong certificate is found before anything is made.
+
+            // Load the certificates first, so that a wrong one is reported before anything is
+            // created.
             place.shield.protection().load(place.id)?;
             setup::init(&place.dir, &settings, agreement.protocol)?;
         }
@@ -111,7 +116,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 return Ok(ExitCode::SUCCESS);
             }
             let consent = arguments::consent(accept_data_loss);
-            // If the node cannot be read, the recovery says why.
+
+            // If the directory cannot be read, the recovery below reports why.
             eprint!("{}", recover::losses(&dir, window_len).unwrap_or_default());
             print!("{}", recover::recover(&dir, window_len, consent, replace)?);
         }
@@ -135,7 +141,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;
             eprintln!("{keys} keys");
         }
-        Command::Completions(it) => it.print::<Arguments>()?,
+        Command::Completions(completions) => completions.print::<Arguments>()?,
         Command::Import(import) => import.run()?,
         Command::Status { member } => {
             let access = member.access()?;
@@ -164,35 +170,38 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             };
             let run = chaos::demo::run(&options);
             let is_flawless = tokio::runtime::Runtime::new()?.block_on(run)?;
-            return Ok(match is_flawless {
-                true => ExitCode::SUCCESS,
-                false => ExitCode::FAILURE,
+            return Ok(if is_flawless {
+                ExitCode::SUCCESS
+            } else {
+                ExitCode::FAILURE
             });
         }
         Command::Storm(storm) => {
             let options = chaos::fault_test::Options {
                 protocol: storm.agreement.protocol,
                 time: Duration::from_secs(storm.seconds),
-                seed: storm.seed.unwrap_or_else(any_seed),
+                seed: storm.seed.unwrap_or_else(seed_from_clock),
                 mix: storm.mix,
             };
             let runtime = tokio::runtime::Runtime::new()?;
             let report = runtime.block_on(chaos::fault_test::run(&options));
-            // After a violation or an interruption, checks that still run are of no use.
+
+            // After a violation or an interruption, do not wait for checks that are still running.
             runtime.shutdown_background();
             let report = report?;
             println!("\n{report}");
-            return Ok(match report.is_sound() {
-                true => ExitCode::SUCCESS,
-                false => ExitCode::FAILURE,
+            return Ok(if report.is_sound() {
+                ExitCode::SUCCESS
+            } else {
+                ExitCode::FAILURE
             });
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Short enough to be typed again.
-fn any_seed() -> u64 {
+/// A seed from the clock. It has at most six digits, so that it is easy to type for a rerun.
+fn seed_from_clock() -> u64 {
     std::time::UNIX_EPOCH
         .elapsed()
         .map_or(0, |time| time.subsec_micros().into())

@@ -1,9 +1,16 @@
 //! Replication: the Raft and Multi-Paxos engines, and the interface that they share.
 //!
 //! [`replica`] is the interface. [`engine`] implements it with Raft and [`paxos`] with Multi-Paxos.
-//! Each has a [`common::Common`] for all that does not depend on the protocol.
+//! Each has a [`common::Common`] for the state that does not depend on the protocol.
 //! [`info`] and [`metrics`] report the state of either. [`setup`] bootstraps a cluster, joins
 //! one, and restores a node from its data directory.
+//!
+//! These modules share a few terms:
+//!
+//! - The *map* is the replicated state machine: all keys with their values.
+//! - A *turn* is one call of `Replica::pump`, which does all the work that is due.
+//! - The *journal* is the write-ahead log on disk. The *window* is the log's tail in memory.
+//! - A *cut* compacts the window. The entries that it drops remain in the journal.
 
 pub(crate) mod admit;
 mod amnesia;

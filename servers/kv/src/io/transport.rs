@@ -1,8 +1,8 @@
 //! Per-peer send queues and connection state. [`node_io::peer`] carries the frames.
 //!
 //! A node dials every member and sends only on connections that it dialled. A peer that is
-//! disconnected or backed up is not [ready](Links::ready), and no messages are built for it. Its
-//! pending work accumulates in the engine, so it is up to date when it is finally sent.
+//! disconnected or backed up is not [ready](Links::ready), and no messages are built for it. The
+//! pending work accumulates in the engine, so messages are up to date when they are finally sent.
 //!
 //! On a [congested](Link::is_congested) link, votes and heartbeats overtake the other frames.
 
@@ -25,46 +25,57 @@ use tokio::sync::Notify;
 use crate::base::version::Version;
 use handshake::Hello;
 
-/// The longest frame, without its length.
+/// The longest frame, not counting its length prefix.
 pub const FRAME_BYTES_MAX: usize = 1024 * 1024;
-/// With more than this unsent, a peer gets no more for now.
+/// A link is full when this many bytes are queued.
 const QUEUED_BYTES_MAX: usize = 1024 * 1024;
-/// A link with more than this on its way is congested. Less may only await its receipt.
+/// A link with more undelivered bytes than this is congested. Fewer may have arrived already, and
+/// only await their receipt.
 const CONGESTED_BYTES: usize = 64 * 1024;
-/// A step of a transfer counts as contact for this long.
+/// Progress of a long transfer counts as contact for this long.
 const CONTACT_TIME: Duration = Duration::from_millis(400);
-/// The time that a peer gets to store what a transfer has delivered.
+/// The time that a peer gets to store the entries that a long transfer has delivered.
 const STORING_TIME: Duration = Duration::from_secs(1);
 
-/// What is queued for one peer.
+/// The send queues and connection state for one peer. The engine shares it with the task that sends
+/// to the peer.
 #[derive(Debug, Default)]
 pub struct Link {
+    /// Frames that the connection has not taken yet, with their length prefixes.
     pub(crate) queued: RefCell<Vec<u8>>,
+    /// Frames that overtake those in `queued` and in the connection's backlog.
     pub(crate) urgent: RefCell<Vec<u8>>,
-    /// What the connection has taken from `queued`, and has not delivered yet.
+    /// The number of bytes that the connection has taken from `queued`, and has not delivered yet.
     pub(crate) backlog: Cell<usize>,
-    /// When a long transfer in either direction has last advanced, and one to the peer.
+    /// When a long transfer in either direction last advanced.
     advanced: Cell<Option<Clock>>,
+    /// When a long transfer to the peer last advanced.
     delivered: Cell<Option<Clock>>,
+    /// When `was_congested` last found the link congested.
     congested: Cell<Option<Clock>>,
     /// How many connections the peer has to this node.
     pub(crate) incoming: Cell<usize>,
     pub(crate) is_connected: Cell<bool>,
+    /// Wakes the sending task.
     waker: RefCell<Option<Waker>>,
-    /// The peer has dialled this node, so it is worth dialling at once.
+    /// Notified when the peer has dialled this node. The peer is then up, and can be dialled at
+    /// once.
     pub(crate) greeted: Notify,
-    /// What the peer itself said when it connected last.
+    /// The hello of the peer's latest connection to this node.
     hint: RefCell<Option<Hello>>,
+    /// Cleared when the link is removed, which ends its task.
     pub(crate) is_wanted: Cell<bool>,
     connections: Cell<u64>,
+    /// When the latest connection to the peer was made.
     connected: Cell<Option<Clock>>,
     failures: Cell<u64>,
+    /// When data from the peer last arrived.
     heard: Cell<Option<Clock>>,
-    /// Up to which version the peer reads operations, by its own word on the latest connection.
+    /// The latest version of operations that the peer reads, as it stated in the latest handshake.
     reads: Cell<Version>,
-    /// And up to which version it reads frames of `raft-core`.
+    /// Likewise for the frames of `raft-core`.
     pub(crate) reads_frames: Cell<u8>,
-    /// And up to which version it reads the messages between Paxos nodes.
+    /// Likewise for the messages between Paxos nodes.
     pub(crate) reads_messages: Cell<u8>,
 }
 
@@ -74,17 +85,17 @@ impl Link {
         self.is_connected.get()
     }
 
-    /// How long ago the latest connection to it was made.
+    /// How long ago the latest connection to the peer was made.
     pub fn connected(&self) -> Option<Duration> {
         self.connected.get().map(|at| at.elapsed())
     }
 
-    /// How many connections to it were made.
+    /// How many connections to the peer were made.
     pub fn connections(&self) -> u64 {
         self.connections.get()
     }
 
-    /// How many attempts to connect to it failed.
+    /// How many attempts to connect to the peer failed.
     pub fn failures(&self) -> u64 {
         self.failures.get()
     }
@@ -94,7 +105,7 @@ impl Link {
         self.queued.borrow().len()
     }
 
-    /// How long ago the peer was heard.
+    /// How long ago data from the peer last arrived.
     pub fn contact(&self) -> Option<Duration> {
         self.heard.get().map(|at| at.elapsed())
     }
@@ -105,7 +116,7 @@ impl Link {
         self.is_connected().then(|| self.reads.get())
     }
 
-    /// A connection to the peer was made, which reads operations up to this version.
+    /// Records a new connection to the peer, which reads operations up to version `reads`.
     pub fn connect(&self, reads: Version) {
         self.reads.set(reads);
         self.connections.set(self.connections.get() + 1);
@@ -113,40 +124,43 @@ impl Link {
         self.is_connected.set(true);
     }
 
-    /// An attempt to connect to the peer failed.
+    /// Records a failed attempt to connect.
     pub fn fail(&self) {
         self.failures.set(self.failures.get() + 1);
     }
 
-    /// The peer has just been heard.
+    /// Records that data from the peer has just arrived.
     pub fn hear(&self) {
         self.heard.set(Some(Clock::now()));
     }
 
-    /// A long transfer has advanced.
+    /// Records that a long transfer from or to the peer has advanced.
     pub fn note_contact(&self, contact: Contact) {
         let now = Some(Clock::now());
         match contact {
             Contact::Sending => self.heard.set(now),
             Contact::Receiving => self.delivered.set(now),
         }
-        // A peer that can only receive is of no use to a leader.
+
+        // A peer without a connection to this node cannot respond, so it must not keep a leader
+        // from stepping down.
         if self.incoming.get() > 0 {
             self.advanced.set(now);
         }
     }
 
-    /// How long ago a transfer in either direction has advanced, if that was lately.
+    /// How long ago a long transfer in either direction advanced, if that was recent.
     pub fn advanced(&self) -> Option<Duration> {
         recent(&self.advanced, CONTACT_TIME)
     }
 
-    /// Whether a frame that is queued now has to wait for much.
+    /// Whether a frame that is queued now would wait behind a large backlog.
     pub fn is_congested(&self) -> bool {
         self.queued() + self.backlog.get() > CONGESTED_BYTES
     }
 
-    /// Whether the link is congested, or the peer may still be storing what has congested it.
+    /// Whether the link is congested, or was so recently that the peer may still be storing the
+    /// backlog.
     pub fn was_congested(&self) -> bool {
         if self.is_congested() {
             self.congested.set(Some(Clock::now()));
@@ -159,7 +173,7 @@ impl Link {
         self.was_congested() || recent(&self.delivered, STORING_TIME).is_some()
     }
 
-    /// The connection has ended, and what it had not delivered is lost.
+    /// Records that the connection has ended, and drops the undelivered frames.
     pub(crate) fn disconnect(&self) {
         self.is_connected.set(false);
         self.queued.borrow_mut().clear();
@@ -174,12 +188,12 @@ impl Link {
         self.is_connected.get() && !self.is_full()
     }
 
-    /// Whether the peer has to take something before it gets more.
+    /// Whether the queue must drain before more messages are built for the peer.
     pub fn is_full(&self) -> bool {
         self.queued.borrow().len() >= QUEUED_BYTES_MAX
     }
 
-    /// Whether the connection has to end, before anything more is sent on it.
+    /// Whether the connection must be closed before anything more is sent on it.
     pub(crate) fn is_cut_off(&self) -> bool {
         !self.is_wanted.get() || !self.is_connected()
     }
@@ -202,8 +216,10 @@ impl Link {
         }
     }
 
-    /// Queues a frame of `raft-core`, unless it is of a version that the peer does not read. That can only be a greeting, which
-    /// may get lost. The first release would report each one as a damaged frame.
+    /// Queues a frame of `raft-core`, unless the peer does not read its version.
+    ///
+    /// Only a capability handshake can have such a version, and Raft tolerates its loss. The first
+    /// release would report each one as a damaged frame.
     pub fn push_frame(&self, frame: &[u8]) {
         if wire::may_overtake(frame) {
             self.push_urgent(&[frame]);
@@ -214,25 +230,28 @@ impl Link {
 
     /// Queues a short frame that overtakes the others if the link is congested.
     pub fn push_urgent(&self, parts: &[&[u8]]) {
-        let queue = match self.is_congested() {
-            true => &self.urgent,
-            false => &self.queued,
+        let queue = if self.is_congested() {
+            &self.urgent
+        } else {
+            &self.queued
         };
         push_frame(&mut queue.borrow_mut(), parts);
         self.wake();
     }
 
-    /// Queues a frame that is made of these parts. Together they are not longer than a frame may be.
+    /// Queues one frame that consists of these parts. Their total length must not exceed
+    /// [`FRAME_BYTES_MAX`].
     pub fn push_parts(&self, parts: &[&[u8]]) {
         push_frame(&mut self.queued.borrow_mut(), parts);
         self.wake();
     }
 }
 
-/// The age of a step of a transfer. An old one is forgotten, so that idle links read no clock.
-fn recent(step: &Cell<Option<Clock>>, age_max: Duration) -> Option<Duration> {
-    let age = Some(step.get()?.elapsed()).filter(|age| *age < age_max);
-    step.set(age.and(step.get()));
+/// The age of the time in `event`, if it is below `age_max`. An older time is cleared, so that idle
+/// links do not read the clock.
+fn recent(event: &Cell<Option<Clock>>, age_max: Duration) -> Option<Duration> {
+    let age = Some(event.get()?.elapsed()).filter(|age| *age < age_max);
+    event.set(age.and(event.get()));
     age
 }
 
@@ -240,8 +259,9 @@ fn recent(step: &Cell<Option<Clock>>, age_max: Duration) -> Option<Duration> {
 #[derive(Debug, Default)]
 pub struct Links {
     links: BTreeMap<NodeId, Rc<Link>>,
+    /// The peer addresses that the operator has given.
     expected: BTreeMap<NodeId, Box<str>>,
-    /// That of the latest operation in the log.
+    /// The latest known version of an operation in the log.
     version: Version,
 }
 
@@ -259,7 +279,8 @@ impl Links {
         self.links.iter().map(|(peer, link)| (*peer, &**link))
     }
 
-    /// Makes a link to a peer that has none; the caller starts its task.
+    /// Creates a link to a peer, or returns `None` if it has one. The caller starts the link's
+    /// task.
     pub fn add(&mut self, peer: NodeId) -> Option<Rc<Link>> {
         if self.links.contains_key(&peer) {
             return None;
@@ -272,9 +293,10 @@ impl Links {
 
     /// As [`Links::add`] for an unknown node, unless there are too many links to non-members.
     pub fn add_stranger(&mut self, peer: NodeId, members: usize) -> Option<Rc<Link>> {
-        match self.links.len() < members + STRANGERS_MAX {
-            true => self.add(peer),
-            false => None,
+        if self.links.len() < members + STRANGERS_MAX {
+            self.add(peer)
+        } else {
+            None
         }
     }
 
@@ -283,11 +305,13 @@ impl Links {
         self.version
     }
 
-    /// Disconnects the peers that lack this version, before the log's operations of it reach them.
+    /// Notes that the log has operations of this version, and disconnects the peers that cannot
+    /// read them before any are sent.
     pub fn require(&mut self, version: Version) {
         if version <= self.version {
             return;
         }
+
         self.version = version;
         let reads_less = |link: &&Rc<Link>| link.reads().is_some_and(|reads| reads < version);
         for link in self.links.values().filter(reads_less) {
@@ -296,7 +320,7 @@ impl Links {
         }
     }
 
-    /// Notes what a peer says of itself.
+    /// Records the hello of a peer that has connected to this node.
     pub fn hint(&self, hello: &Hello) {
         if let Some(link) = self.links.get(&hello.from.node) {
             *link.hint.borrow_mut() = Some(hello.clone());
@@ -305,13 +329,14 @@ impl Links {
         }
     }
 
-    /// Where a peer said that it listens.
+    /// The peer address in a peer's latest hello.
     pub fn hinted(&self, peer: NodeId) -> Option<Box<str>> {
         let hint = self.links.get(&peer)?.hint.borrow();
         hint.as_ref().map(|hello| hello.peer.as_str().into())
     }
 
-    /// Where a member wants to be reached by nodes and by clients, if it was told so by its operator.
+    /// A member's new peer and client addresses, if its hello says that its operator has changed
+    /// them.
     pub fn moved(&self, member: Identity) -> Option<(String, String)> {
         let hint = self.links.get(&member.node)?.hint.borrow();
         let hello = hint.as_ref()?;
@@ -319,17 +344,17 @@ impl Links {
         is_moved.then(|| (hello.peer.clone(), hello.client.clone()))
     }
 
-    /// Notes where the operator says that a peer is.
+    /// Records the address that the operator has given for a peer.
     pub fn expect(&mut self, peer: NodeId, at: &str) {
         self.expected.insert(peer, at.into());
     }
 
-    /// Where the operator says that a peer is.
+    /// The address that the operator has given for a peer.
     pub fn expected(&self, peer: NodeId) -> Option<Box<str>> {
         self.expected.get(&peer).cloned()
     }
 
-    /// Gives up the link to a peer that was removed.
+    /// Drops the link to a removed peer, which ends the link's task.
     pub fn remove(&mut self, peer: NodeId) {
         if let Some(link) = self.links.remove(&peer) {
             link.is_wanted.set(false);
@@ -337,7 +362,7 @@ impl Links {
         }
     }
 
-    /// Collects the peers that are ready for messages.
+    /// Replaces the contents of `out` with the peers that are ready for messages.
     pub fn ready(&self, out: &mut Vec<NodeId>) {
         out.clear();
         let ready = self.links.iter().filter(|(_, link)| link.is_ready());
@@ -350,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_greeting_goes_only_to_a_peer_that_reads_it() {
+    fn a_frame_goes_only_to_a_peer_that_reads_its_version() {
         let queued = |version| {
             let link = Link::default();
             link.reads_frames.set(version);
@@ -363,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_less_than_the_log_has_is_cut_off_and_the_others_stay() {
+    fn only_peers_that_cannot_read_the_log_are_disconnected() {
         let mut links = Links::default();
         let [older, newer] = [1, 2].map(|node| links.add(NodeId::new(node)).unwrap());
         assert_eq!(older.reads(), None, "nobody knows as what it comes back");
@@ -376,7 +401,8 @@ mod tests {
         let mut ready = Vec::new();
         links.ready(&mut ready);
         assert_eq!(ready, [NodeId::new(2)]);
-        // A log does not become older.
+
+        // The log's version never decreases.
         links.require(Version::FIRST);
         assert_eq!(links.version(), Version::TRIAL);
     }

@@ -1,5 +1,8 @@
-//! Admission control for client reads and writes: checks and reserves their
-//! [budget](crate::base::budget) and the [quota](super::quota).
+//! Admission control for client reads and writes.
+//!
+//! Before a request reaches the engine, its cost is estimated from the applied map. The request is
+//! refused if it exceeds its [budget](crate::base::budget) or the memory [quota](super::quota).
+//! Otherwise its cost is reserved until it is answered.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -20,12 +23,14 @@ use crate::state::operation::{Change, Strings};
 use crate::state::store::Cost;
 use crate::state::types::stream::BATCH_LEN_MAX;
 
-/// An entry with so few variable parts stays near its budget whatever its keys come to hold.
+/// An entry with at most this many variable parts (`Cost::variable_parts`) stays near its budget,
+/// however much its keys grow before it is applied.
 const HARMLESS_PARTS_MAX: usize = 16;
-/// Names are compared for each entry that is delivered, which the cost of an item has to cover.
+/// The longest name of a stream consumer. The name is compared for each delivered entry, and the
+/// fixed cost of an item must cover that.
 const CONSUMER_BYTES_MAX: usize = 4096;
 
-/// An engine, and where the reply to a request goes.
+/// The context for admitting one request: the engine, its quota, and the destination of the reply.
 pub(crate) struct Admission<'a> {
     pub(crate) engine: &'a mut dyn Replica,
     pub(crate) quota: &'a Quota,
@@ -34,30 +39,34 @@ pub(crate) struct Admission<'a> {
 }
 
 impl Admission<'_> {
-    /// Hands over a read, or refuses it. `key` is its first one.
-    pub(crate) fn read(self, question: Inquiry, key: Option<&[u8]>) -> Taken {
+    /// Passes a read to the engine, or refuses it. `key` is the read's first key.
+    pub(crate) fn read(self, inquiry: Inquiry, key: Option<&[u8]>) -> Taken {
+        // Only the leader builds the reply, so other nodes have nothing to measure.
         if !self.engine.leads() {
-            return self.engine.read(question, key, self.outbox, self.protocol);
+            return self.engine.read(inquiry, key, self.outbox, self.protocol);
         }
+
         let measured =
-            self.measure(|encoder| question.preview(self.engine.store(), self.now(), encoder));
+            self.measure(|encoder| inquiry.preview(self.engine.store(), self.now(), encoder));
         match measured {
             Ok(steps) => self.outbox.promise(steps, || {
-                self.engine.read(question, key, self.outbox, self.protocol)
+                self.engine.read(inquiry, key, self.outbox, self.protocol)
             }),
             Err(text) => self.refuse(text),
         }
     }
 
-    /// Hands over a write, or refuses it before it enters the log.
+    /// Passes a write to the engine, or refuses it before it enters the log.
     pub(crate) fn write(mut self, write: &Write<'_>, reply: Reply) -> Taken {
+        // The client will be redirected, and the leader does the checks.
         if self.engine.other_leader().is_some() {
             return self.engine.write(write, reply, self.outbox, self.protocol);
         }
         if self.engine.store().shard().is_some() && self.must_wait_for_relay(write) {
             return Taken::NoRoom;
         }
-        let (ref write, cost) = self.fit(*write);
+
+        let (write, cost) = self.fit(*write);
         if long::must_raise_bounds_for(&cost, self.engine) {
             return Taken::NoRoom;
         }
@@ -66,6 +75,8 @@ impl Admission<'_> {
                 "ERR the name of a consumer may have at most {CONSUMER_BYTES_MAX} bytes"
             ));
         }
+
+        // The work of applying the write and the size of its reply share one budget.
         let measured = self.measure(|encoder| {
             if encoder.spend(cost.steps) {
                 reply.preview(self.engine.store(), self.now(), encoder);
@@ -76,37 +87,46 @@ impl Admission<'_> {
             Err(_) if cost.steps > STEPS_MAX => return self.refuse(EXCEEDED),
             Err(text) => return self.refuse(text),
         };
+
         match self.quota.judge(&cost, self.engine) {
             Verdict::Pass => {}
             Verdict::Refuse => return self.refuse(OUT_OF_MEMORY),
             Verdict::Wait => return Taken::NoRoom,
         }
-        // A script is exempt: it takes place only if its keys hold what it has paid for.
+
+        // Writes in flight may enlarge the keys after this estimate, so the replicas must check the
+        // budget again. A script is exempt: it takes effect only if its keys still hold the values
+        // that its cost was computed from.
         let is_script = matches!(reply, Reply::Foreseen(_));
         let may_exceed = cost.variable_parts > HARMLESS_PARTS_MAX && !is_script;
         if may_exceed && self.enforce_budget() == Taken::NoRoom {
             return Taken::NoRoom;
         }
-        let place = self.outbox.waiting();
+
+        // A write that is refused or redirected at once leaves no pending reply, and must not count
+        // against the quota.
+        let replies_ahead = self.outbox.waiting();
         let taken = self.outbox.promise(steps, || {
-            long::write(self.engine, write, reply, self.outbox, self.protocol)
+            long::write(self.engine, &write, reply, self.outbox, self.protocol)
         });
-        if self.outbox.is_reserved(place) {
+        if self.outbox.is_reserved(replies_ahead) {
             self.quota.reserve(&cost, self.engine);
         }
         taken
     }
 
-    /// A write and its cost. A consumer with a long backlog in many streams is given shorter
-    /// batches, because no retry of its request could pass otherwise.
+    /// Returns the write with its cost, after lowering the `COUNT` of an `XREADGROUP` that is too
+    /// expensive. Otherwise a consumer with a long backlog in many streams would be refused on
+    /// every retry.
     fn fit<'w>(&self, mut write: Write<'w>) -> (Write<'w>, Cost) {
         loop {
             let cost = self.engine.store().cost(&write.operation(self.now()));
             match &mut write {
-                // The rest of the budget is left for entries in flight.
+                // Use at most half of the budget, because entries in flight may add to the cost.
                 Write::ReadGroup(read, _)
                     if cost.steps > STEPS_MAX / 2 && read.count > 1 && are_distinct(read.keys) =>
                 {
+                    // The discarded estimate was work too.
                     self.outbox.spend(cost.steps);
                     let share = STEPS_MAX / 4 / ITEM / read.keys.len().max(1);
                     read.count = (read.count / 8)
@@ -118,12 +138,14 @@ impl Admission<'_> {
         }
     }
 
-    /// Makes the replicas check the budget of all later entries. The engine refuses that while a
-    /// member may run an earlier release, and then the leader's own check has to do.
+    /// Proposes the entry that makes the replicas check the budget of all later entries. The engine
+    /// refuses it while a member may run an earlier release, and then only the leader checks.
     fn enforce_budget(&mut self) -> Taken {
         if self.engine.store().version() >= Version::FOURTH {
             return Taken::Yes;
         }
+
+        // No client waits for this entry, so its reply goes to an outbox that is never read.
         self.engine.write(
             &Write::EnforceBudget,
             Reply::Outcome,
@@ -132,15 +154,18 @@ impl Admission<'_> {
         )
     }
 
-    /// A write that publishes waits for slow shards, and for the version that numbers messages.
+    /// Whether the write publishes a message that cannot be relayed to the other shards yet. It
+    /// waits while slow shards keep the relay queue full, and until the log has the version that
+    /// numbers messages.
     fn must_wait_for_relay(&mut self, write: &Write<'_>) -> bool {
         let is_full = self.engine.hub().outgoing().is_full();
         if !is_full && self.engine.store().version() >= Version::SEVENTH {
             return false;
         }
-        let is_relayed = |it| {
+
+        let is_relayed = |change| {
             matches!(
-                it,
+                change,
                 Change::Publish {
                     is_sharded: false,
                     ..
@@ -160,6 +185,8 @@ impl Admission<'_> {
         self.engine.store().clock().into()
     }
 
+    /// Returns the steps that `write` takes, or the error for the client if they exceed its budget.
+    /// A failed measurement is charged in full.
     fn measure(&self, write: impl FnOnce(&mut Encoder<'_>)) -> Result<usize, &'static str> {
         let budget = self.outbox.budget();
         Encoder::measure(self.protocol, budget, write).ok_or_else(|| {
@@ -175,7 +202,8 @@ impl Admission<'_> {
     }
 }
 
-/// A request that names a stream many times is a mistake, and has no backlog to shorten.
+/// Whether no stream is named twice. A request that repeats a stream is expensive by mistake, not
+/// because of a backlog, so its batches are not shortened.
 fn are_distinct(keys: Strings<'_>) -> bool {
     let mut seen = HashSet::new();
     keys.iter().all(|key| seen.insert(key))

@@ -1,17 +1,18 @@
-//! The error of a node that learns that it, or a majority without it, has lost acknowledged entries.
+//! Stops a node that learns that acknowledged entries were lost, either by itself or by a majority
+//! of the other members.
 //!
-//! That happens when an old copy of its directory is restored, or when its disk corrupts the
-//! journal's last batch after a crash. The leader never resends those entries, so it tells the node
-//! what it has acknowledged, and the node compares that with its log. The node then stops, because
-//! it may also have forgotten a vote or a promise. A file in its directory keeps it from voting
-//! after a restart.
+//! That happens when an old copy of a data directory is restored, or when a disk corrupts the
+//! journal's last batch after a crash. The leader never resends acknowledged entries, so it tells
+//! the node how far it has acknowledged, and the node compares that with its log. The node then
+//! stops, because it may also have forgotten a vote or a promise. A file in its directory keeps it
+//! from voting after a restart.
 
 use quorum::NodeId;
 
 use crate::io::storage::Storage;
 
-/// Retires the directory of node `own`, which `leader` has told of entry `index`, and returns the
-/// error with which the node stops.
+/// Retires the directory of node `own`, which lacks entries up to `index` that it had acknowledged
+/// to `leader`. Returns the error with which the node stops.
 pub(crate) fn stop(storage: &Storage, own: NodeId, leader: NodeId, index: u64) -> anyhow::Error {
     let reason = format!(
         "this node has lost entries up to {index} that it had acknowledged to node {leader}: its directory \
@@ -22,7 +23,7 @@ pub(crate) fn stop(storage: &Storage, own: NodeId, leader: NodeId, index: u64) -
     anyhow::anyhow!(reason)
 }
 
-/// The same for a node whose committed entries `peer` has contradicted.
+/// Like [`stop`], for a node whose committed entries conflict with those of `peer`.
 pub(crate) fn stop_contradicted(storage: &Storage, own: NodeId, peer: NodeId) -> anyhow::Error {
     let reason = format!(
         "this node may hold acknowledged writes that node {peer} and the others have lost, because a \

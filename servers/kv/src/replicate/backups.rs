@@ -1,5 +1,8 @@
 //! Snapshots for backups: taken on request, and served in chunks.
 //!
+//! A client makes three kinds of request. `Begin` returns the applied index. `Find` returns a
+//! snapshot that contains that index, once one is saved. `Piece` reads a chunk of the snapshot.
+//!
 //! The only state kept for clients is the open file of the last snapshot served, which stays
 //! readable when a newer one replaces it in the directory.
 
@@ -10,32 +13,34 @@ use crate::state::archive::Origin;
 use crate::state::command::Backup;
 use resp::encode::Encoder;
 
-const PIECE_BYTES_MAX: u64 = 256 * 1024;
+const CHUNK_BYTES_MAX: u64 = 256 * 1024;
 
-/// Who wants which map.
+/// The state of the backups that this node serves.
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
-    /// The entry that the next map has to have.
+    /// The index that a backup needs a snapshot to contain.
     wanted: LogIndex,
+    /// The snapshot that the last successful `Find` returned.
     source: Option<Source>,
 }
 
 impl Backups {
-    /// Whether the map has to be saved for somebody, as the latest one lacks something.
+    /// Whether a backup waits for a newer snapshot than `latest`.
     pub(crate) fn is_wanted(&self, latest: &Snapshot) -> bool {
         self.wanted > latest.last.index
     }
 
-    /// Answers a node's question; `applied` is what this one has now, `latest` the last map that it saved.
+    /// Answers a backup request. `applied` is this node's applied index, and `latest` its newest
+    /// snapshot.
     pub(crate) fn answer(
         &mut self,
-        question: Backup,
+        request: Backup,
         applied: LogIndex,
         latest: Origin,
         storage: &Storage,
         encoder: &mut Encoder<'_>,
     ) {
-        match question {
+        match request {
             Backup::Begin => {
                 self.wanted = applied;
                 encoder.text(&applied.to_string());
@@ -49,10 +54,9 @@ impl Backups {
             }
             Backup::Find { .. } => match storage.snapshots().open(&latest.snapshot) {
                 Ok(source) => {
-                    self.source
-                        .replace(source)
-                        .into_iter()
-                        .for_each(Source::close);
+                    if let Some(previous) = self.source.replace(source) {
+                        previous.close();
+                    }
                     encoder.text(&latest.to_string());
                 }
                 Err(failure) => encoder.error(&format!("ERR the map cannot be read: {failure}")),
@@ -62,7 +66,8 @@ impl Backups {
                 checksum,
                 offset,
             } => {
-                let is_it = |source: &&mut Source| {
+                // Another client's `Find` may have opened a different snapshot meanwhile.
+                let is_requested = |source: &&mut Source| {
                     let Snapshot {
                         last,
                         checksum: sum,
@@ -70,8 +75,8 @@ impl Backups {
                     } = source.snapshot();
                     (last.index.value(), u64::from(sum)) == (place, checksum)
                 };
-                match self.source.as_mut().filter(is_it) {
-                    Some(source) => lend(source, offset, encoder),
+                match self.source.as_mut().filter(is_requested) {
+                    Some(source) => send_chunk(source, offset, encoder),
                     None => encoder.error("ERR another backup has replaced this one"),
                 }
             }
@@ -79,12 +84,13 @@ impl Backups {
     }
 }
 
-fn lend(source: &mut Source, offset: u64, encoder: &mut Encoder<'_>) {
-    let rest = source.snapshot().size.saturating_sub(offset);
-    let len = usize::try_from(rest.min(PIECE_BYTES_MAX)).unwrap_or(0);
-    let mut piece = vec![0; len];
-    match source.read(offset, &mut piece) {
-        Ok(()) => encoder.bulk(&piece),
+/// Replies with the chunk that starts at `offset`.
+fn send_chunk(source: &mut Source, offset: u64, encoder: &mut Encoder<'_>) {
+    let remaining = source.snapshot().size.saturating_sub(offset);
+    let len = usize::try_from(remaining.min(CHUNK_BYTES_MAX)).unwrap_or(0);
+    let mut chunk = vec![0; len];
+    match source.read(offset, &mut chunk) {
+        Ok(()) => encoder.bulk(&chunk),
         Err(failure) => encoder.error(&format!("ERR the map cannot be read: {failure}")),
     }
 }

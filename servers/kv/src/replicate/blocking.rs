@@ -7,15 +7,15 @@
 //! consumer was seen.
 //!
 //! When many consumers of one group wait, they do not all retry for one new entry. A consumer
-//! retries only if the stream has more new entries than the others are already requesting.
+//! retries only if the stream has more new entries than the others are already requesting; see
+//! `demands`.
 
+mod demands;
 mod pop;
 
-use core::cell::RefCell;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
-use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 
 use hashring::handoff::Access;
@@ -26,87 +26,96 @@ use super::gate::{self, Verdict};
 use super::quota::Quota;
 use crate::base::backlog::Backlog;
 use crate::base::outbox::Outbox;
-use crate::base::timestamp::Timestamp;
 use crate::io::session::{ClientSession, Consistency};
 use crate::replicate::replica::{Replica, Taken};
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::{self, Block, Command, Write};
-use crate::state::store::{Mark, Store, slot_of};
+use crate::state::store::{Mark, slot_of};
 use crate::state::types::TypedChange;
-use crate::state::types::stream::{BATCH_LEN_MAX, Follow, Following, GroupRead, Stream};
-use pop::{Lines, Pop};
+use crate::state::types::stream::{Follow, Following, GroupRead};
+use demands::Demand;
+pub(crate) use demands::Demands;
+use pop::Pop;
 use resp::Protocol;
 use resp::decode::{Args, OwnedArgs};
 use resp::encode::Encoder;
 
-/// How often a client that waits looks whether this node still leads, and whether a key has expired.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// By how much the timeout of a pop is put off while those before it are being served.
+/// How often a blocked client checks whether this node still leads, and whether a key has expired.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The extension of a pop's timeout while the clients ahead of it are being served.
 const GRACE: Duration = Duration::from_millis(5);
-/// The answers of an attempt that found nothing: the nulls of both protocols, and an empty read.
-const NOTHING: [&[u8]; 4] = [b"*-1\r\n", b"$-1\r\n", b"_\r\n", b"*0\r\n"];
+/// The replies to an attempt that found nothing: the nulls of RESP2 and RESP3, and the empty array
+/// of a read without commands.
+const EMPTY_REPLIES: [&[u8]; 4] = [b"*-1\r\n", b"$-1\r\n", b"_\r\n", b"*0\r\n"];
 
-/// A client that waits. Its connection takes no further requests meanwhile.
+/// A client that waits for data. Its connection takes no further requests meanwhile.
 #[derive(Debug)]
 pub(crate) struct Blocked {
     request: Request,
     protocol: Protocol,
+    /// When the request times out; `None` if it waits forever.
     deadline: Option<Instant>,
-    alarm: Pin<Box<Sleep>>,
+    /// Wakes the task at the deadline, and for the periodic checks.
+    timer: Pin<Box<Sleep>>,
     phase: Phase,
     has_given_up: bool,
-    /// There has been no room for its request.
+    /// The engine has had no room for an attempt.
     has_stalled: bool,
-    /// Where the answer to each attempt arrives.
+    /// Receives the reply to each attempt, so that a null can be withheld from the client.
     answers: Rc<Outbox>,
+    /// Wakes the task when one of the request's keys changes.
     mark: Option<Mark>,
-    /// What the attempt that is on its way asks for.
+    /// The stream entries that the attempt in flight asks for.
     demand: Option<Demand>,
-    /// Counts it among the clients that wait.
+    /// Counts this client in `Demands::blocked` until it is dropped.
     presence: Weak<()>,
     quota: Rc<Quota>,
 }
 
 #[derive(Debug)]
 enum Request {
+    /// `XREAD`.
     Follow(Rc<Following>, Consistency),
+    /// `XREADGROUP`.
     ReadGroup(OwnedArgs, Demands),
+    /// A blocking pop from lists or sorted sets.
     Pop(Pop),
 }
 
+/// The state of a blocked request's attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The request is to be made for the first time. Before that is answered, the time cannot be over.
+    /// The first attempt is still to be made. The request cannot time out before that is answered.
     New,
-    /// It is to be made again.
+    /// Another attempt is to be made.
     Due,
-    /// It is on its way.
+    /// An attempt is in flight.
     Asked,
-    /// There was nothing.
+    /// The last attempt found nothing.
     Waiting,
 }
 
-/// How far a client that waits has come.
+/// The result of polling a blocked client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// It has its reply.
+    /// The client has its reply.
     Done,
-    /// A request is on its way.
+    /// The client waits for a request in flight.
     Asked,
-    /// There is nothing for it.
+    /// There is no data for the client yet.
     Waiting,
-    /// There is no room for its request now.
+    /// The engine has no room for the request now.
     NoRoom,
 }
 
 impl Blocked {
-    /// A client that said `XREAD`.
+    /// Blocks a client in `XREAD`.
     pub(crate) fn follow(follow: &Follow<'_>, block: Block, session: &ClientSession) -> Self {
         let request = Request::Follow(Rc::new(Following::new(follow)), session.consistency());
         Self::new(request, block, session)
     }
 
-    /// A client that said `XREADGROUP` in these words.
+    /// Blocks a client in `XREADGROUP`. `args` is the whole request.
     pub(crate) fn read_group(
         args: Args<'_>,
         block: Block,
@@ -120,7 +129,7 @@ impl Blocked {
         )
     }
 
-    /// A client that asked for a blocking pop in these words.
+    /// Blocks a client in a pop. `args` is the whole request, and `key` its first key.
     pub(crate) fn pop(
         args: Args<'_>,
         (key, change): (&[u8], TypedChange<'_>),
@@ -128,20 +137,20 @@ impl Blocked {
         session: &ClientSession,
         demands: &Demands,
     ) -> Self {
-        let pop = Pop::new(args, key, &change, &demands.lines);
+        let pop = Pop::new(args, key, &change, &demands.queues);
         Self::new(Request::Pop(pop), block, session)
     }
 
     fn new(request: Request, block: Block, session: &ClientSession) -> Self {
-        let (deadline, first_look) = match block {
-            Block::For(time) => (Instant::now().checked_add(time), time.min(LOOK_INTERVAL)),
-            Block::Forever => (None, LOOK_INTERVAL),
+        let (deadline, first_check) = match block {
+            Block::For(time) => (Instant::now().checked_add(time), time.min(CHECK_INTERVAL)),
+            Block::Forever => (None, CHECK_INTERVAL),
         };
         Self {
             request,
             protocol: session.protocol(),
             deadline,
-            alarm: Box::pin(sleep(first_look)),
+            timer: Box::pin(sleep(first_check)),
             phase: Phase::New,
             has_given_up: false,
             has_stalled: false,
@@ -153,7 +162,8 @@ impl Blocked {
         }
     }
 
-    /// Counts it among the clients of a node that wait, and its answers among their replies.
+    /// Counts this client among the node's blocked clients, and its replies in the node's backlog.
+    /// Its attempts become subject to `quota`.
     pub(crate) fn enrol(
         mut self,
         demands: &Demands,
@@ -166,13 +176,13 @@ impl Blocked {
         Box::new(self)
     }
 
-    /// The client waits no longer than for an answer that is on its way.
+    /// Ends the wait for data. The reply to an attempt in flight is still awaited.
     pub(crate) fn give_up(&mut self) {
         self.has_given_up = true;
     }
 
-    /// Whether it has found nothing so far. Its connection then looks whether the client has gone
-    /// before the next attempt.
+    /// Whether the client is between attempts, with no result so far. Its connection then checks
+    /// whether the client has disconnected before the next attempt.
     pub(crate) fn is_idle(&self) -> bool {
         match self.phase {
             Phase::New => self.has_stalled && self.is_unsent_pop(),
@@ -181,12 +191,12 @@ impl Blocked {
         }
     }
 
-    /// Whether it is a pop with no attempt in flight.
+    /// Whether the request is a pop with no attempt in flight.
     pub(crate) fn is_unsent_pop(&self) -> bool {
         matches!(self.request, Request::Pop(_)) && self.phase != Phase::Asked
     }
 
-    /// Does what is possible. The reply goes to `outbox`.
+    /// Advances the request as far as possible. The final reply goes to `outbox`.
     pub(crate) fn poll(
         &mut self,
         engine: &mut dyn Replica,
@@ -194,46 +204,59 @@ impl Blocked {
         context: &mut Context<'_>,
     ) -> Progress {
         if let (Phase::New, Request::Pop(pop)) = (self.phase, &mut self.request) {
-            pop.line_up(context.waker());
-            // The map has to show the client's own earlier writes. Their replies wake it.
+            pop.enqueue(context.waker());
+
+            // Whether to propose the pop is decided from the map, which must first contain the
+            // client's own earlier writes. Their replies wake the task.
             if outbox.waiting() > 0 {
                 return Progress::Asked;
             }
         }
+
         let mut null = Vec::new();
         Encoder::new(&mut null, self.protocol).null_array();
         let reply = loop {
             let phase = self.phase;
-            let verdict = self.judge(engine);
-            if let (Verdict::Refuse(text), false) = (&verdict, phase == Phase::Asked) {
+            let verdict = self.check_slot(engine);
+
+            // An attempt in flight may still take effect, so its reply must be awaited.
+            if let Verdict::Refuse(text) = &verdict
+                && phase != Phase::Asked
+            {
                 break format!("-{text}\r\n").into_bytes();
             }
+
             match phase {
                 _ if self.has_given_up && self.is_idle() => break null,
                 Phase::New | Phase::Due
-                    if verdict == Verdict::Pass && self.ask(engine) == Taken::Yes =>
+                    if verdict == Verdict::Pass && self.attempt(engine) == Taken::Yes =>
                 {
                     self.phase = Phase::Asked
                 }
                 Phase::Asked => match self.answers.poll_take(context) {
                     Poll::Pending => return Progress::Asked,
-                    Poll::Ready(answer) if !NOTHING.contains(&&*answer) => break answer,
+                    Poll::Ready(answer) if !EMPTY_REPLIES.contains(&&*answer) => break answer,
                     Poll::Ready(_) => {
-                        (self.phase, self.demand) = (Phase::Waiting, None);
+                        self.phase = Phase::Waiting;
+                        // Dropping the demand wakes the consumers that held back for it.
+                        self.demand = None;
                         if let Request::Pop(pop) = &mut self.request {
-                            pop.line_up(context.waker());
-                            // The client may have gone meanwhile, which its connection finds out first.
+                            pop.enqueue(context.waker());
+
+                            // Yield before the next attempt, so that the connection can check
+                            // whether the client has disconnected meanwhile.
                             context.waker().wake_by_ref();
                             return Progress::Asked;
                         }
                     }
                 },
-                Phase::Due | Phase::Waiting if self.is_over(engine, context) => break null,
+                Phase::Due | Phase::Waiting if self.has_timed_out(engine, context) => break null,
+                // The attempt was not made: the engine has no room, or the shard makes it wait.
                 Phase::New | Phase::Due => {
                     self.has_stalled = true;
                     return Progress::NoRoom;
                 }
-                Phase::Waiting if self.is_worth_asking(engine, context.waker()) => {
+                Phase::Waiting if self.is_worth_retrying(engine, context.waker()) => {
                     self.phase = Phase::Due
                 }
                 Phase::Waiting => {
@@ -246,8 +269,9 @@ impl Blocked {
         Progress::Done
     }
 
-    /// Its slot may be frozen or gone by now.
-    fn judge(&self, engine: &dyn Replica) -> Verdict {
+    /// Checks whether this shard still serves the request's slot, which may have been frozen or
+    /// moved during the wait.
+    fn check_slot(&self, engine: &dyn Replica) -> Verdict {
         let (key, access) = match &self.request {
             _ if engine.store().shard().is_none() => return Verdict::Pass,
             Request::Follow(following, _) => (following.keys().next(), Access::Read),
@@ -262,8 +286,10 @@ impl Blocked {
         })
     }
 
-    fn ask(&mut self, engine: &mut dyn Replica) -> Taken {
-        let (answers, protocol) = (&self.answers, self.protocol);
+    /// Makes one attempt, whose reply goes to `self.answers`.
+    fn attempt(&mut self, engine: &mut dyn Replica) -> Taken {
+        let answers = &self.answers;
+        let protocol = self.protocol;
         let quota = &*self.quota;
         let admission = |engine| Admission {
             engine,
@@ -271,17 +297,19 @@ impl Blocked {
             outbox: answers,
             protocol,
         };
+
         match &mut self.request {
-            Request::Pop(pop) => pop.ask(admission(engine)),
+            Request::Pop(pop) => pop.attempt(admission(engine)),
             Request::Follow(..) if engine.is_loading() => Taken::NoRoom,
             Request::Follow(following, Consistency::Local) => {
-                let (store, now) = (engine.store(), engine.time().time);
+                let store = engine.store();
+                let now = engine.time().time;
                 answers.answer(protocol, |encoder| following.answer(store, now, encoder));
                 Taken::Yes
             }
             Request::Follow(following, Consistency::Linearizable) => {
-                let question = Inquiry::Following(Rc::clone(following));
-                admission(engine).read(question, following.keys().next())
+                let inquiry = Inquiry::Following(Rc::clone(following));
+                admission(engine).read(inquiry, following.keys().next())
             }
             Request::ReadGroup(args, _) => group_read(args).map_or(Taken::Yes, |read| {
                 admission(engine).write(&Write::ReadGroup(read, None), Reply::default())
@@ -289,35 +317,41 @@ impl Blocked {
         }
     }
 
-    /// Whether the time is over. If not, the task is woken for the next look.
-    fn is_over(&mut self, engine: &dyn Replica, context: &mut Context<'_>) -> bool {
+    /// Whether the request has timed out. If not, the timer wakes the task for the next check.
+    fn has_timed_out(&mut self, engine: &dyn Replica, context: &mut Context<'_>) -> bool {
         loop {
             let now = Instant::now();
             if self.deadline.is_some_and(|deadline| deadline <= now) {
-                // A null would say that the keys were empty.
+                // A null reply would claim that the keys were empty. If they have items, wait until
+                // the clients ahead in the queue have been served.
                 let has_supply =
                     matches!(&self.request, Request::Pop(pop) if pop.has_supply(engine));
                 if !has_supply {
                     return true;
                 }
                 self.deadline = Some(now + GRACE);
-                self.alarm.as_mut().reset(now + GRACE);
+                self.timer.as_mut().reset(now + GRACE);
             }
-            if self.alarm.as_mut().poll(context).is_pending() {
+
+            // A timer that has fired is set again, and then polled again to register the waker.
+            if self.timer.as_mut().poll(context).is_pending() {
                 return false;
             }
-            let next = now + LOOK_INTERVAL;
-            self.alarm
+            let next = now + CHECK_INTERVAL;
+            self.timer
                 .as_mut()
                 .reset(self.deadline.map_or(next, |deadline| deadline.min(next)));
         }
     }
 
-    /// Whether the answer would be something else than null: entries, an error, or the way to another leader.
-    fn is_worth_asking(&mut self, engine: &dyn Replica, waker: &Waker) -> bool {
-        let (store, now) = (engine.store(), engine.time().time);
+    /// Whether another attempt would get a reply other than null: data, an error, or a redirection
+    /// to another leader.
+    fn is_worth_retrying(&mut self, engine: &dyn Replica, waker: &Waker) -> bool {
+        let store = engine.store();
+        let now = engine.time().time;
         match &self.request {
             Request::Follow(following, Consistency::Local) => following.has_news(store, now),
+            // All other requests need the leader, so the attempt will be redirected.
             _ if !engine.leads() => true,
             Request::Follow(following, _) => following.has_news(store, now),
             Request::Pop(pop) => pop.is_due(engine),
@@ -329,7 +363,7 @@ impl Blocked {
         }
     }
 
-    /// Lets the task be woken by the next change to one of the keys.
+    /// Arranges for the next change of one of the request's keys to wake the task.
     fn watch(&mut self, engine: &mut dyn Replica, waker: &Waker) {
         if let Request::Pop(pop) = &mut self.request {
             pop.has_waited = true;
@@ -337,9 +371,12 @@ impl Blocked {
                 return;
             }
         }
+
+        // A mark that has not fired is still registered for all keys.
         if self.mark.as_ref().is_some_and(|mark| !mark.is_touched()) {
             return;
         }
+
         let mark = self.mark.insert(Mark::waking(waker));
         match &self.request {
             Request::Pop(pop) => pop.keys().for_each(|key| engine.watch(key, mark)),
@@ -356,94 +393,10 @@ impl Blocked {
     }
 }
 
-/// The request was understood before; only its words were kept.
+/// Parses the stored arguments of an `XREADGROUP` again. They were valid when the request arrived.
 fn group_read(args: &OwnedArgs) -> Option<GroupRead<'_>> {
     match command::parse(args.args()) {
         Ok(Command::Write(Write::ReadGroup(read, _))) => Some(read),
         _ => None,
-    }
-}
-
-/// A stream and one of its groups.
-type Source = (Box<[u8]>, Box<[u8]>);
-
-/// How many entries the consumers that have waited at this node are asking for, and which others hold back for that reason.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Demands {
-    asked: Rc<RefCell<HashMap<Source, Asked>>>,
-    /// Each client that waits holds a weak reference.
-    waiting: Rc<()>,
-    lines: Rc<Lines>,
-}
-
-#[derive(Debug, Default)]
-struct Asked {
-    count: usize,
-    holding_back: Vec<Waker>,
-}
-
-/// The part of one consumer in that, until it has its answer.
-#[derive(Debug)]
-struct Demand {
-    demands: Demands,
-    source: Source,
-    count: usize,
-}
-
-impl Demands {
-    /// How many clients wait.
-    pub(crate) fn blocked(&self) -> usize {
-        Rc::weak_count(&self.waiting)
-    }
-
-    /// The demand of a consumer, if there is something left for it. If others ask for all there is, it is woken when one of them is done.
-    fn add(
-        &self,
-        read: &GroupRead<'_>,
-        store: &Store,
-        now: Timestamp,
-        waker: &Waker,
-    ) -> Option<Demand> {
-        let mut all = self.asked.borrow_mut();
-        let source = |key: &[u8]| (key.into(), read.group.into());
-        let is_worth_it = |key: &&[u8]| {
-            let stream = store.get::<Stream>(key, now).ok().flatten();
-            let Some((stream, group)) =
-                stream.and_then(|stream| Some((stream, stream.group(read.group)?)))
-            else {
-                // The consumer is to hear that its group is gone.
-                return true;
-            };
-            let mut new = stream.entries().behind(group.last);
-            let Some(asked) = all.get_mut(&source(key)) else {
-                return new.next().is_some();
-            };
-            asked.holding_back.push(waker.clone());
-            new.nth(asked.count).is_some()
-        };
-        let source = source(read.keys.iter().find(is_worth_it)?);
-        let count =
-            usize::try_from(read.count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
-        all.entry(source.clone()).or_default().count += count;
-        let demands = self.clone();
-        Some(Demand {
-            demands,
-            source,
-            count,
-        })
-    }
-}
-
-impl Drop for Demand {
-    fn drop(&mut self) {
-        let mut all = self.demands.asked.borrow_mut();
-        let Some(asked) = all.get_mut(&self.source) else {
-            return;
-        };
-        asked.count -= self.count;
-        asked.holding_back.drain(..).for_each(Waker::wake);
-        if asked.count == 0 {
-            all.remove(&self.source);
-        }
     }
 }

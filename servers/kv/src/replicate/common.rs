@@ -36,39 +36,43 @@ use crate::state::store::Store;
 
 /// The reply to a read while the map is being loaded or replaced.
 pub const LOADING: &str = "LOADING this node is loading the data of its group";
-/// Operations applied before others get their turn.
+/// The most operations that one turn applies, so that peers and clients are served in between.
 pub(super) const APPLY_MAX: usize = 4096;
-/// The most memory that a record keeps once it is written.
+/// The most capacity that the record buffer keeps between writes.
 const RECORD_KEPT_BYTES_MAX: usize = 1024 * 1024;
 
-/// All of an engine that does not depend on its protocol.
+/// The part of an engine that does not depend on its protocol.
 #[derive(Debug)]
 pub struct Common {
     pub(super) store: Store,
     /// The map is empty until a received snapshot is loaded, and must be neither read nor changed.
     pub(super) is_loading: bool,
     pub(super) settings: Settings,
+    /// The monotonic clock that the protocol runs on.
     pub(super) watch: Watch,
     pub(super) storage: Storage,
     pub(super) log: Log,
     pub(super) cuts: Cuts,
     backups: Backups,
     pub(super) trouble: Trouble,
-    /// Since when the storage thread has had a write, if it has one.
+    /// When the journal write in flight began, if there is one.
     pub(super) storing: Option<Instant>,
+    /// The buffer of the last journal write, kept for the next one.
     pub(super) spare_record: Vec<u8>,
     pub(super) links: Links,
+    /// Scratch space for the list of peers that can be sent to.
     pub(super) ready: Vec<NodeId>,
     pub(super) pacing: Pacing,
     pub(super) pending: Pending,
     pub(super) long: Long,
-    /// There is more to apply or to merge than one turn does.
+    /// The last turn has left work undone: entries to apply, or parts of the map to merge or free.
     pub(super) is_behind: bool,
     pub(super) have_members_changed: bool,
     pub(super) handover: Handover,
-    /// The group goes on without this node.
+    /// This node was removed from its group.
     pub(super) is_removed: bool,
     pub(super) readiness: Readiness,
+    /// The number of connected clients.
     pub(super) clients: usize,
     pub(crate) gate: Gate,
     pub(crate) health: Monitor,
@@ -78,8 +82,10 @@ pub struct Common {
 }
 
 impl Common {
-    /// Starts the threads that store things, whose reports come out of the receiver. It also starts
-    /// the protocol's clock, which would take the time of a long start for a stalled disk.
+    /// Starts the storage threads, whose completions arrive at the returned receiver.
+    ///
+    /// The protocol's clock also starts only now, or a slow startup would be mistaken for a stalled
+    /// disk.
     pub(super) fn start(
         (mut opened, store): (Opened, Store),
         settings: Settings,
@@ -89,6 +95,7 @@ impl Common {
         let founding = Founding::load(&mut opened.snapshots.folder())?;
         opened.journal.measure(metrics.sync_time.clone());
         let (storage, reports) = Storage::start(opened.journal, opened.snapshots, &opened.index)?;
+
         let mut log = Log::new(
             opened.index,
             opened.snapshot,
@@ -97,6 +104,7 @@ impl Common {
             Rc::clone(&metrics),
         );
         log.weigh(&store);
+
         let common = Self {
             store,
             is_loading: false,
@@ -129,13 +137,13 @@ impl Common {
         Ok((common, reports))
     }
 
-    /// Hands the next record to the journal.
+    /// Starts writing the next record to the journal.
     pub(super) fn append(&mut self, record: Vec<u8>) {
         self.storing = Some(self.watch.now());
         self.storage.append(record);
     }
 
-    /// That write has ended. Says whether it is durable.
+    /// Handles the completion of a journal write. Returns whether the record is durable.
     pub(super) fn appended(
         &mut self,
         mut record: Vec<u8>,
@@ -144,26 +152,37 @@ impl Common {
         let stored = stored.map(|position| self.log.appended(position, &record));
         record.clear();
         record.shrink_to(RECORD_KEPT_BYTES_MAX);
-        (self.storing, self.spare_record) = (None, record);
-        self.trouble.hear(stored)
+        self.storing = None;
+        self.spare_record = record;
+        self.trouble.record(stored)
     }
 
-    /// Whether the journal knows that the window begins after this entry.
+    /// Whether the newest durable cut is at `base`, so that the journal's window begins after that
+    /// entry.
     pub(super) fn is_cut_at(&self, base: u64) -> bool {
         self.log.index().last_cut() == base
     }
 
-    /// Looks after the log and its snapshots. Says up to where the protocol must compact now.
+    /// Prunes the log on disk, and starts a snapshot if one is due. Returns the index up to which
+    /// the protocol must compact its window now, if any.
     pub(super) fn compact(&mut self, window: Window<'_>) -> Option<u64> {
         let now = Clock::now();
         self.log.review(window.matched, &self.storage, now);
+
+        // Changes made during a snapshot are kept apart from the frozen map, and are merged back a
+        // part per turn. Removed values are also freed in parts.
         let is_merging = !self.log.is_writing() && !self.store.thaw();
         self.is_behind |= !self.store.tidy() || is_merging;
         let applied = window.applied.index.value();
-        // A second cut would take the place of one that is not written yet.
+
+        // No new cut while the previous one is not durable, because it would replace that one in
+        // the journal.
         if self.is_loading || applied < window.base || !self.is_cut_at(window.base) {
             return None;
         }
+
+        // A snapshot needs a cut at its own index, so it waits for a cut that is already planned.
+        // It also waits for the merge, which freezing the map would otherwise finish in one step.
         let is_wanted = self.backups.is_wanted(&self.log.latest()) || self.storage.needs_snapshot();
         if (is_wanted || self.log.is_due(&self.store, &self.storage))
             && !(is_merging || self.cuts.is_planned())
@@ -176,15 +195,15 @@ impl Common {
         self.cuts.poll(window, now)
     }
 
-    /// Gives up the map, and begins to load a snapshot that was received.
+    /// Drops the map, and starts loading a received snapshot in the background.
     pub(super) fn load(&mut self, snapshot: &Snapshot) -> anyhow::Result<()> {
         info!("loading the snapshot as of entry {}", snapshot.last.index);
         self.is_loading = true;
-        let begun = self.storage.load(snapshot, self.store.vacate());
-        begun.context("cannot load the snapshot that was received")
+        let started = self.storage.load(snapshot, self.store.vacate());
+        started.context("cannot load the snapshot that was received")
     }
 
-    /// It is loaded, and contains the writes up to `last`.
+    /// Installs the map of a loaded snapshot, which contains the entries up to `last`.
     pub(super) fn loaded(
         &mut self,
         loaded: anyhow::Result<Box<Store>>,
@@ -197,6 +216,9 @@ impl Common {
             self.store.len()
         );
         self.metrics.snapshots_installed.inc();
+
+        // The snapshot's entries were never applied here one by one, so subscribers have missed
+        // their events, and the outcomes of pending writes among them are unknown.
         self.pending.hub.follow(last, &self.store);
         self.pending.skip_to(last);
         self.log.weigh(&self.store);
@@ -209,8 +231,10 @@ impl Common {
         !self.is_loading && self.trouble.refusal(&self.storage).is_none()
     }
 
-    /// Whether the map may lack what the group had before this node joined. A node that restarts
-    /// has its own address in the map once that reaches its join, and may then serve stale reads.
+    /// Whether the map may lack data that the group had before this node joined.
+    ///
+    /// After a restart, the node's own address in the map shows that it has applied the log up to
+    /// its join. It may then serve stale reads before it has caught up.
     pub(crate) fn is_unfilled(&self) -> bool {
         self.readiness != Readiness::CaughtUp
             && match self.health.start() {
@@ -226,21 +250,21 @@ impl Common {
             .is_some_and(|link| link.is_connected())
     }
 
-    /// When to take a turn at the latest.
+    /// The latest time for the next turn.
     pub(super) fn deadline(&self) -> Option<Clock> {
-        let all = [
+        let deadlines = [
             self.trouble.retry_at(),
             self.pending.deadline(),
             self.cuts.deadline(),
             self.pacing.deadline(),
         ];
-        all.into_iter().flatten().min()
+        deadlines.into_iter().flatten().min()
     }
 
-    /// Answers a node that makes a backup.
+    /// Answers a request of a client that makes a backup.
     pub(super) fn back_up(
         &mut self,
-        question: Backup,
+        request: Backup,
         group: GroupId,
         applied: LogIndex,
         encoder: &mut Encoder<'_>,
@@ -250,20 +274,20 @@ impl Common {
             snapshot: self.log.latest(),
         };
         self.backups
-            .answer(question, applied, latest, &self.storage, encoder);
+            .answer(request, applied, latest, &self.storage, encoder);
     }
 
-    /// Why nothing is stored, if so.
+    /// Why writes do not reach the disk, if so: the last one failed, or the one in flight hangs.
     pub(super) fn storage_trouble(&self) -> Option<String> {
         self.trouble.text().map(str::to_owned).or_else(|| {
-            let lasting = self.watch.now().saturating_since(self.storing?);
-            let lasting = core::time::Duration::from_micros(lasting.as_micros());
-            (lasting > STORING_TIME_MAX)
-                .then(|| format!("the disk has been busy for {} s", lasting.as_secs()))
+            let busy_for = self.watch.now().saturating_since(self.storing?);
+            let busy_for = core::time::Duration::from_micros(busy_for.as_micros());
+            (busy_for > STORING_TIME_MAX)
+                .then(|| format!("the disk has been busy for {} s", busy_for.as_secs()))
         })
     }
 
-    /// Facts about a node with this part in its group.
+    /// The node's status report, given the protocol's part of it.
     pub(super) fn facts(&self, raft: RaftFacts) -> Facts {
         let refusal = self.trouble.refusal(&self.storage).map(str::to_owned);
         Facts {
@@ -281,7 +305,7 @@ impl Common {
         }
     }
 
-    /// What is known of another member, except its vote and progress, which the engine adds.
+    /// The status of another member, without its voting right and progress, which the engine adds.
     pub(super) fn peer_facts(&self, node: NodeId) -> PeerFacts {
         let link = self.links.find(node);
         PeerFacts {

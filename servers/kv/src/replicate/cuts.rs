@@ -1,39 +1,47 @@
 //! Decides when to compact (cut) the in-memory log window. Earlier entries stay in the journal.
+//!
+//! A cut is planned at the applied index once the window is half full, or an entry does not fit.
+//! Two things delay it briefly. A cut writes all later entries to the journal again, so it waits
+//! while those outnumber the entries that it frees. It also waits for followers that still need the
+//! entries that it drops.
 
 use std::time::{Duration, Instant as Clock};
 
 use raft_core::EntryId;
 
-/// How long a cut waits for followers that are just behind, and would have to be served from the disk.
+/// How long a cut waits for followers that lag slightly, and would afterwards have to be served
+/// from the disk.
 const FOLLOWER_DELAY: Duration = Duration::from_millis(100);
-/// How long a cut waits that would write more entries again than it frees.
+/// How long a cut is put off if it would rewrite more entries than it frees.
 const BACKLOG_DELAY: Duration = Duration::from_millis(500);
 
 /// A protocol's window. Indexes are those of the journal's [`Index`](crate::io::storage::Index).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Window<'a> {
-    /// The entry before it.
+    /// The last entry before the window.
     pub(super) base: u64,
     /// The last entry that the map contains.
     pub(super) applied: EntryId,
+    /// The last entry of the log.
     pub(super) last: u64,
     pub(super) is_half_full: bool,
     /// On a leader, the last entry that each connected member holds.
     pub(super) matched: &'a [u64],
 }
 
-/// The next cut.
+/// The schedule of the next cut.
 #[derive(Debug, Default)]
 pub(super) struct Cuts {
-    /// Its index, and when it stops waiting for followers.
+    /// The index of the cut, and the time when it stops waiting for followers.
     planned: Option<(u64, Clock)>,
-    /// When it is planned although little is applied.
+    /// When a cut is planned even if most of the window is still unapplied.
     overdue: Option<Clock>,
+    /// An entry did not fit into the window, so the cut does not wait for followers.
     is_cramped: bool,
 }
 
 impl Cuts {
-    /// An entry has found no room in the window.
+    /// Notes that an entry did not fit into the window.
     pub(super) fn run_short(&mut self) {
         self.is_cramped = true;
     }
@@ -42,15 +50,19 @@ impl Cuts {
         self.planned.is_some()
     }
 
-    /// The next cut is to be at this index.
+    /// Fixes the index of the next cut.
     pub(super) fn plan(&mut self, index: u64, now: Clock) {
-        (self.planned, self.overdue) = (Some((index, now + FOLLOWER_DELAY)), None);
+        self.planned = Some((index, now + FOLLOWER_DELAY));
+        self.overdue = None;
     }
 
-    /// Where to cut now, if anywhere.
+    /// The index at which to cut now, if any.
     pub(super) fn poll(&mut self, window: Window<'_>, now: Clock) -> Option<u64> {
         let Window { base, last, .. } = window;
         let applied = window.applied.index.value();
+
+        // Plan a cut if the window needs room, and the cut frees at least as many entries as it
+        // rewrites, or is overdue.
         if self.is_planned() || applied <= base || !(window.is_half_full || self.is_cramped) {
             self.overdue = None;
         } else if last - applied <= applied - base
@@ -58,18 +70,25 @@ impl Cuts {
         {
             self.plan(applied, now);
         }
+
+        // A follower that is already behind the window gains nothing from waiting.
         let (index, until) = self.planned?;
-        let is_awaited = window.matched.iter().any(|it| (base..index).contains(it));
-        if is_awaited && now < until && !self.is_cramped {
+        let is_still_needed = window
+            .matched
+            .iter()
+            .any(|matched| (base..index).contains(matched));
+        if is_still_needed && now < until && !self.is_cramped {
             return None;
         }
+
         *self = Self::default();
         (index > base).then_some(index)
     }
 
     pub(super) fn deadline(&self) -> Option<Clock> {
         let at = self.planned.map(|(_, until)| until).or(self.overdue);
-        // A cut that is late waits for the storage, whose report causes a turn.
+
+        // A cut that is past its time waits for a disk write, whose completion causes a turn.
         at.filter(|at| *at > Clock::now())
     }
 }
@@ -83,7 +102,8 @@ fn a_cut_waits_briefly_for_a_backlog_and_for_followers_within_the_window() {
         is_half_full: true,
         matched,
     };
-    let (mut cuts, now) = (Cuts::default(), Clock::now());
+    let mut cuts = Cuts::default();
+    let now = Clock::now();
     assert_eq!(cuts.poll(window(110, &[]), now), None);
     assert_eq!(cuts.poll(window(110, &[]), now + BACKLOG_DELAY), Some(110));
     assert_eq!(cuts.poll(window(180, &[170]), now), None);

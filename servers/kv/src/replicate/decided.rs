@@ -1,15 +1,17 @@
-//! How a Paxos node finds that the others have decided its slots differently.
+//! Detects that other Paxos nodes have decided this node's slots differently.
 //!
-//! That takes a member that has started from an older copy of its directory. A leader sends only
-//! the slots that a member lacks, so the protocol would never notice. Each batch names the ballot in
-//! which it was first proposed, so members compare those ballots in their [health](super::health)
-//! reports. The member with the earlier decision stops, because the majority has forgotten that one.
-//! Raft's log matching does the same, so a Raft node reports nothing.
+//! That can happen only after a member has started from an older copy of its directory. A leader
+//! sends only the slots that a member lacks, so the protocol would never notice. Each batch names
+//! the ballot in which it was first proposed, so members compare those ballots in their
+//! [health](super::health) reports. The member with the earlier decision stops, because the
+//! majority has forgotten that decision. Raft's log matching finds such conflicts by itself, so a
+//! Raft node reports nothing.
 
 use paxos_core::Ballot;
 
 use crate::state::operation::{DecodeError, Layout, layout};
 
+/// The number of runs that a node remembers and reports.
 const RUNS_MAX: usize = 16;
 
 /// Consecutive slots whose batches have the same ballot.
@@ -32,14 +34,17 @@ pub(super) struct Decided {
 layout!(struct Decided { runs });
 
 impl Decided {
+    /// Records that `slot` was applied with a batch that was first proposed in `ballot`.
     pub(super) fn push(&mut self, slot: u64, ballot: Ballot) {
-        let (epoch, round) = (ballot.epoch().number(), ballot.round());
+        let epoch = ballot.epoch().number();
+        let round = ballot.round();
         if let Some(run) = self.runs.last_mut()
             && (run.last + 1, run.epoch, run.round) == (slot, epoch, round)
         {
             run.last = slot;
             return;
         }
+
         if self.runs.len() == RUNS_MAX {
             self.runs.remove(0);
         }

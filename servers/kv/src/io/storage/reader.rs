@@ -1,4 +1,5 @@
-//! Reads entries that have left the window: for a start, and for a member that catches up.
+//! Reads entries that are no longer in memory from the journal: to rebuild the map at startup, and
+//! to send them to a member that is catching up.
 
 use core::ops::ControlFlow;
 
@@ -13,21 +14,21 @@ use crate::state::store::{FETCHED_MAX, Store};
 
 const MISSING: &str = "the journal lacks an entry of the log";
 
-/// Encoded entries for a member that catches up.
+/// Encoded entries that were read from the journal for a member that is catching up.
 #[derive(Debug, Default)]
 pub struct Loan {
-    /// The entry before them, if the plan included it.
+    /// The entry before `entries`. It is empty if the plan did not include that entry.
     pub previous: Vec<u8>,
-    /// At least one entry.
+    /// One or more consecutive entries.
     pub entries: Vec<u8>,
 }
 
-/// A second handle to the journal, which needs no lock.
+/// A second handle to the journal, which reads without taking the writer's lock.
 #[derive(Debug)]
 pub(super) struct Reader<D = Folder> {
     journal: node_io::Journal<Watched<D>>,
     format: &'static dyn Format,
-    /// The batch in which the last read has stopped, since one may serve many loans.
+    /// The batch in which the last read stopped early. The next read is likely to continue there.
     batch: Option<(Position, Batch)>,
 }
 
@@ -40,7 +41,7 @@ impl<D: Directory> Reader<D> {
         }
     }
 
-    /// Shows the entries of each span with the index of the first, until `each` has enough.
+    /// Calls `each` with the first index and the entries of each span of the plan, until it breaks.
     fn read(
         &mut self,
         plan: &Plan,
@@ -52,19 +53,23 @@ impl<D: Directory> Reader<D> {
                 Some((position, batch)) if position == span.position => batch,
                 Some(_) | None => self.journal.read(span.position)?,
             };
+
+            // The batch may hold entries outside the span, and a later record replaces an earlier
+            // one's entries. Only a migration puts several records into a batch.
             let mut entries = vec![&[][..]; usize::try_from(span.last - span.first + 1)?];
-            // Only a migration puts several records into a batch.
+
             for record in batch.records() {
                 self.format.entries(record.bytes, &mut |index, entry| {
-                    let place = index.checked_sub(span.first);
-                    if let Some(place) =
-                        place.and_then(|it| entries.get_mut(usize::try_from(it).ok()?))
+                    let offset = index.checked_sub(span.first);
+                    if let Some(slot) =
+                        offset.and_then(|offset| entries.get_mut(usize::try_from(offset).ok()?))
                     {
-                        *place = entry;
+                        *slot = entry;
                     }
                 });
             }
             ensure!(entries.iter().all(|entry| !entry.is_empty()), MISSING);
+
             if each(span.first, &entries)?.is_break() {
                 self.batch = Some((span.position, batch));
                 break;
@@ -73,7 +78,7 @@ impl<D: Directory> Reader<D> {
         Ok(())
     }
 
-    /// The entries after an index: as many as fit `bytes_max`, or else one.
+    /// Reads the entries after index `after`: as many as fit into `bytes_max`, but at least one.
     pub(super) fn lend(
         &mut self,
         plan: &Plan,
@@ -97,13 +102,15 @@ impl<D: Directory> Reader<D> {
         Ok(loan)
     }
 
-    /// Applies the entries after `applied`, up to the newest cut.
+    /// Applies the entries after `applied` to the map, up to the newest cut. Later entries are in
+    /// the protocol's window.
     pub(super) fn replay(
         &mut self,
         index: &Index,
         mut applied: u64,
         store: &mut Store,
     ) -> anyhow::Result<()> {
+        // A plan has a bounded length, so a long log takes several.
         while applied < index.last_cut() {
             let plan = index.plan(applied + 1, index.last_cut());
             let read = self.read(&plan, |_, entries| {
@@ -111,11 +118,13 @@ impl<D: Directory> Reader<D> {
                 for entry in entries {
                     index
                         .format
-                        .operations(entry, &mut |it| operations.push(it));
+                        .operations(entry, &mut |operation| operations.push(operation));
                 }
-                for some in operations.chunks(FETCHED_MAX) {
-                    store.fetch(some.iter().copied());
-                    for operation in some {
+
+                // Prefetch the keys of each batch, so that their cache misses overlap.
+                for batch in operations.chunks(FETCHED_MAX) {
+                    store.fetch(batch.iter().copied());
+                    for operation in batch {
                         store.replay(&Operation::decode(operation)?);
                     }
                 }

@@ -1,4 +1,4 @@
-//! The reader of the journal that earlier releases kept in a redb database.
+//! Reads the journal that earlier releases kept in a redb database, so that it can be migrated.
 //!
 //! The table `meta` has the format and the settings, and the table `journal` has one record in each
 //! row, after its CRC-32. redb writes to every file that it opens, and repairs one that was not
@@ -27,11 +27,13 @@ const JOURNAL: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("journal")
 const FORMAT: &[u8] = b"kv data directory, version 1";
 /// The rows are read in order, so a cache gains little.
 const CACHE_BYTES: usize = 2 << 20;
+/// The unit in which redb's writes are kept in memory.
 const PAGE_BYTES: u64 = 4096;
-const CURE: &str = "remove this node from its cluster and let it join again with an empty \
+/// The advice for an operator whose database is damaged.
+const REMEDY: &str = "remove this node from its cluster and let it join again with an empty \
                     directory, or restore the cluster from a backup";
 
-/// The open journal of an earlier release.
+/// The open journal of an earlier release. The option is `None` only during the drop.
 #[derive(Debug)]
 pub(super) struct Released(Option<Database>);
 
@@ -40,11 +42,13 @@ impl Released {
     pub(super) fn open(
         mut directory: impl Directory + Send + 'static,
     ) -> anyhow::Result<(Self, Vec<u8>)> {
+        // redb would take an empty file for a new database.
         let len = directory.len(FILE).map_err(Error::io(FILE))?.unwrap_or(0);
         ensure!(
             len > 0,
             Error::damaged(FILE, 0, "its contents were cut off")
         );
+
         let overlay = Overlay(Mutex::new(Pages {
             directory: Box::new(directory),
             stored_len: len,
@@ -60,7 +64,7 @@ impl Released {
         })
     }
 
-    /// Gives each record to `each`, the oldest first.
+    /// Calls `each` with every record, the oldest first.
     pub(super) fn records(&self, mut each: impl FnMut(&[u8])) -> anyhow::Result<()> {
         let Some(database) = &self.0 else {
             bail!("{FILE} is closed");
@@ -90,6 +94,7 @@ impl Drop for Released {
     }
 }
 
+/// Checks the database's format, and returns the node's encoded settings.
 fn read_settings(database: &Database) -> anyhow::Result<Vec<u8>> {
     let meta = database.begin_read()?.open_table(META)?;
     let find = |name: &str| -> anyhow::Result<Vec<u8>> {
@@ -98,56 +103,61 @@ fn read_settings(database: &Database) -> anyhow::Result<Vec<u8>> {
     };
     ensure!(find("format")? == FORMAT, "it has another format");
     let settings = find("settings")?;
-    let is_sound = find("checksum")? == crc32fast::hash(&settings).to_le_bytes();
-    ensure!(is_sound, "the settings have a wrong checksum");
+    let is_intact = find("checksum")? == crc32fast::hash(&settings).to_le_bytes();
+    ensure!(is_intact, "the settings have a wrong checksum");
     Ok(settings)
 }
 
-/// Turns redb's errors, and its panics over a damaged file, into one message.
+/// Runs `work`, and turns redb's errors, and its panics over a damaged file, into one error
+/// message.
 fn guarded<T>(work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
     thread_local!(static IS_GUARDED: Cell<bool> = const { Cell::new(false) });
     static HOOK: Once = Once::new();
+    // The panic hook is global, so it stays silent only for a thread that is inside this function.
     HOOK.call_once(|| {
-        let report = take_hook();
+        let previous_hook = take_hook();
         set_hook(Box::new(move |panic| {
             if !IS_GUARDED.get() {
-                report(panic);
+                previous_hook(panic);
             }
         }));
     });
+
     IS_GUARDED.set(true);
-    let done = catch_unwind(AssertUnwindSafe(work));
+    let result = catch_unwind(AssertUnwindSafe(work));
     IS_GUARDED.set(false);
-    let done = done.unwrap_or_else(|_| Err(anyhow!("it contradicts itself")));
-    done.map_err(|cause| {
-        anyhow!("{FILE} is damaged, cut short, or no journal of this program ({cause:#}); {CURE}")
+
+    let result = result.unwrap_or_else(|_| Err(anyhow!("it contradicts itself")));
+    result.map_err(|cause| {
+        anyhow!("{FILE} is damaged, cut short, or no journal of this program ({cause:#}); {REMEDY}")
     })
 }
 
-/// The file as redb sees it: the stored bytes, under the pages that redb has written.
+/// The file as redb sees it: the stored bytes, overlaid with the pages that redb has written.
 struct Overlay(Mutex<Pages>);
 
 struct Pages {
     directory: Box<dyn Directory + Send>,
     /// Stored bytes beyond this length read as zeros.
     stored_len: u64,
+    /// The length of the file as redb sees it.
     len: u64,
     /// Whole pages, by their offsets.
     written: BTreeMap<u64, Vec<u8>>,
 }
 
-/// Where the page at `page` and `len` bytes at `offset` overlap: in the page, and in those bytes.
+/// The overlap of the page that starts at `page` with the `len` bytes at `offset`: as a range
+/// within the page, and as a range within those bytes.
 fn overlap(page: u64, offset: u64, len: usize) -> (Range<usize>, Range<usize>) {
-    let (start, end) = (
-        page.max(offset),
-        (page + PAGE_BYTES).min(offset + len as u64),
-    );
-    let from = |base: u64| (start - base) as usize..(end - base) as usize;
-    (from(page), from(offset))
+    let start = page.max(offset);
+    let end = (page + PAGE_BYTES).min(offset + len as u64);
+    let relative_to = |base: u64| (start - base) as usize..(end - base) as usize;
+    (relative_to(page), relative_to(offset))
 }
 
 impl Pages {
-    /// From the start of the first page that these bytes touch to their end.
+    /// The range from the start of the first page that the `len` bytes at `offset` touch, to the
+    /// end of those bytes. Fails if they reach beyond the file.
     fn span(&self, offset: u64, len: usize) -> io::Result<Range<u64>> {
         let end = offset
             .checked_add(len as u64)
@@ -155,6 +165,7 @@ impl Pages {
         Ok(offset - offset % PAGE_BYTES..end.ok_or(io::ErrorKind::UnexpectedEof)?)
     }
 
+    /// Reads from the real file, without the written pages.
     fn read_stored(&mut self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let len = self
             .stored_len
@@ -199,7 +210,9 @@ impl StorageBackend for Overlay {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut pages = self.pages();
-        (pages.len, pages.stored_len) = (len, pages.stored_len.min(len));
+        pages.len = len;
+        // Truncated bytes must read as zeros if the file grows again, whether stored or written.
+        pages.stored_len = pages.stored_len.min(len);
         pages.written.split_off(&len);
         if let Some(last) = pages.written.get_mut(&(len - len % PAGE_BYTES)) {
             last[(len % PAGE_BYTES) as usize..].fill(0);
@@ -215,6 +228,8 @@ impl StorageBackend for Overlay {
         let mut pages = self.pages();
         for page in pages.span(offset, data.len())?.step_by(PAGE_BYTES as usize) {
             let mut bytes = pages.written.remove(&page).unwrap_or_default();
+
+            // The first write to a page starts from the page's stored contents.
             if bytes.is_empty() {
                 bytes.resize(PAGE_BYTES as usize, 0);
                 pages.read_stored(page, &mut bytes)?;

@@ -1,7 +1,8 @@
-//! Snapshots of the map, as files beside the journal that are named after what they hold.
+//! Snapshots of the map, as files beside the journal that are named
+//! `snapshot-INDEX-TERM-CHECKSUM.map`.
 //!
-//! A file gets the name of a snapshot only when it is complete and durable. It counts once the
-//! journal has a [cut](super::index) at its last entry.
+//! A file gets such a name only when it is complete and durable. It is used only once the journal
+//! has a [cut](super::index) at its last entry.
 //!
 //! A saved map is stored in a snapshot file of `node-io`. Earlier releases stored the bare map, and
 //! such a file is read as it is until a newer snapshot replaces it. Sizes, offsets and checksums in
@@ -19,9 +20,11 @@ use super::index::{CUT_SIZE, Index};
 use super::source::Source;
 use crate::state::store::{Frozen, Store};
 
+/// A snapshot that this node is saving.
 const OUTGOING: &str = "saving.tmp";
+/// A snapshot that this node is receiving.
 const INCOMING: &str = "receiving.tmp";
-/// A snapshot that has arrived, until its map has been checked.
+/// A snapshot that has arrived completely, until its map has been checked.
 const RECEIVED: &str = "received.tmp";
 const TEMPORARY: [&str; 3] = [OUTGOING, INCOMING, RECEIVED];
 
@@ -41,18 +44,18 @@ fn name(snapshot: &Snapshot) -> String {
     format!("snapshot-{index}-{term}-{checksum:08x}.map")
 }
 
-/// The last index in the snapshot of this name, if it is one.
+/// The last index of the snapshot with this file name, or `None` if it is another file.
 fn index_of(name: &str) -> Option<u64> {
     let (index, _) = name.strip_prefix("snapshot-")?.split_once('-')?;
     index.parse().ok()
 }
 
-/// What the name of a snapshot says: all but its size.
+/// The last entry and the checksum that a snapshot's file name states.
 fn parse(name: &str) -> Option<(EntryId, u32)> {
-    let mut words = name.strip_suffix(".map")?.splitn(4, '-').skip(2);
-    let term = Term::new(words.next()?.parse().ok()?);
+    let mut parts = name.strip_suffix(".map")?.splitn(4, '-').skip(2);
+    let term = Term::new(parts.next()?.parse().ok()?);
     let last = EntryId::new(LogIndex::new(index_of(name)?), term);
-    Some((last, u32::from_str_radix(words.next()?, 16).ok()?))
+    Some((last, u32::from_str_radix(parts.next()?, 16).ok()?))
 }
 
 /// Whether this is the name of a snapshot, complete or not.
@@ -70,7 +73,7 @@ impl Snapshots {
         self.folder.clone()
     }
 
-    /// How much room everything in the data directory takes.
+    /// The total size of the files in the data directory.
     pub fn bytes_on_disk(&self) -> u64 {
         let entries = fs::read_dir(self.folder.path()).into_iter().flatten();
         let lens = entries
@@ -79,24 +82,28 @@ impl Snapshots {
         lens.sum()
     }
 
-    /// The free space of the disk, or the most there can be if the system does not say.
+    /// The free space of the disk, or `u64::MAX` if the system does not report it.
     pub(super) fn free_bytes(&self) -> u64 {
         let disk = rustix::fs::statvfs(self.folder.path())
             .ok()
-            .filter(|it| it.f_blocks > 0);
-        disk.map_or(u64::MAX, |it| it.f_bavail.saturating_mul(it.f_frsize))
+            .filter(|disk| disk.f_blocks > 0);
+        disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    /// Saves a map that has everything up to `last`; it is durable when this returns.
+    /// Saves a map that contains the entries up to `last`. The file is durable when this returns.
     ///
     /// # Errors
     /// The disk is full or failed. Nothing is left behind.
     pub fn save(&self, frozen: &Frozen, last: EntryId) -> io::Result<Snapshot> {
-        let (mut folder, mut writer) = (self.folder(), Writer::new(OUTGOING));
+        let mut folder = self.folder();
+        let mut writer = Writer::new(OUTGOING);
         let checksum = {
-            let mut out = Tail(writer.stream(&mut folder), [0; 4]);
+            let mut out = Tail {
+                inner: writer.stream(&mut folder),
+                last_bytes: [0; 4],
+            };
             frozen.save(&mut out)?;
-            u32::from_le_bytes(out.1)
+            u32::from_le_bytes(out.last_bytes)
         };
         let snapshot = Snapshot {
             last,
@@ -107,8 +114,8 @@ impl Snapshots {
         Ok(snapshot)
     }
 
-    /// Stores a chunk that was received. With the last one the snapshot is checked and durable.
-    /// After an error the transfer has to begin again.
+    /// Stores a received chunk. After the last one the snapshot is checked, and is durable. After
+    /// an error the transfer must start again.
     pub(super) fn receive(
         &self,
         incoming: &mut Incoming,
@@ -116,6 +123,8 @@ impl Snapshots {
         offset: u64,
         data: &[u8],
     ) -> anyhow::Result<()> {
+        // A chunk at offset 0 starts a new file. Any other must continue the current one without a
+        // gap.
         let (mut writer, mut folder) = match incoming.0.take() {
             _ if offset == 0 => (Writer::new(INCOMING), self.folder()),
             Some((begun, writer, folder)) if begun == *snapshot && offset <= writer.size() => {
@@ -123,13 +132,17 @@ impl Snapshots {
             }
             Some(_) | None => return Err(anyhow!("the chunks before byte {offset} are missing")),
         };
-        // A chunk may be sent again.
-        let known = usize::try_from(writer.size() - offset)?;
-        writer.write(&mut folder, data.get(known..).unwrap_or_default())?;
+
+        // A chunk that was sent again may overlap the bytes that are already stored.
+        let already_stored = usize::try_from(writer.size() - offset)?;
+        writer.write(&mut folder, data.get(already_stored..).unwrap_or_default())?;
         if offset + (data.len() as u64) < snapshot.size {
             incoming.0 = Some((*snapshot, writer, folder));
             return Ok(());
         }
+
+        // The file gets its real name only after the check, so that a damaged copy is never loaded,
+        // and never replaces a good one.
         writer.finish(&mut folder, RECEIVED)?;
         let source = self.source(RECEIVED, snapshot).map_err(anyhow::Error::from);
         let checked = source
@@ -146,10 +159,10 @@ impl Snapshots {
         })
     }
 
-    /// Loads a snapshot.
+    /// Loads the map from a snapshot.
     ///
     /// # Errors
-    /// It is missing, another one, damaged, or of a newer format.
+    /// The file is missing, damaged, of a newer format, or holds a different snapshot.
     pub fn load(&self, snapshot: &Snapshot) -> anyhow::Result<Store> {
         let loaded = self
             .open(snapshot)
@@ -163,6 +176,8 @@ impl Snapshots {
         let mut folder = self.folder();
         let names = folder.names().map_err(Error::io("the directory"))?;
         for cut in index.cuts() {
+            // Such a cut names its snapshot itself. For any other, a file may have been saved at
+            // its index afterwards.
             if cut.snapshot.size != CUT_SIZE {
                 return Ok(cut.snapshot);
             }
@@ -178,6 +193,8 @@ impl Snapshots {
                 });
             }
         }
+
+        // No cut has a snapshot. Report the one that the oldest cut should have had.
         let first = index.cuts().last().map_or(0, |cut| cut.index());
         Err(Error::damaged(
             &format!("snapshot-{first}-*.map"),
@@ -194,31 +211,42 @@ impl Snapshots {
         self.source(&name(snapshot), snapshot)
     }
 
+    /// Opens the file `name`, which should hold `snapshot`.
     fn source(&self, name: &str, snapshot: &Snapshot) -> Result<Source, Error> {
         let mut folder = self.folder();
         let len = folder.len(name).map_err(Error::io(name))?;
+
+        // An earlier release's file is the bare map, without the framing of `node-io`.
         let is_bare = len == Some(snapshot.size) && !is_snapshot(&mut folder, name)?;
         let reader = (!is_bare).then(|| Reader::open(&mut folder, name));
         let reader = reader.transpose()?;
-        if reader.as_ref().is_some_and(|it| it.size() != snapshot.size) {
+        if reader
+            .as_ref()
+            .is_some_and(|reader| reader.size() != snapshot.size)
+        {
             return Err(Error::damaged(name, 0, "its length is wrong"));
         }
         let file = folder.open_file(name).map_err(Error::io(name))?;
         Ok(Source::new(*snapshot, name, file, reader))
     }
 
-    /// Deletes the snapshots before this one, except `kept`. Later ones may just have been saved or
-    /// received, and may count next. What cannot be deleted stays until the next time.
+    /// Deletes the snapshots older than `snapshot`, except `kept`. Newer ones may just have been
+    /// saved or received, and may be used next. A file that cannot be deleted stays until the next
+    /// call.
     pub fn delete_older(&self, snapshot: &Snapshot, kept: &Snapshot) {
-        let (last, kept) = (snapshot.last.index.value(), name(kept));
+        let last = snapshot.last.index.value();
+        let kept = name(kept);
         self.delete(|name| name != kept && index_of(name).is_some_and(|index| index < last));
-        // Decisions on a nearly full disk need its true free space.
+
+        // Removed files are freed gradually. On a nearly full disk, free them at once, because
+        // decisions depend on the true free space.
         if self.free_bytes() / 2 <= snapshot.size {
             self.folder().end_background_work();
         }
     }
 
-    /// Deletes all other snapshots, complete or not. This is only safe at the start.
+    /// Deletes all snapshots except this one, complete or not. This is only safe at startup, when
+    /// none is being saved or received.
     pub fn clean_up(&self, snapshot: &Snapshot) {
         let kept = name(snapshot);
         self.delete(|name| is_own(name) && name != kept);
@@ -235,26 +263,28 @@ impl Snapshots {
 }
 
 /// A writer that keeps the last four bytes, which are the checksum of a saved map.
-struct Tail<W>(W, [u8; 4]);
+struct Tail<W> {
+    inner: W,
+    last_bytes: [u8; 4],
+}
 
 impl<W: Write> Write for Tail<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write_all(bytes)?;
+        self.inner.write_all(bytes)?;
         for byte in bytes.iter().skip(bytes.len().saturating_sub(4)) {
-            self.1.rotate_left(1);
-            self.1[3] = *byte;
+            self.last_bytes.rotate_left(1);
+            self.last_bytes[3] = *byte;
         }
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.inner.flush()
     }
 }
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
     use crate::base::timestamp::Timestamp;
     use crate::state::operation::{Change, Operation};
@@ -279,7 +309,8 @@ mod tests {
         let mut source = ours.open(&snapshot).unwrap();
         // A backup goes on while a newer snapshot replaces the one that it copies.
         ours.clean_up(&Snapshot::default());
-        let (mut offset, mut incoming) = (0, Incoming::default());
+        let mut offset = 0;
+        let mut incoming = Incoming::default();
         let gap = theirs.receive(&mut incoming, &snapshot, 700, &[0; 700]);
         assert!(gap.unwrap_err().to_string().contains("are missing"));
         while theirs.open(&snapshot).is_err() {

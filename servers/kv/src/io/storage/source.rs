@@ -20,7 +20,7 @@ pub struct Source {
     snapshot: Snapshot,
     name: String,
     file: OpenFile,
-    /// None for the bare map that an earlier release has saved.
+    /// `None` for the bare map that an earlier release has saved.
     reader: Option<Reader>,
 }
 
@@ -34,7 +34,7 @@ impl Source {
         }
     }
 
-    /// Which one it is.
+    /// The snapshot that the file holds.
     pub fn snapshot(&self) -> Snapshot {
         self.snapshot
     }
@@ -46,7 +46,11 @@ impl Source {
     pub fn read(&mut self, offset: u64, data: &mut [u8]) -> core::result::Result<(), Error> {
         match &mut self.reader {
             Some(reader) => reader.read_at(&mut self.file, offset, data),
-            None => (self.file.0.read_exact_at(data, offset)).map_err(Error::io(&self.name)),
+            None => self
+                .file
+                .0
+                .read_exact_at(data, offset)
+                .map_err(Error::io(&self.name)),
         }
     }
 
@@ -55,18 +59,22 @@ impl Source {
         self.parse(Store::read)
     }
 
-    /// Checks that the map is whole, and of a version that this program reads.
+    /// Checks that the map is intact, and of a version that this program reads.
     pub(super) fn check(self) -> anyhow::Result<()> {
         self.parse(Store::check)
     }
 
     fn parse<T>(mut self, parse: Parse<T>) -> anyhow::Result<T> {
-        let (Snapshot { size, checksum, .. }, name) = (self.snapshot, self.name.clone());
+        let Snapshot { size, checksum, .. } = self.snapshot;
+        let name = self.name.clone();
         let damaged = || Error::damaged(&name, 0, "the checksum of the map is wrong");
-        // A saved map ends with its checksum.
+
+        // A saved map ends with its checksum, so the last four bytes show whether the file holds
+        // the expected snapshot.
         let mut end = [0; 4];
         self.read(size.checked_sub(4).ok_or_else(damaged)?, &mut end)?;
         ensure!(end == checksum.to_le_bytes(), damaged());
+
         let parsed = match &mut self.reader {
             Some(reader) => parse(&mut reader.stream(&mut self.file), size)?,
             None => parse(&mut self.file.0, size).map_err(Error::io(&name))?,
@@ -79,7 +87,8 @@ impl Source {
         })
     }
 
-    /// Closes it on another thread: the last handle of a deleted file frees all of its blocks.
+    /// Closes the file on another thread. Closing the last handle of a deleted file frees all of
+    /// its blocks, which can be slow.
     pub fn close(self) {
         discard(self);
     }
@@ -91,7 +100,8 @@ impl fmt::Debug for Source {
     }
 }
 
-/// A read-only directory in which every name means one open file.
+/// A read-only directory in which every name refers to one open file. [`Reader`] reads by name, and
+/// the real name may have been deleted.
 struct OpenFile(File);
 
 impl Directory for OpenFile {

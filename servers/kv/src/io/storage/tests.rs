@@ -16,10 +16,12 @@ const SETTINGS: &[u8] = b"settings\naddresses\n";
 
 pub(super) fn options() -> Options {
     let mut options = Options::new();
-    (options.segment_bytes, options.reserve_bytes) = (32 << 10, 16 << 10);
+    options.segment_bytes = 32 << 10;
+    options.reserve_bytes = 16 << 10;
     options
 }
 
+/// The identity of node 1 in this cluster.
 pub(super) fn member_of(cluster: u64) -> Identity {
     Identity {
         program: "kv".into(),
@@ -29,6 +31,7 @@ pub(super) fn member_of(cluster: u64) -> Identity {
     }
 }
 
+/// Creates a node of cluster 1 whose journal has one record.
 pub(super) fn create<D: Directory>(mut disk: D, record: &[u8]) -> anyhow::Result<Journal<D>> {
     layout::begin_creation(&mut disk)?;
     let journal = layout::create(
@@ -40,7 +43,8 @@ pub(super) fn create<D: Directory>(mut disk: D, record: &[u8]) -> anyhow::Result
     Ok(Journal::new(journal, member_of(1)))
 }
 
-/// Starts a node. It is in cluster 2 if its first record says so.
+/// Opens a data directory as a starting node does, and returns its journal and records. The node is
+/// in cluster 2 if its first record says so.
 pub(super) fn open<D: Directory + Clone + Send + 'static>(
     disk: D,
 ) -> anyhow::Result<(Journal<D>, Vec<Vec<u8>>)> {
@@ -59,11 +63,12 @@ fn records(disk: &SimulatedDirectory) -> Vec<Vec<u8>> {
     open(disk.clone()).unwrap().1
 }
 
+/// The error with which opening the directory fails.
 fn refusal(disk: &SimulatedDirectory) -> String {
     format!("{:#}", open(disk.clone()).unwrap_err())
 }
 
-/// A database as earlier releases write it: once as a crash leaves it, and once closed.
+/// The bytes of a database as earlier releases write it: first as a crash leaves it, then closed.
 fn database(records: &[Vec<u8>]) -> [Vec<u8>; 2] {
     let file = tempfile::NamedTempFile::new().unwrap();
     let database = Database::create(file.path()).unwrap();
@@ -91,6 +96,7 @@ fn database(records: &[Vec<u8>]) -> [Vec<u8>; 2] {
     [crashed, fs::read(file.path()).unwrap()]
 }
 
+/// The data directory of an earlier release.
 fn released(database: &[u8]) -> SimulatedDirectory {
     let disk = SimulatedDirectory::new();
     disk.put("kv.redb", database);
@@ -98,42 +104,47 @@ fn released(database: &[u8]) -> SimulatedDirectory {
     disk
 }
 
+/// `count` distinct records of `len` bytes each.
 fn sample(count: u8, len: usize) -> Vec<Vec<u8>> {
     (1..=count).map(|number| vec![number; len]).collect()
 }
 
-/// Strikes each operation of `work` in turn, and lets `check` see every way to go on: after a power
-/// cut with several seeds, after a kill, and after an error. It is told whether `work` succeeded.
-fn strike(
+/// Runs `work` with a power cut, and with an error, at each of its disk operations in turn. `check`
+/// gets every directory that can result: after a power cycle with several seeds, and after a
+/// restart of the process. It is also told whether `work` succeeded.
+fn inject_faults(
     start: &SimulatedDirectory,
     work: impl Fn(SimulatedDirectory) -> bool,
     mut check: impl FnMut(SimulatedDirectory, bool),
 ) {
+    // A run without faults counts the operations.
     let whole = start.fork();
     assert!(work(whole.clone()));
     for operation in 0..=whole.operations() - start.operations() {
         for fault in [Fault::PowerCut, Fault::Error] {
-            let struck = start.fork();
-            struck.inject(operation, fault);
-            let is_done = work(struck.clone());
+            let faulty = start.fork();
+            faulty.inject(operation, fault);
+            let is_done = work(faulty.clone());
             for seed in 0..3 {
-                let disk = struck.fork();
+                let disk = faulty.fork();
                 disk.power_cycle(operation * 3 + seed);
                 check(disk, is_done);
             }
-            struck.restart();
-            check(struck, is_done);
+            faulty.restart();
+            check(faulty, is_done);
         }
     }
 }
 
 #[test]
 fn a_migration_loses_nothing_wherever_it_is_interrupted() {
-    let (old, later) = (sample(3, 3000), sample(4, 3000));
-    let ([crashed, _], [_, continued]) = (database(&old), database(&later));
+    let old = sample(3, 3000);
+    let later = sample(4, 3000);
+    let [crashed, _] = database(&old);
+    let [_, continued] = database(&later);
     let mut seen = [0; 2];
     let work = |disk| open(disk).is_ok();
-    strike(&released(&crashed), work, |disk, is_done| {
+    inject_faults(&released(&crashed), work, |disk, is_done| {
         let is_released = disk.files()["kv.redb"] == crashed;
         assert!(!(is_done && is_released));
         seen[usize::from(is_released)] += 1;
@@ -147,6 +158,8 @@ fn a_migration_loses_nothing_wherever_it_is_interrupted() {
         let (mut journal, found) = open(disk.clone()).unwrap();
         assert!(found == expected);
         journal.append(b"new").unwrap();
+
+        // Crash without closing the journal.
         core::mem::forget(journal);
         disk.power_cycle(0);
         expected.push(b"new".to_vec());
@@ -155,6 +168,8 @@ fn a_migration_loses_nothing_wherever_it_is_interrupted() {
         assert!(files["kv.redb"].starts_with(b"This is not a database"));
         assert!(!files.contains_key("addresses") && !files.contains_key("migrating"));
     });
+
+    // Many faults fell before the migration's commit point, and many after it.
     assert!(seen.iter().all(|count| *count > 20), "{seen:?}");
 }
 
@@ -167,9 +182,9 @@ fn a_migration_on_a_full_disk_says_so_and_changes_nothing() {
     let used = closed.len() as u64 + 10;
     for room in [0, 300, 5000, 20_000, 1_200_000] {
         disk.set_capacity(Some(used + room));
-        let said = refusal(&disk);
+        let message = refusal(&disk);
         for part in ["cannot migrate", "unchanged", "disk is full", "free some"] {
-            assert!(said.contains(part), "{said}");
+            assert!(message.contains(part), "{message}");
         }
         assert!(disk.files() == before, "{:?}", disk.files().keys());
     }
@@ -200,9 +215,9 @@ fn damage_and_truncation_of_a_released_journal_are_refused_and_never_a_panic() {
     for bytes in cut.chain([flipped, b"mine".repeat(5000)]) {
         let disk = released(&bytes);
         let before = disk.files();
-        let said = refusal(&disk);
-        assert!(said.contains("kv.redb is damaged"), "{said}");
-        assert!(said.contains("empty directory"), "{said}");
+        let message = refusal(&disk);
+        assert!(message.contains("kv.redb is damaged"), "{message}");
+        assert!(message.contains("empty directory"), "{message}");
         assert!(disk.files() == before);
     }
 }
@@ -211,7 +226,7 @@ fn damage_and_truncation_of_a_released_journal_are_refused_and_never_a_panic() {
 fn an_interrupted_creation_leaves_a_whole_node_or_can_be_repeated() {
     let mut unfinished = 0;
     let work = |disk| create(disk, b"first").is_ok();
-    strike(&SimulatedDirectory::new(), work, |mut disk, is_done| {
+    inject_faults(&SimulatedDirectory::new(), work, |mut disk, is_done| {
         let layout = layout::inspect(&mut disk).unwrap();
         assert_eq!(
             layout == Layout::Current,
@@ -233,10 +248,13 @@ fn an_interrupted_recovery_leaves_an_identity_that_fits_the_journal() {
     let start = SimulatedDirectory::new();
     create(start.clone(), b"cluster 1").unwrap();
     let work = |disk| {
-        open(disk)
-            .is_ok_and(|(mut it, _)| it.begin_group(member_of(2), SETTINGS, b"cluster 2").is_ok())
+        open(disk).is_ok_and(|(mut journal, _)| {
+            journal
+                .begin_group(member_of(2), SETTINGS, b"cluster 2")
+                .is_ok()
+        })
     };
-    strike(&start, work, |mut disk, is_done| {
+    inject_faults(&start, work, |mut disk, is_done| {
         let found = records(&disk);
         let cluster = Identity::load(&mut disk).unwrap().unwrap().cluster.unwrap();
         assert_eq!(found, [format!("cluster {}", cluster.value()).into_bytes()]);
@@ -251,8 +269,8 @@ fn a_lost_file_or_one_of_another_node_is_refused_by_name() {
     for name in ["identity", "settings", "journal", "segment-0000000001"] {
         let mut disk = whole.fork();
         disk.remove(name).unwrap();
-        let said = refusal(&disk);
-        assert!(said.contains(&format!("{name} is damaged")), "{said}");
+        let message = refusal(&disk);
+        assert!(message.contains(&format!("{name} is damaged")), "{message}");
     }
     let mut disk = whole.fork();
     member_of(2).store(&mut disk).unwrap();
@@ -280,7 +298,8 @@ fn a_full_disk_uses_the_reserve_and_then_fails_writes_until_there_is_room() {
     let mut journal = create(disk.clone(), b"a").unwrap();
     let used = disk.files().values().map(|bytes| bytes.len() as u64).sum();
     disk.set_capacity(Some(used));
-    let (mut stored, mut on_reserve) = (1, 0);
+    let mut stored = 1;
+    let mut on_reserve = 0;
     let failure = loop {
         match journal.append(b"b") {
             Ok(_) => stored += 1,
@@ -308,13 +327,15 @@ fn a_full_disk_uses_the_reserve_and_then_fails_writes_until_there_is_room() {
 fn a_failed_sync_is_final() {
     let disk = SimulatedDirectory::new();
     let mut journal = create(disk.clone(), b"a").unwrap();
+
+    // The write succeeds, and its sync fails.
     disk.inject(1, Fault::Error);
     assert!(journal.append(b"b").unwrap_err().is_final);
     assert!(journal.append(b"c").unwrap_err().is_final);
 }
 
 #[test]
-fn directories_that_are_none_of_a_node_are_refused_with_the_reason_and_left_alone() {
+fn other_directories_are_refused_with_the_reason_and_left_alone() {
     let root = tempfile::tempdir().unwrap();
     let refusal = |path: &Path| format!("{:#}", DataDirectory::open(path).unwrap_err());
     let missing = refusal(&root.path().join("missing"));
@@ -329,8 +350,8 @@ fn directories_that_are_none_of_a_node_are_refused_with_the_reason_and_left_alon
 fn a_directory_that_this_release_or_an_earlier_one_uses_is_refused() {
     let root = tempfile::tempdir().unwrap();
     let is_refused = || {
-        let said = DataDirectory::open(root.path()).unwrap_err().to_string();
-        said.contains("in use by another process; stop")
+        let message = DataDirectory::open(root.path()).unwrap_err().to_string();
+        message.contains("in use by another process; stop")
     };
     let new = NewDirectory::open(root.path()).unwrap();
     new.create(&member_of(1), SETTINGS, b"a").unwrap();

@@ -11,16 +11,17 @@ use crate::state::command::Write;
 /// How long to wait before a failed write is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The storage failure that blocks writes, if there is one.
+/// The storage failure that blocks writes, if there is one: its message, and when to retry.
 #[derive(Debug, Default)]
 pub struct Trouble(Option<(String, Clock)>);
 
 impl Trouble {
-    /// Takes the result of a write. Returns whether it is durable; if not, it must be retried.
+    /// Records the result of a journal write. Returns whether the write is durable; if not, it must
+    /// be retried.
     ///
     /// # Errors
     /// The contents of the disk are unknown, so the process must exit.
-    pub fn hear(&mut self, stored: Result<(), Failure>) -> anyhow::Result<bool> {
+    pub fn record(&mut self, stored: Result<(), Failure>) -> anyhow::Result<bool> {
         let Err(Failure { text, is_final }) = stored else {
             if self.0.take().is_some() {
                 info!("writes are stored again");
@@ -30,6 +31,8 @@ impl Trouble {
         if is_final {
             bail!("what the disk holds is unknown: {text}");
         }
+
+        // Log a failure once, not with every retry.
         if self.text() != Some(&text) {
             error!("cannot store writes, nothing is acknowledged: {text}");
         }
@@ -42,13 +45,14 @@ impl Trouble {
         self.0.as_ref().map(|(text, _)| text.as_str())
     }
 
-    /// Why writes that may need room are refused, if they are.
+    /// Why writes that may need disk space are refused, if they are.
     pub fn refusal(&self, storage: &Storage) -> Option<&str> {
         self.text()
             .or(storage.is_on_reserve().then_some(ON_RESERVE))
     }
 
-    /// Why a leader refuses this write, if it does. Deletions may use the reserve.
+    /// Why a leader refuses this write, if it does. Deletions may use the disk's reserve, so only a
+    /// failed write blocks them.
     pub fn refuses(&self, write: &Write<'_>, storage: &Storage) -> Option<&str> {
         match self.refusal(storage) {
             Some(_) if write.only_deletes() => self.text(),
@@ -56,12 +60,12 @@ impl Trouble {
         }
     }
 
-    /// When to try again.
+    /// When to retry the failed write.
     pub fn retry_at(&self) -> Option<Clock> {
         self.0.as_ref().map(|(_, at)| *at)
     }
 
-    /// Whether it is too early to try again.
+    /// Whether it is too early to retry the failed write.
     pub fn is_pausing(&self) -> bool {
         self.retry_at().is_some_and(|at| Clock::now() < at)
     }

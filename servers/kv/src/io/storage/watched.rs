@@ -6,11 +6,14 @@ use std::time::Instant;
 use node_io::Directory;
 use prometheus::Histogram;
 
+/// A directory whose file syncs are observed. All other calls pass through.
 #[derive(Clone, Debug)]
 pub(super) struct Watched<D> {
     directory: D,
+    /// Receives the duration of each sync, if set.
     pub(super) sync_time: Option<Histogram>,
-    /// The last sync of a file has failed, so the system may show data that it will never store.
+    /// The last sync of a file has failed, so reads may return cached data that will never reach
+    /// the disk.
     pub(super) has_sync_failed: bool,
 }
 

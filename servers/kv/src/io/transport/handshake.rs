@@ -13,33 +13,36 @@ use raft_core::{Identity, Incarnation, wire};
 
 use crate::base::version::Version;
 
-/// What a dialer says of itself.
+/// The identity and addresses that a node sends when it dials a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Its id and incarnation.
+    /// The dialer's id and incarnation.
     pub from: Identity,
-    /// Where other nodes reach it.
+    /// The dialer's address for other nodes.
     pub peer: String,
-    /// Where clients reach it.
+    /// The dialer's address for clients.
     pub client: String,
-    /// Its operator has given these addresses, so they replace those that the group knows.
+    /// The dialer's operator has set these addresses, so they replace those that the group knows.
     pub is_moved: bool,
 }
 
 impl Hello {
-    /// kv's part of the hello of a node that clients reach at this address.
+    /// Encodes kv's part of the hello, for a node with this client address.
     pub fn encode(client: &str, is_moved: bool) -> Vec<u8> {
         let mut bytes = vec![is_moved.into()];
         push_text(&mut bytes, client);
         bytes
     }
 
-    /// Reads a dialer's greeting, unless no node of kv would send it.
+    /// Decodes a dialer's greeting. Returns `None` if no node of kv would send it.
     pub fn decode(greeting: &Greeting) -> Option<Self> {
         let rest = &mut greeting.application.as_slice();
-        let ([is_moved], client) = (take(rest)?, take_text(rest)?);
+        let [is_moved] = take(rest)?;
+        let client = take_text(rest)?;
         let incarnation = Incarnation::new(greeting.identity.incarnation.try_into().ok()?);
-        // Both reach the log and the replies to clients.
+
+        // Both addresses end up in the log and in replies to clients, where a line break could
+        // forge a reply.
         let is_word = |text: &str| !text.contains(|c: char| c.is_whitespace() || c.is_control());
         (is_word(client) && is_word(&greeting.address)).then(|| Self {
             from: Identity::new(greeting.node(), incarnation),
@@ -50,7 +53,7 @@ impl Hello {
     }
 }
 
-/// What a node says of itself when it accepts a dialer.
+/// The versions that a node reports when it accepts a dialer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
     /// The latest version of operations that it reads.
@@ -62,19 +65,20 @@ pub struct Welcome {
 }
 
 impl Welcome {
-    /// What this program says.
+    /// The versions that this release reads.
     pub const OWN: Self = Self {
         reads: Version::LATEST,
         frames: wire::VERSION_MAX,
         messages: 2,
     };
 
-    /// kv's part of the answer.
+    /// Encodes kv's part of the answer.
     pub fn encode(self) -> [u8; 3] {
         [self.reads.number(), self.frames, self.messages]
     }
 
-    /// Reads kv's part of an answer. What is missing means the first version.
+    /// Decodes kv's part of an answer. Earlier releases send fewer bytes, and a missing one means
+    /// the first version.
     pub fn decode(bytes: &[u8]) -> Self {
         Self {
             reads: bytes.first().copied().map_or(Version::FIRST, Version::new),
@@ -84,16 +88,19 @@ impl Welcome {
     }
 }
 
+/// Appends a length byte and the text, which is truncated to at most 255 bytes.
 pub(super) fn push_text(out: &mut Vec<u8>, text: &str) {
     let text = &text[..text.floor_char_boundary(u8::MAX.into())];
     out.push(u8::try_from(text.len()).unwrap_or(u8::MAX));
     out.extend_from_slice(text.as_bytes());
 }
 
+/// Removes `LEN` bytes from the front of `rest`.
 pub(super) fn take<const LEN: usize>(rest: &mut &[u8]) -> Option<[u8; LEN]> {
     rest.split_off(..LEN)?.try_into().ok()
 }
 
+/// Removes a length byte and that many bytes of UTF-8 from the front of `rest`.
 pub(super) fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
     let [len] = take(rest)?;
     str::from_utf8(rest.split_off(..usize::from(len))?).ok()

@@ -8,9 +8,10 @@
 //!     or: 1 | length u8, the reason for the refusal
 //! ```
 //!
-//! The first release accepts with a length of 0, and skips what others say there. It takes the
-//! client address as it comes, so two words may follow that: the dialer's start number in
-//! hexadecimal, and `moved`. A dialer that is told a start number confirms it with an empty frame.
+//! The first release accepts with a length of 0, and skips the bytes that later ones send there. It
+//! does not check the client address, so later releases append up to two words to it: the dialer's
+//! start number in hexadecimal, and `moved`. A dialer that is told a start number confirms it with
+//! an empty frame. Start numbers let peers detect a node that runs on an old copy of its directory.
 
 use std::sync::{Mutex, MutexGuard};
 
@@ -29,16 +30,17 @@ const ACCEPT: u8 = 0;
 const REFUSE: u8 = 1;
 const EMPTY_FRAME: [u8; 4] = [0; 4];
 
-/// Translates between that handshake and today's greetings.
+/// Translates between the old handshake and the greetings of `node-io`.
 #[derive(Debug, Default)]
 pub struct Released {
+    /// The address given to `presume_met_at`.
     presumed: Mutex<Option<String>>,
 }
 
 impl Released {
-    /// A released hello does not say where its sender has met this node. While an address is given,
-    /// it is presumed to have met it there, so that a member of another group stops this node. That
-    /// is harmless only while the node is not serving yet.
+    /// Sets the address at which dialers with the old handshake are presumed to have met this node,
+    /// since their hello does not say. While one is set, a member of another group that dials this
+    /// node stops it. That is harmless only while the node is not serving yet.
     pub fn presume_met_at(&self, address: Option<&str>) {
         *self.presumed() = address.map(str::to_owned);
     }
@@ -47,6 +49,7 @@ impl Released {
         lock(&self.presumed)
     }
 
+    /// Decodes the body of a hello, which follows its length.
     fn decode(&self, mut body: &[u8]) -> Option<Greeting> {
         let rest = &mut body;
         let group = ClusterId::new(u64::from_le_bytes(take(rest)?));
@@ -55,13 +58,16 @@ impl Released {
         let mut hello = Greeting::new(PROGRAM, Some(group), node, incarnation.into());
         hello.to = Some(NodeId::new(u64::from_le_bytes(take(rest)?)));
         hello.address = take_text(rest)?.to_owned();
+
         let mut words = take_text(rest)?.split(' ');
         let client = words.next()?;
         let start = u64::from_str_radix(words.next().unwrap_or("0"), 16).ok()?;
         hello.start = (start != 0).then_some(start);
         hello.application = Hello::encode(client, words.any(|word| word == "moved"));
+
         hello.remembers = self.presumed().clone().map(|address| {
-            // kv's incarnations have 32 bits, so this one cannot be taken for a rollback.
+            // kv's incarnations have 32 bits, so this sighting cannot match this node's, and cannot
+            // be mistaken for a rollback.
             let mut sighting = Sighting::new(u64::MAX, 0);
             sighting.address = address;
             sighting
@@ -78,6 +84,7 @@ impl Legacy for Released {
         else {
             return Vec::new();
         };
+
         let mut body = Vec::new();
         body.extend(group.value().to_le_bytes());
         body.extend(hello.from.node.value().to_le_bytes());
@@ -96,9 +103,10 @@ impl Legacy for Released {
 
     fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting> {
         let Some(mut rest) = bytes.strip_prefix(PREFIX) else {
-            return match PREFIX.starts_with(bytes) {
-                true => Parsed::Incomplete,
-                false => Parsed::Invalid,
+            return if PREFIX.starts_with(bytes) {
+                Parsed::Incomplete
+            } else {
+                Parsed::Invalid
             };
         };
         let body = match take(&mut rest).map(|len| usize::from(u16::from_le_bytes(len))) {
@@ -116,8 +124,14 @@ impl Legacy for Released {
         match own {
             Ok(own) => {
                 let [reads, frames, _] = Welcome::decode(&own.application).encode();
-                let known = own.remembers.as_ref().map_or(0, |seen| seen.start);
-                [&[ACCEPT, 10, reads][..], &known.to_le_bytes(), &[frames]].concat()
+                let known_start = own.remembers.as_ref().map_or(0, |seen| seen.start);
+                // The length is 10: two versions of one byte, and a start number of eight.
+                [
+                    &[ACCEPT, 10, reads][..],
+                    &known_start.to_le_bytes(),
+                    &[frames],
+                ]
+                .concat()
             }
             Err(reason) => {
                 let mut bytes = vec![REFUSE];
@@ -128,36 +142,44 @@ impl Legacy for Released {
     }
 
     fn read_answer(&self, own: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
-        let (verdict, said) = match bytes {
+        let (verdict, body) = match bytes {
             [] | [ACCEPT | REFUSE] => return Parsed::Incomplete,
             [verdict @ (ACCEPT | REFUSE), len, rest @ ..] => match rest.get(..usize::from(*len)) {
-                Some(said) => (*verdict, said),
+                Some(body) => (*verdict, body),
                 None => return Parsed::Incomplete,
             },
             _ => return Parsed::Invalid,
         };
-        let len = 2 + said.len();
+        let len = 2 + body.len();
         if verdict == REFUSE {
-            return Parsed::Done(Err(String::from_utf8_lossy(said).into_owned()), len);
+            return Parsed::Done(Err(String::from_utf8_lossy(body).into_owned()), len);
         }
         let Some(to) = own.to else {
             return Parsed::Invalid;
         };
-        // It would have refused a hello for another group or node.
+
+        // The answer names no group or node, but the peer would have refused a hello that was meant
+        // for another.
         let mut answer = Greeting::new(PROGRAM, own.identity.cluster, to, 0);
-        let versions = said.first().into_iter().chain(said.get(9));
+
+        // The two versions are the bytes before and after the start number. Earlier releases send
+        // only the first, or neither.
+        let versions = body.first().into_iter().chain(body.get(9));
         answer.application = versions.copied().collect();
-        let known = said.get(1..).and_then(|mut rest| take(&mut rest));
-        let known = known.map(u64::from_le_bytes).filter(|known| *known != 0);
-        answer.remembers = known.map(|start| Sighting::new(own.identity.incarnation, start));
+        let known_start = body.get(1..).and_then(|mut rest| take(&mut rest));
+        let known_start = known_start
+            .map(u64::from_le_bytes)
+            .filter(|known_start| *known_start != 0);
+        answer.remembers = known_start.map(|start| Sighting::new(own.identity.incarnation, start));
         Parsed::Done(Ok(answer), len)
     }
 
     fn confirmation(&self, answer: &Greeting) -> Vec<u8> {
-        // The release that names both versions is the one that knows start numbers.
-        match answer.application.len() >= 2 {
-            true => EMPTY_FRAME.to_vec(),
-            false => Vec::new(),
+        // Only a release that sends both versions knows start numbers.
+        if answer.application.len() >= 2 {
+            EMPTY_FRAME.to_vec()
+        } else {
+            Vec::new()
         }
     }
 }
@@ -171,7 +193,8 @@ mod tests {
 
     fn greeting(start: Option<u64>, is_moved: bool) -> Greeting {
         let mut hello = Greeting::new("kv", Some(ClusterId::new(7)), NodeId::new(1), 9);
-        (hello.to, hello.start) = (Some(NodeId::new(2)), start);
+        hello.to = Some(NodeId::new(2));
+        hello.start = start;
         hello.address = "a:1".into();
         hello.application = Hello::encode("a:2", is_moved);
         hello
@@ -205,7 +228,8 @@ mod tests {
 
     #[test]
     fn an_answer_names_versions_and_a_start_number_and_the_first_release_says_nothing() {
-        let (released, own) = (Released::default(), greeting(Some(5), false));
+        let released = Released::default();
+        let own = greeting(Some(5), false);
         let read = |bytes: &[u8]| {
             for end in 0..bytes.len() {
                 let read = released.read_answer(&own, &bytes[..end]);
@@ -225,13 +249,15 @@ mod tests {
         assert_eq!(read(&[0, 1, 2]), Ok((Version::SECOND, 1, None, 0)));
         let unmet = [0, 10, 3, 0, 0, 0, 0, 0, 0, 0, 0, 2];
         assert_eq!(read(&unmet), Ok((Version::THIRD, 2, None, 4)));
-        let (met, seen) = ([0, 10, 3, 5, 0, 0, 0, 0, 0, 0, 0, 2], Sighting::new(9, 5));
+        let met = [0, 10, 3, 5, 0, 0, 0, 0, 0, 0, 0, 2];
+        let seen = Sighting::new(9, 5);
         assert_eq!(read(&met), Ok((Version::THIRD, 2, Some(seen.clone()), 4)));
         assert_eq!(read(&released.answer(Err("no"))), Err("no".to_owned()));
         assert_eq!(released.read_answer(&own, b"HTTP"), Parsed::Invalid);
 
         let mut answer = greeting(None, false);
-        (answer.application, answer.remembers) = (vec![3, 2], Some(seen));
+        answer.application = vec![3, 2];
+        answer.remembers = Some(seen);
         assert_eq!(released.answer(Ok(&answer)), met);
     }
 }

@@ -18,27 +18,29 @@ use crate::state::answer::{Inquiry, Reply, Script};
 use crate::state::command::{self, Command, Write};
 use crate::state::types::TypedChange;
 
-/// The kind of the pops, and their key. A client that waits for a list holds up none that waits
-/// for a sorted set.
+/// Identifies a queue by the kind of its pops and their key. A client that waits for a list thus
+/// never delays one that waits for a sorted set.
 type Name = (u8, Rc<[u8]>);
 
-/// The lines of one node.
+/// All queues of one node.
 #[derive(Debug, Default)]
-pub(super) struct Lines {
-    by_name: RefCell<HashMap<Name, Rc<Line>>>,
+pub(super) struct Queues {
+    by_name: RefCell<HashMap<Name, Rc<Queue>>>,
+    /// The arrival number of the next client.
     arrivals: Cell<u64>,
 }
 
+/// The clients that are blocked on one key.
 #[derive(Debug, Default)]
-struct Line {
+struct Queue {
     name: Name,
-    /// The clients without a pop in flight, by arrival.
+    /// The clients without a pop in flight, by arrival number.
     waiting: RefCell<BTreeMap<u64, Waker>>,
     /// How many items the pops in flight will take.
     claimed: Cell<u64>,
 }
 
-impl Line {
+impl Queue {
     fn is_first(&self, arrival: u64) -> bool {
         self.waiting.borrow().keys().next() == Some(&arrival)
     }
@@ -54,31 +56,36 @@ impl Line {
 #[derive(Debug)]
 pub(super) struct Pop {
     args: OwnedArgs,
-    all: Rc<Lines>,
-    /// Those of its keys, in the client's order.
-    lines: Vec<Rc<Line>>,
+    registry: Rc<Queues>,
+    /// The queues of the pop's keys, in the order in which the client named them.
+    queues: Vec<Rc<Queue>>,
+    /// The client's position in all of these queues.
     arrival: u64,
+    /// The most items that the pop takes.
     count: u32,
-    /// The line in which its pop in flight has claimed items.
-    claim: Option<Rc<Line>>,
-    /// From then on a key of another type is no error, as in Redis.
+    /// The queue in which the pop in flight has claimed items.
+    claim: Option<Rc<Queue>>,
+    /// The client has begun to wait. From then on a key of another type is not an error, as in
+    /// Redis.
     pub(super) has_waited: bool,
 }
 
 impl Pop {
+    /// Takes an arrival number, and finds or creates the queue of each key. The client is not in
+    /// the queues until `enqueue`.
     pub(super) fn new(
         args: Args<'_>,
         key: &[u8],
         change: &TypedChange<'_>,
-        all: &Rc<Lines>,
+        registry: &Rc<Queues>,
     ) -> Self {
-        let (others, count) = change.demand().unwrap_or(((&[][..]).into(), 1));
-        let mut by_name = all.by_name.borrow_mut();
-        let lines = [key].into_iter().chain(others.iter()).map(|key| {
+        let (other_keys, count) = change.demand().unwrap_or(((&[][..]).into(), 1));
+        let mut by_name = registry.by_name.borrow_mut();
+        let queues = [key].into_iter().chain(other_keys.iter()).map(|key| {
             let new = |name: &Name| {
-                Rc::new(Line {
+                Rc::new(Queue {
                     name: name.clone(),
-                    ..Line::default()
+                    ..Queue::default()
                 })
             };
             Rc::clone(
@@ -87,38 +94,42 @@ impl Pop {
                     .or_insert_with_key(new),
             )
         });
+
         Self {
             args: args.to_owned(),
-            all: Rc::clone(all),
-            lines: lines.collect(),
-            arrival: all.arrivals.replace(all.arrivals.get() + 1),
+            registry: Rc::clone(registry),
+            queues: queues.collect(),
+            arrival: registry.arrivals.replace(registry.arrivals.get() + 1),
             count: count.try_into().unwrap_or(u32::MAX),
             claim: None,
             has_waited: false,
         }
     }
 
-    /// The keys that it takes from.
+    /// The keys that the client pops from.
     pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.lines.iter().map(|line| &*line.name.1)
+        self.queues.iter().map(|queue| &*queue.name.1)
     }
 
-    /// Takes its place, at first or after a pop that found nothing.
-    pub(super) fn line_up(&mut self, waker: &Waker) {
-        for line in &self.lines {
-            line.waiting
+    /// Enters the queues at the position of the client's arrival: at first, and again after a pop
+    /// that found nothing.
+    pub(super) fn enqueue(&mut self, waker: &Waker) {
+        for queue in &self.queues {
+            queue
+                .waiting
                 .borrow_mut()
                 .insert(self.arrival, waker.clone());
         }
-        self.release();
+        self.release_claim();
     }
 
-    /// Whether it has to watch its keys. The others are woken when they become first.
+    /// Whether the client is first in one of its queues, and so must watch its keys. The other
+    /// clients are woken when they become first.
     pub(super) fn is_first_anywhere(&self) -> bool {
-        self.lines.iter().any(|line| line.is_first(self.arrival))
+        self.queues.iter().any(|queue| queue.is_first(self.arrival))
     }
 
-    /// Whether a key has items, be they for this client or for those before it.
+    /// Whether one of the keys has items, for this client or for those ahead of it.
     pub(super) fn has_supply(&self, engine: &dyn Replica) -> bool {
         self.supplies(engine).any(|(_, supply)| supply > 0)
     }
@@ -128,35 +139,42 @@ impl Pop {
         self.source(engine).is_some()
     }
 
-    /// Proposes the pop if it is due. Otherwise an empty read proves that the map is up to date,
-    /// so that a timeout is a linearizable answer, and an idle worker adds nothing to the log.
-    pub(super) fn ask(&mut self, admission: Admission<'_>) -> Taken {
+    /// Proposes the pop if it is due. Otherwise makes an empty linearizable read, which proves that
+    /// the map is up to date. So a timeout is a linearizable reply, and an idle client adds nothing
+    /// to the log.
+    pub(super) fn attempt(&mut self, admission: Admission<'_>) -> Taken {
         let source = self.source(admission.engine).cloned();
+        // On a node that does not lead, the write gets the client redirected.
         let is_due = source.is_some() || !admission.engine.leads();
         let Some((mut key, mut change)) = self.change().filter(|_| is_due) else {
             return admission.read(Inquiry::Each(Script::default()), self.keys().next());
         };
-        // A key that got another type during the wait must not fail the pop.
-        if let Some(line) = &source
+
+        // A key that got another type during the wait must not fail the pop, so pop only from the
+        // key that has items.
+        if let Some(queue) = &source
             && self.has_waited
             && self
                 .supplies(admission.engine)
                 .any(|(_, supply)| supply == 0)
         {
-            key = &line.name.1;
+            key = &queue.name.1;
             change.drop_other_sources();
         }
+
         let taken = admission.write(&Write::Typed(key, change), Reply::default());
-        if let (Taken::Yes, Some(line)) = (taken, source) {
-            line.claimed
+        if let (Taken::Yes, Some(queue)) = (taken, source) {
+            // Claim the items, so that the next client proposes only if there are more.
+            queue
+                .claimed
                 .update(|claimed| claimed + u64::from(self.count));
-            self.claim = Some(line);
-            self.step_out();
+            self.claim = Some(queue);
+            self.dequeue();
         }
         taken
     }
 
-    /// The request was understood before; only its words were kept.
+    /// Parses the stored arguments again. They were valid when the request arrived.
     fn change(&self) -> Option<(&[u8], TypedChange<'_>)> {
         match command::parse(self.args.args()) {
             Ok(Command::Write(Write::Blocking(key, change, _))) => Some((key, change)),
@@ -164,51 +182,60 @@ impl Pop {
         }
     }
 
-    /// The lines whose keys exist, and their items: 0 for a key of another type.
-    fn supplies(&self, engine: &dyn Replica) -> impl Iterator<Item = (&Rc<Line>, u64)> {
-        let (store, now, change) = (engine.store(), engine.time().time, self.change());
-        self.lines.iter().filter_map(move |line| {
-            let supply = change?.1.supply(store.held(&line.name.1, now)?);
-            Some((line, supply as u64))
+    /// The queues whose keys exist, each with its number of items. A key of another type has 0.
+    fn supplies(&self, engine: &dyn Replica) -> impl Iterator<Item = (&Rc<Queue>, u64)> {
+        let store = engine.store();
+        let now = engine.time().time;
+        let change = self.change();
+        self.queues.iter().filter_map(move |queue| {
+            let supply = change?.1.supply(store.held(&queue.name.1, now)?);
+            Some((queue, supply as u64))
         })
     }
 
-    /// The line of the key that decides its reply, unless another client is first there.
-    fn source(&self, engine: &dyn Replica) -> Option<&Rc<Line>> {
-        let (line, supply) = self.supplies(engine).find(|(line, supply)| match supply {
+    /// The queue of the key that decides the reply: the first key that has unclaimed items or,
+    /// before the client has waited, the wrong type. `None` if there is no such key, or if another
+    /// client is ahead in its queue.
+    fn source(&self, engine: &dyn Replica) -> Option<&Rc<Queue>> {
+        let (queue, supply) = self.supplies(engine).find(|(queue, supply)| match supply {
             0 => !self.has_waited,
-            _ => *supply > line.claimed.get(),
+            _ => *supply > queue.claimed.get(),
         })?;
-        (supply == 0 || line.is_first(self.arrival)).then_some(line)
+
+        // A type error takes no item, so it need not wait for its turn.
+        (supply == 0 || queue.is_first(self.arrival)).then_some(queue)
     }
 
-    fn step_out(&self) {
-        for line in &self.lines {
-            let was_first = line.is_first(self.arrival);
-            line.waiting.borrow_mut().remove(&self.arrival);
+    /// Leaves all queues, and wakes the clients that become first.
+    fn dequeue(&self) {
+        for queue in &self.queues {
+            let was_first = queue.is_first(self.arrival);
+            queue.waiting.borrow_mut().remove(&self.arrival);
             if was_first {
-                line.wake_first();
+                queue.wake_first();
             }
         }
     }
 
-    fn release(&mut self) {
-        if let Some(line) = self.claim.take() {
-            line.claimed
+    /// Gives up the claim of the pop in flight, and wakes the first client of that queue.
+    fn release_claim(&mut self) {
+        if let Some(queue) = self.claim.take() {
+            queue
+                .claimed
                 .update(|claimed| claimed - u64::from(self.count));
-            line.wake_first();
+            queue.wake_first();
         }
     }
 }
 
 impl Drop for Pop {
     fn drop(&mut self) {
-        self.step_out();
-        self.release();
-        for line in self.lines.drain(..) {
-            // The other reference is that of the table.
-            if Rc::strong_count(&line) == 2 {
-                self.all.by_name.borrow_mut().remove(&line.name);
+        self.dequeue();
+        self.release_claim();
+        for queue in self.queues.drain(..) {
+            // Remove a queue that no other client uses. The second reference is that of `by_name`.
+            if Rc::strong_count(&queue) == 2 {
+                self.registry.by_name.borrow_mut().remove(&queue.name);
             }
         }
     }

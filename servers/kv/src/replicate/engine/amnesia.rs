@@ -1,8 +1,9 @@
-//! How a Raft leader tells a member what it has acknowledged; see [`Acknowledged`].
+//! The notice with which a Raft leader tells a member how far that member has acknowledged the log;
+//! see [`Acknowledged`]. A member that lacks those entries has lost data, and stops.
 //!
-//! The notice is a frame of kv's own. Its numbers are big endian, and no frame of `raft-core` begins
-//! with a zero. It is only sent to a member that disputes its match index, so a member of an earlier
-//! release, which logs it as damaged, sees none while it is healthy.
+//! The notice is a frame of kv's own. Its numbers are big endian, and no frame of `raft-core`
+//! begins with a zero. It is only sent to a member that disputes its match index, so a member of an
+//! earlier release, which logs it as damaged, sees none while it is healthy.
 //!
 //! ```text
 //! 0 | group u64 | incarnation u32 | leader's term u32 | entry's index u64 | entry's term u32
@@ -17,43 +18,51 @@ use crate::io::storage::Storage;
 use crate::io::transport::Links;
 use crate::replicate::amnesia;
 
-/// Looks at a frame before the machine does, and says whether it was a notice.
+/// Inspects a frame before the Raft node gets it. Returns whether it was a notice, which the Raft
+/// node must not get.
 ///
 /// # Errors
 /// This node has lost acknowledged entries.
-pub(super) fn screen(
+pub(super) fn intercept(
     raft: &Machine,
     links: &Links,
     storage: &Storage,
     from: NodeId,
     frame: &[u8],
 ) -> anyhow::Result<bool> {
+    // On the leader: the sender rejects an append for lack of an entry that it had acknowledged.
     if let Some(disputed) = raft.disputed(from, frame)
         && let Some(link) = links.find(from).filter(|link| link.is_connected())
     {
         link.push_parts(&[&encode(&disputed)]);
     }
+
+    // On the member: compare the leader's notice with the log.
     let own = raft.identity().node;
     match decode(frame, own) {
-        Some(told) if raft.has_lost(&told) => {
-            Err(amnesia::stop(storage, own, from, told.entry.index.value()))
-        }
-        told => Ok(told.is_some()),
+        Some(notice) if raft.has_lost(&notice) => Err(amnesia::stop(
+            storage,
+            own,
+            from,
+            notice.entry.index.value(),
+        )),
+        notice => Ok(notice.is_some()),
     }
 }
 
-fn encode(told: &Acknowledged) -> Vec<u8> {
+fn encode(notice: &Acknowledged) -> Vec<u8> {
     let parts: [&[u8]; 6] = [
         &[0],
-        &told.group.value().to_be_bytes(),
-        &told.member.incarnation.value().to_be_bytes(),
-        &told.term.value().to_be_bytes(),
-        &told.entry.index.value().to_be_bytes(),
-        &told.entry.term.value().to_be_bytes(),
+        &notice.group.value().to_be_bytes(),
+        &notice.member.incarnation.value().to_be_bytes(),
+        &notice.term.value().to_be_bytes(),
+        &notice.entry.index.value().to_be_bytes(),
+        &notice.entry.term.value().to_be_bytes(),
     ];
     parts.concat()
 }
 
+/// Decodes a notice. The frame omits the node's id, because it is the receiver's: `own`.
 fn decode(frame: &[u8], own: NodeId) -> Option<Acknowledged> {
     let (group, rest) = u64::take(frame.strip_prefix(&[0])?).ok()?;
     let (incarnation, rest) = u32::take(rest).ok()?;
@@ -72,13 +81,13 @@ fn decode(frame: &[u8], own: NodeId) -> Option<Acknowledged> {
 fn a_notice_keeps_its_bytes() {
     let bytes = include_bytes!("../../../tests/specimens/raft.acknowledged");
     let own = NodeId::new(3);
-    let told = Acknowledged {
+    let notice = Acknowledged {
         group: GroupId::new(0x0102_0304_0506_0708),
         member: Identity::new(own, Incarnation::new(9)),
         term: Term::new(5),
         entry: EntryId::new(LogIndex::new(70_000), Term::new(4)),
     };
-    assert_eq!(encode(&told), bytes);
-    assert_eq!(decode(bytes, own), Some(told));
+    assert_eq!(encode(&notice), bytes);
+    assert_eq!(decode(bytes, own), Some(notice));
     assert!((0..bytes.len()).all(|end| decode(&bytes[..end], own).is_none()));
 }

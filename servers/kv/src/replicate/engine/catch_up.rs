@@ -17,21 +17,24 @@ use crate::io::storage::{Job, Loan, Storage};
 use crate::replicate::common::Common;
 
 const CHUNK_BYTES_MAX: u64 = 960 * 1024;
-/// After how long a chunk without an acknowledgement is sent again.
+/// The time after which an unacknowledged chunk is sent again.
 const RESEND_DELAY: Duration = Duration::from_millis(500);
 
+/// The transfer of a snapshot to one member.
 #[derive(Debug)]
 struct Transfer {
     snapshot: Snapshot,
-    /// What the member has stored of it.
+    /// The number of bytes that the member has stored.
     offset: u64,
-    /// When the chunk from there on has left, if it has.
+    /// When the chunk at `offset` was sent; `None` if it is due.
     sent: Option<Clock>,
 }
 
+/// The journal reads and snapshot transfers in progress.
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
-    /// The loans that are being read, in order.
+    /// The requests whose entries are being read from the journal. The reads complete in this
+    /// order.
     fetches: VecDeque<Fetch>,
     transfers: BTreeMap<NodeId, Transfer>,
     /// On a follower, the chunk that is being stored.
@@ -39,33 +42,37 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
-    /// How much of which snapshot a member has stored.
+    /// The snapshot that a member is receiving, and the number of bytes that it has stored.
     pub(super) fn progress(&self, member: NodeId) -> Option<(Snapshot, u64)> {
         self.transfers
             .get(&member)
-            .map(|it| (it.snapshot, it.offset))
+            .map(|transfer| (transfer.snapshot, transfer.offset))
     }
 
-    /// Sees each frame, for the acknowledgements of chunks.
-    pub(super) fn hear(&mut self, from: NodeId, frame: &[u8]) {
+    /// Moves a transfer to the offset that its member acknowledges in this frame, if it does. The
+    /// offset goes back if the member has had to start again.
+    pub(super) fn observe_frame(&mut self, from: NodeId, frame: &[u8]) {
         if let Some(transfer) = self.transfers.get_mut(&from)
             && let Ok(Body::Ack(ack)) = wire::decode(frame).map(|message| message.body)
             && let Some(chunk) = ack
                 .chunk
-                .filter(|it| it.index == transfer.snapshot.last.index)
+                .filter(|chunk| chunk.index == transfer.snapshot.last.index)
             && chunk.stored != transfer.offset
             && chunk.stored < transfer.snapshot.size
         {
-            (transfer.offset, transfer.sent) = (chunk.stored, None);
+            transfer.offset = chunk.stored;
+            transfer.sent = None;
         }
     }
 
-    /// Begins a transfer to a member, or repeats its last chunk.
+    /// Starts a snapshot transfer to a member, or makes its last chunk due again after a timeout.
     pub(super) fn want_snapshot(&mut self, to: NodeId, raft: &Machine, common: &mut Common) {
-        // Raft also wants one for a member that has refused a loan.
+        // Raft also wants a snapshot for a member that has rejected entries from the journal. So
+        // stop offering the member's next entry, and require a snapshot that contains it.
         common
             .log
             .withhold(raft.matched(to).unwrap_or_default().value() + 1);
+
         if let Some(snapshot) = common.log.sendable() {
             let new = Transfer {
                 snapshot,
@@ -73,51 +80,62 @@ impl CatchUp {
                 sent: None,
             };
             let transfer = self.transfers.entry(to).or_insert(new);
-            let is_carried = common.links.find(to).is_some_and(|link| link.is_carrying());
-            (transfer.sent).take_if(|at| !is_carried && at.elapsed() >= RESEND_DELAY);
+            // On a slow link the chunk may still be in transit, and a copy would only delay it.
+            let is_in_transit = common.links.find(to).is_some_and(|link| link.is_carrying());
+            transfer
+                .sent
+                .take_if(|at| !is_in_transit && at.elapsed() >= RESEND_DELAY);
         }
     }
 
-    /// Begins the loans and sends the chunks that are due.
+    /// Starts the journal reads that Raft requests, and sends the chunks that are due.
     pub(super) fn serve(&mut self, raft: &mut Machine, common: &mut Common, buffer: &mut [u8]) {
         while let Some(fetch) = raft.poll_fetch() {
-            let (after, last) = (fetch.after().value(), fetch.last().value());
+            let after = fetch.after().value();
+            let last = fetch.last().value();
+            // Raft repeats a request with each heartbeat, but one read of the journal is enough.
+            let is_duplicate =
+                |earlier: &Fetch| (earlier.to(), earlier.after()) == (fetch.to(), fetch.after());
             if !common.log.reaches(after) {
                 self.want_snapshot(fetch.to(), raft, common);
-            } else if !self
-                .fetches
-                .iter()
-                .any(|it| (it.to(), it.after()) == (fetch.to(), fetch.after()))
-            {
+            } else if !self.fetches.iter().any(is_duplicate) {
                 common
                     .log
                     .lend(after, last, fetch.bytes_max() as usize, &common.storage);
                 self.fetches.push_back(fetch);
             }
         }
+
+        // A transfer ends when its member has caught up, when another snapshot has replaced its
+        // own, or when its next chunk cannot be sent.
         self.transfers.retain(|to, transfer| {
             let is_needed = raft
                 .matched(*to)
-                .is_some_and(|it| it < transfer.snapshot.last.index);
+                .is_some_and(|matched| matched < transfer.snapshot.last.index);
             is_needed
                 && common.log.sendable() == Some(transfer.snapshot)
                 && (transfer.sent.is_some() || transfer.send(*to, raft, common, buffer).is_some())
         });
     }
 
-    /// Sends the oldest loan, if it was read and is still needed.
-    pub(super) fn lent(
+    /// Completes the oldest journal read, and sends its entries if they are still needed. `loan` is
+    /// `None` if the read failed. Raft repeats a request that stays unanswered.
+    pub(super) fn send_fetched(
         &mut self,
         loan: Option<Loan>,
         raft: &mut Machine,
         common: &mut Common,
         buffer: &mut [u8],
     ) -> Option<()> {
-        let (fetch, loan) = (self.fetches.pop_front()?, loan?);
+        let fetch = self.fetches.pop_front()?;
+        let loan = loan?;
         let link = common
             .links
             .find(fetch.to())
             .filter(|link| link.is_ready())?;
+
+        // The append needs the id of the preceding entry. If a snapshot ends there, the journal no
+        // longer has that entry, but the snapshot's cut has its id.
         let previous = match Entries::from_bytes(&loan.previous)
             .iter(fetch.after())
             .next()
@@ -125,6 +143,7 @@ impl CatchUp {
             Some(entry) => entry.id,
             None => common.log.index().cut(fetch.after().value())?.snapshot.last,
         };
+
         match raft.lend(common.watch.now(), &fetch, previous, &loan.entries) {
             Ok(transmit) => link.push_frame(wire::encode(&transmit.message, buffer).ok()?),
             Err(LendError::NotWanted | LendError::Faulted(_)) => {}
@@ -136,14 +155,19 @@ impl CatchUp {
         Some(())
     }
 
-    /// Stores a chunk that the leader has sent. One at a time; what comes meanwhile is sent again.
-    pub(super) fn store(&mut self, piece: Piece<'_>, storage: &Storage) {
+    /// Starts storing a chunk from the leader. A chunk that arrives while another is being stored
+    /// is dropped, and the leader sends it again.
+    pub(super) fn store(&mut self, chunk: Piece<'_>, storage: &Storage) {
         if self.storing.is_some() {
             return;
         }
-        let (snapshot, offset, data) = (piece.snapshot(), piece.offset(), piece.data().to_vec());
+
+        let snapshot = chunk.snapshot();
+        let offset = chunk.offset();
+        let data = chunk.data().to_vec();
         if offset == 0 {
-            let (size, last) = (snapshot.size, snapshot.last.index);
+            let size = snapshot.size;
+            let last = snapshot.last.index;
             info!("receiving a snapshot of {size} bytes as of entry {last}");
         }
         storage.submit(Job::Piece {
@@ -151,12 +175,13 @@ impl CatchUp {
             offset,
             data,
         });
-        self.storing = Some(piece.into_receipt());
+        self.storing = Some(chunk.into_receipt());
     }
 }
 
 impl Transfer {
-    /// Returns `None` if the transfer cannot go on.
+    /// Sends the chunk at `offset`, if the link has room. Returns `None` if the transfer cannot
+    /// continue.
     fn send(
         &mut self,
         to: NodeId,

@@ -8,13 +8,14 @@ use super::leadership::{candidates, successor};
 use crate::replicate::amnesia;
 
 impl Engine {
-    /// Logs what has happened, and does what follows from it.
-    pub(super) fn follow_events(&mut self) -> anyhow::Result<()> {
+    /// Handles all events that the Raft node has queued.
+    pub(super) fn handle_events(&mut self) -> anyhow::Result<()> {
         while let Some(event) = self.raft.poll_event() {
             match event {
                 Event::RoleChanged { role, term } => {
-                    // A node that is cut off asks again and again whether the others miss the leader too.
-                    if self.role_said.replace((role, term)) != Some((role, term)) {
+                    // A partitioned node starts one pre-vote after another in the same term. Log
+                    // only the first.
+                    if self.logged_role.replace((role, term)) != Some((role, term)) {
                         info!("now {role:?} in term {term}");
                     }
                     if role == Role::Candidate {
@@ -33,7 +34,7 @@ impl Engine {
                     let members: Vec<String> = self
                         .raft
                         .members()
-                        .map(|seat| format!("{} {:?}", seat.identity.node, seat.standing))
+                        .map(|member| format!("{} {:?}", member.identity.node, member.standing))
                         .collect();
                     info!("members since entry {index}: {}", members.join(", "));
                 }
@@ -47,6 +48,9 @@ impl Engine {
                     count,
                 } => {
                     self.common.metrics.dropped.inc_by(u64::from(count));
+
+                    // The sender's log conflicts with an entry that is committed here, so a
+                    // majority has lost acknowledged entries.
                     if reason == DropReason::ConflictBelowCommit {
                         let own = self.raft.identity().node;
                         return Err(amnesia::stop_contradicted(&self.common.storage, own, from));
@@ -78,26 +82,30 @@ impl Engine {
         Ok(())
     }
 
-    /// A removed leader steps down once its removal commits, and hears no more from the others.
-    pub(super) fn follow_membership(&mut self) {
+    /// Detects that this node has removed itself as leader. It steps down once its removal commits,
+    /// and gets no more messages from the other members.
+    pub(super) fn detect_own_removal(&mut self) {
         let leads = self.raft.is_leader();
-        if core::mem::replace(&mut self.has_led, leads) && !leads {
+        if core::mem::replace(&mut self.was_leader, leads) && !leads {
             let own = self.raft.identity();
-            self.common.is_removed |= !self.raft.members().any(|seat| seat.identity == own);
+            self.common.is_removed |= !self.raft.members().any(|member| member.identity == own);
         }
+
+        // A removed node never learns the next leader, so its clients must not wait for that.
         if self.common.is_removed {
             self.leadership.end_vacancy();
         }
     }
 
-    /// A leader that refuses writes lets another member lead.
-    pub(super) fn give_way(&mut self, now: clocks::Instant) {
+    /// Transfers leadership away from a leader that cannot store writes, or is loading a snapshot.
+    pub(super) fn transfer_if_unable_to_serve(&mut self, now: clocks::Instant) {
         if self.common.can_serve() {
             return self.common.handover.reset();
         }
         if !self.raft.is_leader() || self.raft.transferring_to().is_some() {
             return;
         }
+
         let best = successor(&self.raft, &self.common.links);
         let all = candidates(&self.raft, &self.common.links);
         if let Some(to) = self

@@ -1,9 +1,10 @@
-//! The records of a Raft node, as the journal's index reads them.
+//! Decodes a Raft node's journal records for the journal's index, which knows no protocol.
 
 use raft_core::{ENTRY_HEADER_BYTES, Entries, EntryKind, LogIndex, Record};
 
 use crate::io::storage::{Base, Format};
 
+/// The [`Format`] of `raft-core`'s records.
 #[derive(Debug)]
 pub(crate) struct Records;
 
@@ -20,6 +21,8 @@ impl Format for Records {
         let Some(record) = Record::decode(record) else {
             return;
         };
+
+        // Walk the decoded entries and their bytes in step, to find where each encoding ends.
         let mut encoded = record.encoded_entries();
         for entry in record.entries() {
             let bytes = encoded.split_off(..ENTRY_HEADER_BYTES + entry.payload.len());
@@ -28,6 +31,7 @@ impl Format for Records {
     }
 
     fn operations<'a>(&self, entry: &'a [u8], each: &mut dyn FnMut(&'a [u8])) {
+        // Only the payload is used, so any starting index will do.
         for entry in Entries::from_bytes(entry).iter(LogIndex::ZERO) {
             if entry.kind == EntryKind::Command && !entry.payload.is_empty() {
                 each(entry.payload);

@@ -1,7 +1,10 @@
 //! Leadership transfer, on an operator's request or before shutdown.
 //!
 //! Writes wait during the transfer. The successor requests votes before it can announce itself, so
-//! this node briefly knows no leader. Requests keep waiting through that gap instead of failing.
+//! this node briefly knows no leader. That gap is called the vacancy here. Requests keep waiting
+//! through it instead of failing.
+//!
+//! This module also starts the first election of a node that is its group's only voter.
 
 use std::time::Instant as Clock;
 
@@ -14,39 +17,43 @@ use crate::base::outbox::Asker;
 use crate::base::watch::Watch;
 use crate::io::transport::Links;
 
-/// How long an operator waits to hear who leads: longer than the Raft node tries.
+/// How long an operator waits for the result of a transfer. It exceeds the Raft node's own timeout.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often to look whether a successor leads.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often to check whether the successor leads, while an operator waits.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long clients wait for a successor to make itself known after it was voted for.
+/// How long clients wait for the successor to announce itself after this node has voted for it.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Who waits for a transfer.
+/// The state of leadership transfers, and of the requests that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
-    /// Operators.
+    /// The operators that wait for the result of a transfer.
     waiting: Vec<Waiting>,
-    /// Whom this node has handed over to, or tried to.
-    heir: Option<NodeId>,
+    /// The target of the latest transfer, whether or not it succeeded.
+    last_target: Option<NodeId>,
     /// Until when clients wait if this node loses leadership, during and after a transfer.
     vacancy_end: Option<Clock>,
     /// When this node campaigns because it has started as the only voter.
     campaign_at: Option<Clock>,
 }
 
+/// An operator's transfer request.
 #[derive(Debug)]
 struct Waiting {
     to: NodeId,
     asker: Asker,
-    end: Clock,
+    deadline: Clock,
 }
 
 impl Leadership {
-    /// The only voter waits out the stickiness period, but not a long election timeout.
+    /// Schedules an early election if this node is the only voter. It waits out the stickiness
+    /// period, in which it refuses to vote, but not a long election timeout.
     pub(super) fn new(raft: &Machine, watch: &Watch) -> Self {
-        let voters = raft.members().filter(|it| it.standing != Standing::Learner);
+        let voters = raft
+            .members()
+            .filter(|member| member.standing != Standing::Learner);
         let is_alone = raft.is_voter() && voters.count() == 1;
         let at = watch.now().saturating_add(raft.stickiness());
         Self {
@@ -57,12 +64,13 @@ impl Leadership {
 
     pub(super) fn campaign_if_due(&mut self, raft: &mut Machine, watch: &Watch) {
         if self.campaign_at.take_if(|at| *at <= Clock::now()).is_some() {
-            // After a refusal, the election timeout still runs.
+            // If Raft refuses, the election timeout still starts an election later.
             let _ = raft.campaign(watch.now());
         }
     }
 
-    /// Hands over to `to`, or to the member that is closest to this one; answers when that is done, or cannot be.
+    /// Starts a transfer to `to`, or else to the most up-to-date member. `asker` is answered when
+    /// the transfer has succeeded or failed.
     pub(super) fn transfer(
         &mut self,
         raft: &mut Machine,
@@ -78,49 +86,56 @@ impl Leadership {
             Ok(()) => self.waiting.push(Waiting {
                 to,
                 asker,
-                end: Clock::now() + TRANSFER_TIMEOUT,
+                deadline: Clock::now() + TRANSFER_TIMEOUT,
             }),
             Err(refused) => asker.refuse(&format!("ERR {refused}")),
         }
     }
 
     pub(super) fn deadline(&self) -> Option<Clock> {
-        let look = (!self.waiting.is_empty()).then(|| Clock::now() + LOOK_INTERVAL);
-        [look, self.vacancy_end, self.campaign_at]
+        let check = (!self.waiting.is_empty()).then(|| Clock::now() + CHECK_INTERVAL);
+        [check, self.vacancy_end, self.campaign_at]
             .into_iter()
             .flatten()
             .min()
     }
 
-    /// Whether this node has handed over, and does not know yet who leads.
+    /// Whether this node has transferred its leadership, and still waits to learn the new leader.
     pub(super) fn is_vacant(&self, raft: &Machine) -> bool {
         raft.leader().is_none() && self.vacancy_end.is_some_and(|end| Clock::now() < end)
     }
 
-    /// Who leads after this node, if it was removed on the way and does not hear of that any more.
-    pub(super) fn heir(&self) -> Option<NodeId> {
-        self.heir
+    /// The target of the latest transfer. It is the best guess at the leader for a node that was
+    /// removed, and gets no more messages.
+    pub(super) fn last_target(&self) -> Option<NodeId> {
+        self.last_target
     }
 
-    /// This node will never hear who leads: clients that wait for that can go on.
+    /// Ends the vacancy now, because this node will never learn the new leader.
     pub(super) fn end_vacancy(&mut self) {
         self.vacancy_end = self.vacancy_end.map(|end| end.min(Clock::now()));
     }
 
     /// Tracks a leadership transfer. Returns whether the clients that waited for it can proceed.
-    pub(super) fn follow(&mut self, raft: &Machine) -> bool {
-        if let Some(heir) = raft.transferring_to() {
-            self.heir = Some(heir);
+    pub(super) fn track_transfer(&mut self, raft: &Machine) -> bool {
+        if let Some(target) = raft.transferring_to() {
+            self.last_target = Some(target);
+            // Renewed in every turn, so that the vacancy is timed from the end of the transfer.
             self.vacancy_end = Some(Clock::now() + VACANCY_TIME_MAX);
             return false;
         }
         !self.is_vacant(raft) && self.vacancy_end.take().is_some()
     }
 
-    /// Answers those whose transfer has come to an end.
+    /// Answers the operators whose transfers have succeeded, failed or timed out.
     pub(super) fn tick(&mut self, raft: &Machine) {
         let now = Clock::now();
-        self.waiting.retain(|Waiting { to, asker, end }| {
+        self.waiting.retain(|request| {
+            let Waiting {
+                to,
+                asker,
+                deadline,
+            } = request;
             if raft.leader() == Some(*to) {
                 asker
                     .outbox
@@ -131,7 +146,7 @@ impl Leadership {
                 ));
             } else if let Some(other) = raft.leader().filter(|_| !raft.is_leader()) {
                 asker.refuse(&format!("ERR node {other} leads instead of node {to}"));
-            } else if now >= *end {
+            } else if now >= *deadline {
                 asker.refuse("UNCERTAIN the leader is unknown");
             } else {
                 return true;
@@ -140,7 +155,7 @@ impl Leadership {
         });
     }
 
-    /// Answers all of them: there is no time to wait.
+    /// Tells all waiting operators that the outcome is unknown, because this node is shutting down.
     pub(super) fn give_up(&mut self) {
         for Waiting { asker, .. } in self.waiting.drain(..) {
             asker.refuse("UNCERTAIN this node is ending");
@@ -152,13 +167,13 @@ impl Leadership {
 pub(super) fn candidates(raft: &Machine, links: &Links) -> impl Iterator<Item = NodeId> {
     let own = raft.identity().node;
     raft.members()
-        .filter(|seat| can_succeed(seat.standing))
-        .map(|seat| seat.identity.node)
+        .filter(|member| can_succeed(member.standing))
+        .map(|member| member.identity.node)
         .filter(move |node| *node != own)
         .filter(|node| links.find(*node).is_some_and(|link| link.is_connected()))
 }
 
-/// The candidate whose log is closest to that of this leader, the lowest id of equals.
+/// The candidate with the highest match index. The lowest id breaks a tie.
 pub(super) fn successor(raft: &Machine, links: &Links) -> Option<NodeId> {
     candidates(raft, links).min_by_key(|node| {
         let matched = raft.matched(*node).unwrap_or(LogIndex::ZERO);
@@ -166,7 +181,8 @@ pub(super) fn successor(raft: &Machine, links: &Links) -> Option<NodeId> {
     })
 }
 
-/// A witness votes and cannot lead.
+/// Whether a member can become the next leader. It must vote in the newest configuration, and must
+/// not be a witness, which votes but cannot lead.
 fn can_succeed(standing: Standing) -> bool {
     standing.is_in_incoming() && !standing.is_witness()
 }

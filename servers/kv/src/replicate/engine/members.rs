@@ -21,7 +21,7 @@ use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::io::settings::Settings;
 use crate::io::transport::Links;
-use crate::state::operation::{Change as Applied, Operation};
+use crate::state::operation::{Change as MapChange, Operation};
 use crate::state::store::Store;
 
 /// A new node is promoted to voter when it lags by at most this many entries.
@@ -30,12 +30,12 @@ const PROMOTION_LAG_MAX: u64 = 1000;
 /// How long an operator waits for an answer.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long until a step that was not possible is tried again.
+/// The delay before a step that was not possible is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// What an operator wants.
+/// The membership change that an operator requests.
 #[derive(Clone, Debug)]
-pub(super) enum Wish {
+pub(super) enum Request {
     Add {
         identity: Identity,
         peer: Box<str>,
@@ -46,18 +46,19 @@ pub(super) enum Wish {
     Promote(NodeId),
 }
 
+/// An operator's request, and its progress.
 #[derive(Debug)]
 struct Task {
-    wish: Wish,
+    request: Request,
     asker: Asker,
-    end: Clock,
-    /// The address is on its way.
+    deadline: Clock,
+    /// The first step is done or proposed: recording the node's address, or whether it is to vote.
     is_announced: bool,
-    /// The change is in the log of this leader, here.
+    /// The entry that must commit for the request to complete, once this leader has appended it.
     accepted: Option<EntryId>,
 }
 
-/// What becomes of a task in this turn.
+/// The result of advancing a task in one turn.
 enum Step {
     Wait,
     Done,
@@ -68,24 +69,26 @@ enum Step {
 #[derive(Debug, Default)]
 pub(super) struct Members {
     tasks: Vec<Task>,
-    /// The term in which this node, leading, has announced its own address.
+    /// The term in which this node, as leader, has announced its own address.
     announced_in: Option<Term>,
-    /// The latest word on where another member has moved to.
-    moving: Option<EntryId>,
+    /// The latest entry that records a new address of another member.
+    last_move: Option<EntryId>,
 }
 
 impl Members {
-    pub(super) fn wish(&mut self, wish: Wish, asker: Asker) {
+    /// Queues an operator's request. `asker` is answered when it has succeeded, failed or timed
+    /// out.
+    pub(super) fn submit(&mut self, request: Request, asker: Asker) {
         self.tasks.push(Task {
-            wish,
+            request,
             asker,
-            end: Clock::now() + CHANGE_TIMEOUT,
+            deadline: Clock::now() + CHANGE_TIMEOUT,
             is_announced: false,
             accepted: None,
         });
     }
 
-    /// Answers all operators: there is no time to wait for what they want.
+    /// Tells all waiting operators that the outcome is unknown, because this node is shutting down.
     pub(super) fn give_up(&mut self) {
         for task in self.tasks.drain(..) {
             task.asker.refuse("UNCERTAIN this node is ending");
@@ -96,10 +99,11 @@ impl Members {
         (!self.tasks.is_empty()).then(|| Clock::now() + RETRY_DELAY)
     }
 
-    /// Does what is possible now.
+    /// Advances all requests. An established leader also keeps the addresses up to date, and
+    /// promotes the learners that have caught up.
     pub(super) fn tick(
         &mut self,
-        told: Instant,
+        raft_now: Instant,
         raft: &mut Machine,
         store: &Store,
         settings: &Settings,
@@ -107,13 +111,14 @@ impl Members {
     ) {
         if raft.is_established() {
             self.announce_self(raft, store, settings);
-            self.follow_moves(raft, store, links);
-            promote(told, raft, store);
+            self.announce_moves(raft, store, links);
+            promote(raft_now, raft, store);
         }
+
         let now = Clock::now();
         self.tasks.retain_mut(|task| {
-            let step = match task.step(told, raft, store, links) {
-                Step::Wait if now >= task.end => Step::Refused(match task.accepted {
+            let step = match task.step(raft_now, raft, store, links) {
+                Step::Wait if now >= task.deadline => Step::Refused(match task.accepted {
                     Some(_) => "UNCERTAIN the change is in the log and not complete yet".into(),
                     None => "TRYAGAIN the change was not possible in time".into(),
                 }),
@@ -135,95 +140,112 @@ impl Members {
         });
     }
 
-    /// The leader makes known where it listens, unless everybody knows.
+    /// Once per term, proposes the leader's own addresses if the map lacks them, and drops those of
+    /// non-members.
     fn announce_self(&mut self, raft: &mut Machine, store: &Store, settings: &Settings) {
         if self.announced_in == Some(raft.term()) {
             return;
         }
-        let (peer, client) = (settings.peer(), settings.client());
+
+        let peer = settings.peer();
+        let client = settings.client();
         let id = settings.id;
         if announce(raft, store, id, &peer, &client) {
             self.announced_in = Some(raft.term());
-            forget_strangers(raft, store);
+            forget_non_members(raft, store);
         }
     }
-}
 
-impl Members {
-    /// Makes known where members have moved to, by their own word.
-    fn follow_moves(&mut self, raft: &mut Machine, store: &Store, links: &Links) {
-        let is_under_way = |id: EntryId| id.term == raft.term() && raft.delivered() < id.index;
-        if self.moving.is_some_and(is_under_way) {
+    /// Proposes the new addresses that a member has reported in its handshake.
+    fn announce_moves(&mut self, raft: &mut Machine, store: &Store, links: &Links) {
+        // One move at a time: until the entry is applied, the map still has the old address, and
+        // the same move would be proposed in every turn.
+        let is_in_flight = |id: EntryId| id.term == raft.term() && raft.delivered() < id.index;
+        if self.last_move.is_some_and(is_in_flight) {
             return;
         }
-        let members: Vec<Identity> = raft.members().map(|seat| seat.identity).collect();
-        self.moving = members.into_iter().find_map(|member| {
+
+        let members: Vec<Identity> = raft.members().map(|member| member.identity).collect();
+        self.last_move = members.into_iter().find_map(|member| {
             let (peer, client) = links.moved(member)?;
             let node = member.node.value();
-            let is_news = !is_known(store, node, &peer, &client);
-            is_news.then(|| send_address(raft, store, node, &peer, &client))?
+            let has_moved = !is_known(store, node, &peer, &client);
+            has_moved.then(|| propose_address(raft, store, node, &peer, &client))?
         });
     }
 }
 
 impl Task {
+    /// Takes the next step of the request that is possible now.
     fn step(&mut self, now: Instant, raft: &mut Machine, store: &Store, links: &mut Links) -> Step {
         if let Some(accepted) = self.accepted {
-            return self.conclude(now, accepted, raft, links, store);
+            return self.await_commit(now, accepted, raft, links, store);
         }
         if !raft.is_leader() {
-            return Step::Refused(match self.is_announced {
-                true => "UNCERTAIN the leadership was lost during the change".into(),
-                false => "TRYAGAIN this node stepped down; nothing changed".into(),
+            return Step::Refused(if self.is_announced {
+                "UNCERTAIN the leadership was lost during the change".into()
+            } else {
+                "TRYAGAIN this node stepped down; nothing changed".into()
             });
         }
-        let change = match &self.wish {
-            Wish::Add {
+
+        let change = match &self.request {
+            Request::Add {
                 identity,
                 peer,
                 client,
             } => {
                 let known = raft
                     .members()
-                    .find(|seat| seat.identity.node == identity.node);
+                    .find(|member| member.identity.node == identity.node);
                 let newcomer = Newcomer {
                     identity: *identity,
                     peer,
                     client,
                 };
-                let members: Vec<Identity> = raft.members().map(|seat| seat.identity).collect();
+                let members: Vec<Identity> = raft.members().map(|member| member.identity).collect();
                 if let Some(objection) = newcomer.objection(&members, links, store) {
                     return Step::Refused(objection);
                 }
+
+                // The address precedes the configuration in the log, so that the members can reach
+                // the new node.
                 let node = identity.node.value();
                 if !self.is_announced && !announce(raft, store, node, peer, client) {
                     return Step::Wait;
                 }
                 self.is_announced = true;
                 if known.is_some() {
-                    // Nothing changes but the address, and what the log has of it is still to come.
+                    // The node is already a member, so only its address may change. Wait until the
+                    // log is applied up to its current end, which includes that entry.
                     self.accepted = Some(raft.last()).filter(|last| last.term == raft.term());
                     return Step::Wait;
                 }
                 Change::AddLearner(*identity)
             }
-            Wish::Remove(node) => Change::Remove(*node),
-            Wish::Demote(node) => {
-                match want_vote(*node, false, &mut self.is_announced, raft, store) {
+            Request::Remove(node) => Change::Remove(*node),
+            Request::Demote(node) => {
+                // Record first that the node is to stay a learner, or `promote` would make it a
+                // voter again.
+                match record_vote(*node, false, &mut self.is_announced, raft, store) {
                     Step::Done => Change::Demote(*node),
                     step => return step,
                 }
             }
-            // As for a newcomer, the vote comes by itself.
-            Wish::Promote(node) => {
-                return want_vote(*node, true, &mut self.is_announced, raft, store);
+            // As with a new node, `promote` changes the configuration once the learner has caught
+            // up.
+            Request::Promote(node) => {
+                return record_vote(*node, true, &mut self.is_announced, raft, store);
             }
         };
+
         match raft.change(now, &[change]) {
             Ok(id) => {
                 self.accepted = Some(id);
                 Step::Wait
             }
+
+            // These refusals are temporary, so a later turn tries again.
             Err(ChangeError::Refused(
                 ReconfigureError::Pending
                 | ReconfigureError::NotEstablished
@@ -234,8 +256,9 @@ impl Task {
         }
     }
 
-    /// Waits until the change is committed, and the address of a newcomer known.
-    fn conclude(
+    /// Waits until the entry `accepted` is committed and, for an added node, until its address is
+    /// in the map.
+    fn await_commit(
         &mut self,
         now: Instant,
         accepted: EntryId,
@@ -243,23 +266,25 @@ impl Task {
         links: &mut Links,
         store: &Store,
     ) -> Step {
-        let is_here = raft.term() == accepted.term;
-        if raft.commit() >= accepted.index && is_here {
-            match &self.wish {
-                Wish::Remove(node) => {
+        // In a later term, another leader's entry may have been committed at that index.
+        let is_same_term = raft.term() == accepted.term;
+        if raft.commit() >= accepted.index && is_same_term {
+            match &self.request {
+                Request::Remove(node) => {
                     links.remove(*node);
                     forget(raft, store, node.value());
                 }
-                Wish::Add { .. } if raft.delivered() < accepted.index => return Step::Wait,
-                Wish::Add {
+                Request::Add { .. } if raft.delivered() < accepted.index => return Step::Wait,
+                Request::Add {
                     identity,
                     peer,
                     client,
                 } => {
                     let node = identity.node.value();
                     if !is_known(store, node, peer, client) {
-                        // An earlier incarnation was still to be forgotten when this one was announced.
-                        if let Some(again) = send_address(raft, store, node, peer, client) {
+                        // The map had this address when the node was announced, but an entry in
+                        // flight has dropped it since, along with an earlier incarnation.
+                        if let Some(again) = propose_address(raft, store, node, peer, client) {
                             self.accepted = Some(again);
                         } else if !raft.is_leader() {
                             return Step::Refused(
@@ -269,26 +294,31 @@ impl Task {
                         return Step::Wait;
                     }
                 }
-                Wish::Demote(_) | Wish::Promote(_) => {}
+                Request::Demote(_) | Request::Promote(_) => {}
             }
-            if let Wish::Remove(node) | Wish::Demote(node) = self.wish
+
+            if let Request::Remove(node) | Request::Demote(node) = self.request
                 && node == raft.identity().node
                 && let Some(to) = leadership::successor(raft, links)
             {
-                // The others need not find out that nobody leads. If it is refused they do.
+                // The leader has given up its own vote. A transfer spares the others an election
+                // timeout, which is the fallback if Raft refuses.
                 let _ = raft.transfer(now, to);
             }
             return Step::Done;
         }
-        match is_here && raft.is_leader() {
-            true => Step::Wait,
-            false => Step::Refused("UNCERTAIN the leadership was lost during the change".into()),
+
+        if is_same_term && raft.is_leader() {
+            Step::Wait
+        } else {
+            Step::Refused("UNCERTAIN the leadership was lost during the change".into())
         }
     }
 }
 
-/// Sees to it that everybody knows whether a node is to have a vote.
-fn want_vote(
+/// Records in the map whether a node is to be a voter, so that later leaders know it too. Proposes
+/// the entry once, and returns `Step::Done` when the map agrees.
+fn record_vote(
     node: NodeId,
     is_wanted: bool,
     is_announced: &mut bool,
@@ -302,77 +332,85 @@ fn want_vote(
     if address.is_learner != is_wanted {
         return Step::Done;
     }
-    let change = Applied::Vote { node, is_wanted };
+
+    let change = MapChange::Vote { node, is_wanted };
     *is_announced = *is_announced || propose(raft, store, change).is_some();
     Step::Wait
 }
 
-/// Gives a vote to a learner that has caught up, unless it is to stay one.
+/// Promotes one learner that has caught up, unless an operator has demoted it.
 fn promote(now: Instant, raft: &mut Machine, store: &Store) {
     let last = raft.last().index;
-    let stays = |node: u64| store.address(node).is_some_and(|known| known.is_learner);
+    let stays_learner = |node: u64| store.address(node).is_some_and(|known| known.is_learner);
     let learner = raft
         .members()
-        .filter(|seat| seat.standing == Standing::Learner)
-        .map(|seat| seat.identity.node)
-        .filter(|node| !stays(node.value()))
+        .filter(|member| member.standing == Standing::Learner)
+        .map(|member| member.identity.node)
+        .filter(|node| !stays_learner(node.value()))
         .find(|node| {
             let matched = raft.matched(*node).unwrap_or(LogIndex::ZERO);
-            // Without the current configuration, it may yet apply an earlier removal and stop.
+
+            // A learner that lacks the current configuration may yet apply an earlier removal, and
+            // stop.
             matched > LogIndex::ZERO
                 && matched >= raft.configuration_index()
                 && last.since(matched) <= PROMOTION_LAG_MAX
         });
     if let Some(learner) = learner {
-        // Not possible while another change is on its way: tried again with the next turn.
+        // Raft refuses while another change is in flight. The next turn tries again.
         let _ = raft.change(now, &[Change::Promote(learner)]);
     }
 }
 
-/// Makes known where a node listens, unless that is known; says whether it is, or will be.
+/// Proposes a node's addresses unless the map has them. Returns whether they are in the map or
+/// proposed.
 fn announce(raft: &mut Machine, store: &Store, node: u64, peer: &str, client: &str) -> bool {
-    is_known(store, node, peer, client) || send_address(raft, store, node, peer, client).is_some()
+    is_known(store, node, peer, client)
+        || propose_address(raft, store, node, peer, client).is_some()
 }
 
+/// Whether the map has exactly these addresses for the node.
 fn is_known(store: &Store, node: u64, peer: &str, client: &str) -> bool {
     store
         .address(node)
         .is_some_and(|known| *known.peer == *peer && *known.client == *client)
 }
 
-fn send_address(
+fn propose_address(
     raft: &mut Machine,
     store: &Store,
     node: u64,
     peer: &str,
     client: &str,
 ) -> Option<EntryId> {
-    propose(raft, store, Applied::Address { node, peer, client })
+    propose(raft, store, MapChange::Address { node, peer, client })
 }
 
 /// Drops the addresses of non-members. The leader that removed them may have lost leadership before
 /// it could, and a recovered group has lost all its other members.
-fn forget_strangers(raft: &mut Machine, store: &Store) {
+fn forget_non_members(raft: &mut Machine, store: &Store) {
     let is_member = |node: u64| {
         let mut members = raft.members();
-        members.any(|seat| seat.identity.node.value() == node)
+        members.any(|member| member.identity.node.value() == node)
     };
     let known = store.addresses().map(|(node, _)| node);
-    let strangers: Vec<u64> = known.filter(|node| !is_member(*node)).collect();
-    for node in strangers {
+    let non_members: Vec<u64> = known.filter(|node| !is_member(*node)).collect();
+    for node in non_members {
         forget(raft, store, node);
     }
 }
 
+/// Proposes to drop a node's addresses from the map.
 fn forget(raft: &mut Machine, store: &Store, node: u64) {
     if store.address(node).is_some() {
-        // An address too many does no harm.
-        propose(raft, store, Applied::Forget { node });
+        // A refusal is ignored, because a leftover address does no harm.
+        propose(raft, store, MapChange::Forget { node });
     }
 }
 
-/// What the leader itself has to say can be read by everybody: nothing here asks who reads what.
-fn propose(raft: &mut Machine, store: &Store, change: Applied<'_>) -> Option<EntryId> {
+/// Proposes a change that comes from the leader, not from a client. Every release can decode these
+/// changes, so the members' versions need no check.
+fn propose(raft: &mut Machine, store: &Store, change: MapChange<'_>) -> Option<EntryId> {
     debug_assert_eq!(change.version(), Version::FIRST);
     let stamp = Now::read(store.clock()).time;
     let mut payload = Vec::new();

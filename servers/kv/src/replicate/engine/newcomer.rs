@@ -12,10 +12,11 @@ use raft_core::Identity;
 use crate::io::transport::Links;
 use crate::state::store::Store;
 
-/// Who was heard less than this ago is there: longer than a leader waits for answers.
+/// A node counts as alive for this long after its last message. It is longer than a leader waits
+/// for responses.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// Whether a node was heard lately.
+/// Whether a message from the node has arrived within [`SILENCE_MAX`].
 pub(crate) fn answers(links: &Links, node: NodeId) -> bool {
     let contact = links.find(node).and_then(|link| link.contact());
     contact.is_some_and(|contact| contact < SILENCE_MAX)
@@ -24,13 +25,14 @@ pub(crate) fn answers(links: &Links, node: NodeId) -> bool {
 /// A node that an operator wants to add.
 pub(crate) struct Newcomer<'a> {
     pub(crate) identity: Identity,
-    /// Where it listens for other nodes, and for clients.
+    /// Its address for other nodes.
     pub(crate) peer: &'a str,
+    /// Its address for clients.
     pub(crate) client: &'a str,
 }
 
 impl Newcomer<'_> {
-    /// Why it cannot be a member besides these, if so.
+    /// The error for the operator, if this node must not be added to `members`.
     pub(crate) fn objection(
         &self,
         members: &[Identity],
@@ -42,26 +44,28 @@ impl Newcomer<'_> {
             .iter()
             .find(|known| known.node == node && **known != self.identity);
         if let Some(known) = other_incarnation {
-            // Followers send each other no frames, but a connection ends when its pings do.
+            // Followers send each other no frames, so a connection also counts as a sign of life.
+            // It ends when its pings go unanswered.
             let is_connected = links.find(node).is_some_and(|link| link.is_connected());
-            let advice = match is_connected || answers(links, node) {
-                true => "and answers: run `kv join` with another id".to_owned(),
-                false => {
-                    format!("and does not answer; if it is lost, RAFT.NODE REMOVE {node} first")
-                }
+            let advice = if is_connected || answers(links, node) {
+                "and answers: run `kv join` with another id".to_owned()
+            } else {
+                format!("and does not answer; if it is lost, RAFT.NODE REMOVE {node} first")
             };
-            let life = known.incarnation;
+            let incarnation = known.incarnation;
             return Some(format!(
-                "ERR node {node} is already a member in another incarnation, {life}, {advice}"
+                "ERR node {node} is already a member in another incarnation, {incarnation}, {advice}"
             ));
         }
+
+        // Neither of the new node's addresses may be a peer or client address of another member.
         let others = members.iter().filter(|known| known.node != node);
         others.into_iter().find_map(|other| {
             let known = store.address(other.node.value())?;
             let own = [self.peer, self.client];
             let taken = own
                 .into_iter()
-                .find(|it| [&*known.peer, &*known.client].contains(it))?;
+                .find(|address| [&*known.peer, &*known.client].contains(address))?;
             Some(format!("ERR node {} is the one at {taken}", other.node))
         })
     }
@@ -75,11 +79,12 @@ mod tests {
     use raft_core::Incarnation;
 
     #[test]
-    fn a_second_incarnation_of_a_member_and_its_address_are_refused_with_advice_that_does_no_harm()
-    {
-        let identity = |node, life| Identity::new(NodeId::new(node), Incarnation::new(life));
+    fn a_second_incarnation_or_a_taken_address_is_refused_with_safe_advice() {
+        let identity =
+            |node, incarnation| Identity::new(NodeId::new(node), Incarnation::new(incarnation));
         let members = [identity(1, 7), identity(2, 8)];
-        let (mut links, mut store) = (Links::default(), Store::default());
+        let mut links = Links::default();
+        let mut store = Store::default();
         let change = Change::Address {
             node: 2,
             peer: "b:1",
@@ -87,8 +92,8 @@ mod tests {
         };
         let stamp = Timestamp(1);
         store.apply(&Operation { stamp, change });
-        let ask = |node, life, peer, client, links: &Links| {
-            let identity = identity(node, life);
+        let ask = |node, incarnation, peer, client, links: &Links| {
+            let identity = identity(node, incarnation);
             let newcomer = Newcomer {
                 identity,
                 peer,
@@ -112,7 +117,7 @@ mod tests {
         assert!(!alive.contains("REMOVE"), "{alive}");
         assert!(alive.ends_with("with another id"), "{alive}");
 
-        // A follower is connected to the others, and hears no frame of theirs.
+        // A follower is connected to the other followers, but receives no frames from them.
         let mut links = Links::default();
         let link = links.add(NodeId::new(2)).unwrap();
         link.connect(crate::base::version::Version::LATEST);

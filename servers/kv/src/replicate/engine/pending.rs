@@ -20,34 +20,39 @@ use crate::state::answer::{Reply, Told};
 use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
-/// How long writes wait to hear from a new leader after this node lost the leadership.
+/// How long writes wait for a new leader to decide them after this node has lost the leadership.
 const UNCERTAIN_DELAY: Duration = Duration::from_secs(5);
 
-/// How many bytes are kept for the replies of the next transaction.
+/// The most capacity that the buffer for a transaction's replies keeps between writes.
 const REPLIES_KEPT_MAX: usize = 64 * 1024;
 
 const UNCERTAIN: &str =
     "UNCERTAIN the leadership was lost before the write was decided; it may or may not take place";
 
-/// The writes in the order of their entries.
+/// The writes that this node has proposed and not answered yet.
 #[derive(Debug)]
 pub(crate) struct Pending {
+    /// In log order.
     writes: VecDeque<Waiting>,
+    /// The clients whose writes will never take effect, until the engine redirects them.
     overwritten: Vec<Asker>,
-    /// Since when there have been some whose leadership is over.
+    /// Since when the oldest write has belonged to a leadership that has ended.
     lost_at: Option<Clock>,
+    /// The time from proposing a write to applying it.
     commit_time: LocalHistogram,
-    /// The replies of the last transaction: its memory is used again.
+    /// Scratch space for the replies of a transaction.
     replies: Vec<u8>,
-    /// The subscribers, which hear of every entry.
+    /// The subscribers, which are notified of every applied entry.
     pub(crate) hub: Rc<Hub>,
     pub(crate) slow_log: SlowLog,
 }
 
+/// A proposed write and its client.
 #[derive(Debug)]
 struct Waiting {
     id: EntryId,
     asker: Asker,
+    /// How to build the reply when the entry is applied.
     reply: Reply,
     since: Clock,
 }
@@ -65,8 +70,9 @@ impl Pending {
         }
     }
 
+    /// Adds a write that was proposed as the entry `id`.
     pub(crate) fn push(&mut self, id: EntryId, asker: Asker, reply: Reply) {
-        // What stood at this index or beyond was overwritten on this node before.
+        // Any earlier writes at this index or beyond were overwritten in this node's log.
         self.lose(id.index);
         let since = Clock::now();
         self.writes.push_back(Waiting {
@@ -81,14 +87,15 @@ impl Pending {
         self.writes.is_empty()
     }
 
-    /// Gives the reply of the latest write to another client.
+    /// Sends the reply to the latest write to `asker` instead.
     pub(crate) fn readdress_last(&mut self, asker: Asker) {
         if let Some(write) = self.writes.back_mut() {
             write.asker = asker;
         }
     }
 
-    /// Applies the entry `id`, and answers the client of that write if it is one of this node's. `now` may be a few entries old.
+    /// Applies the entry `id` to the map, and answers its client if the write was proposed here.
+    /// `now` is only used for metrics, and may be a few entries old.
     pub(crate) fn apply(
         &mut self,
         id: EntryId,
@@ -97,19 +104,25 @@ impl Pending {
         now: Clock,
     ) {
         store.expect_news();
-        // Reading the clock would take a good share of the time of a `SET`.
+
+        // A `SET` is not timed for the slow log, because reading the clock would be a large share
+        // of its cost.
         let start = (!matches!(operation.change, Change::Set { .. })).then(Clock::now);
-        let write = self.decide(id);
+        let write = self.resolve(id);
         match &write {
             Some(write) => self.answer(write, operation, store, now),
             None => store.replay(operation),
         }
+
+        // Keep the entry's published messages for the other shards.
         if store.shard().is_some() {
-            // A message that came from another shard has a plain outcome.
-            let is_own =
-                write.is_some_and(|it| matches!(it.reply, Reply::Count(_) | Reply::Foreseen(_)));
+            // A write that relays another shard's message has a plain `Reply::Outcome`, so it does
+            // not count as a message of this node's clients.
+            let is_own = write
+                .is_some_and(|write| matches!(write.reply, Reply::Count(_) | Reply::Foreseen(_)));
             self.hub.outgoing().add(id.index, store, is_own);
         }
+
         if let Some(took) = start.map(|start| start.elapsed())
             && self.slow_log.is_slow(took)
         {
@@ -121,6 +134,7 @@ impl Pending {
         self.hub.hear(id.index, store);
     }
 
+    /// Applies a write that was proposed here, and sends its reply.
     fn answer(
         &mut self,
         write: &Waiting,
@@ -129,28 +143,30 @@ impl Pending {
         now: Clock,
     ) {
         let protocol = write.asker.protocol;
-        let told = write
+        let response = write
             .reply
             .apply(operation, store, protocol, &mut self.replies);
         self.commit_time
             .observe(now.saturating_duration_since(write.since).as_secs_f64());
-        match told {
+        match response {
+            // A key has changed since the script ran, so its transaction was refused.
             Told::Again(foreseen) => write.asker.try_again(foreseen.job.as_ref()),
-            told => write
+            response => write
                 .asker
-                .answer(Cause::Write, |encoder| told.encode(encoder)),
+                .answer(Cause::Write, |encoder| response.encode(encoder)),
         }
         self.replies.clear();
         self.replies.shrink_to(REPLIES_KEPT_MAX);
     }
 
-    /// The entry `id` is applied and is no write.
+    /// Notes that the entry `id` is applied, and holds no operation.
     pub(crate) fn pass(&mut self, id: EntryId) {
-        self.decide(id);
+        self.resolve(id);
     }
 
-    /// The entry `id` is committed. Whose it is, if anybody's here.
-    fn decide(&mut self, id: EntryId) -> Option<Waiting> {
+    /// Resolves all writes up to the committed entry `id`. Returns the write that was proposed as
+    /// that entry, if there is one.
+    fn resolve(&mut self, id: EntryId) -> Option<Waiting> {
         while let Some(front) = self.writes.front() {
             if front.id.index > id.index {
                 return None;
@@ -159,45 +175,50 @@ impl Pending {
             if write.id == id {
                 return Some(write);
             }
-            // No write was applied at its index, or another one is.
+
+            // The committed entry at this write's index is a different one.
             self.overwritten.push(write.asker);
         }
         None
     }
 
-    /// Gives up those at `from` and beyond: they may take place or not.
+    /// Tells the clients of the writes at `from` and beyond that the outcome is unknown.
     pub(crate) fn lose(&mut self, from: LogIndex) {
         while let Some(write) = self.writes.pop_back_if(|write| write.id.index >= from) {
             write.asker.refuse(UNCERTAIN);
         }
     }
 
-    /// Takes back those at `from` and beyond, which nobody was told of: they will never take place.
+    /// Withdraws the writes at `from` and beyond. They must not have been sent to any other node,
+    /// so that they can never take effect.
     pub(crate) fn withdraw(&mut self, from: LogIndex) {
         while let Some(write) = self.writes.pop_back_if(|write| write.id.index >= from) {
             self.overwritten.push(write.asker);
         }
     }
 
-    /// When those whose leadership is over are given up.
+    /// When `settle` gives up the writes of a leadership that has ended.
     pub(crate) fn deadline(&self) -> Option<Clock> {
         self.lost_at.map(|at| at + UNCERTAIN_DELAY)
     }
 
-    /// Gives up the writes of a leadership that ended too long ago. `led` is the term in which this
-    /// node leads, if any. Leading again resolves nothing: those entries may have been overwritten,
-    /// and the log may not grow back to their indices.
-    pub(crate) fn settle(&mut self, led: Option<Term>, now: Clock) {
+    /// Gives up the writes of a leadership that ended too long ago. `leader_term` is the term in
+    /// which this node leads, if any. Leading again resolves nothing: those entries may have been
+    /// overwritten, and the log may not grow back to their indices.
+    pub(crate) fn settle(&mut self, leader_term: Option<Term>, now: Clock) {
         self.commit_time.flush();
-        let is_lost = |write: &Waiting| Some(write.id.term) != led;
+
+        let is_lost = |write: &Waiting| Some(write.id.term) != leader_term;
         if !self.writes.front().is_some_and(is_lost) {
             self.lost_at = None;
             return;
         }
+
         let lost_at = *self.lost_at.get_or_insert(now);
         if now.saturating_duration_since(lost_at) < UNCERTAIN_DELAY {
             return;
         }
+
         self.lost_at = None;
         while self.writes.front().is_some_and(is_lost) {
             if let Some(write) = self.writes.pop_front() {
@@ -206,18 +227,19 @@ impl Pending {
         }
     }
 
-    /// A snapshot has everything up to `last`; what became of single entries is not known any more.
+    /// Handles a snapshot that replaces the entries up to `last`. It does not show which writes
+    /// took effect, so their clients are told that the outcome is unknown.
     pub(crate) fn skip_to(&mut self, last: LogIndex) {
         self.hub.skip_to(last);
-        let is_over = |write: &Waiting| write.id.index <= last;
-        while self.writes.front().is_some_and(is_over) {
+        let is_covered = |write: &Waiting| write.id.index <= last;
+        while self.writes.front().is_some_and(is_covered) {
             if let Some(write) = self.writes.pop_front() {
                 write.asker.refuse(UNCERTAIN);
             }
         }
     }
 
-    /// Those that have not taken place.
+    /// Takes the clients whose writes will never take effect.
     pub(crate) fn take_overwritten(&mut self) -> Option<Vec<Asker>> {
         (!self.overwritten.is_empty()).then(|| core::mem::take(&mut self.overwritten))
     }
@@ -234,7 +256,7 @@ mod tests {
     use crate::state::operation::{Change, Draft};
     use resp::Protocol;
 
-    const PAST: Duration = UNCERTAIN_DELAY;
+    const DELAY: Duration = UNCERTAIN_DELAY;
 
     fn push(pending: &mut Pending, term: u32, index: u64) -> Rc<Outbox> {
         let outbox = Rc::<Outbox>::default();
@@ -274,8 +296,8 @@ mod tests {
             assert!(store.is_empty());
             assert_eq!(outbox.job().is_none(), has_sent_more);
             let error = "-TRYAGAIN a key changed while the script was in flight\r\n";
-            let told = if has_sent_more { error.len() } else { 0 };
-            assert_eq!(outbox.load().unread, told);
+            let unread = if has_sent_more { error.len() } else { 0 };
+            assert_eq!(outbox.load().unread, unread);
         }
         let read = Inquiry::Foreseen(Rc::new((draft, foreseen())));
         assert!(read.outdated(&store).is_some());
@@ -289,17 +311,19 @@ mod tests {
         pending.settle(Some(Term::new(1)), start);
         assert_eq!(pending.deadline(), None, "the leader of their term decides");
         pending.settle(None, start);
-        // It leads again before the others were to be given up, and the group is idle.
+
+        // The node leads again before the earlier write times out, and the group is idle.
         let later = push(&mut pending, 3, 9);
-        pending.settle(Some(Term::new(3)), start + PAST / 2);
-        assert_eq!(pending.deadline(), Some(start + PAST));
+        pending.settle(Some(Term::new(3)), start + DELAY / 2);
+        assert_eq!(pending.deadline(), Some(start + DELAY));
         assert_eq!(earlier.waiting(), 1);
-        pending.settle(Some(Term::new(3)), start + PAST);
+        pending.settle(Some(Term::new(3)), start + DELAY);
         assert_eq!((earlier.waiting(), later.waiting()), (0, 1));
         assert_eq!(pending.deadline(), None);
-        // It loses leadership again.
-        pending.settle(None, start + PAST);
-        pending.settle(None, start + PAST * 2);
+
+        // The node loses the leadership again.
+        pending.settle(None, start + DELAY);
+        pending.settle(None, start + DELAY * 2);
         assert_eq!(later.waiting(), 0);
     }
 }

@@ -1,64 +1,67 @@
-//! Readiness: the node is a member, hears its leader, can write to disk, and has caught up since it
-//! started.
+//! Readiness: the node is a member, is in contact with its leader, can write to disk, and has
+//! caught up since it started.
 //!
 //! After a restart a node's data may be hours old. It would serve that to `READONLY` clients, and a
 //! rolling restart that did not wait could leave a majority lagging. So it is ready only once it
-//! has applied what the leader had committed at some time after the start.
+//! has applied all that the leader had committed at some time after the start.
 //!
 //! No append states that index, since its commit index is capped at its own entries. So the node
 //! asks with a ReadIndex request. It does so only near the end of the log, or the answer would be
-//! old by the time it is reached. A leader sends as much as fits, so there are two signs of the end:
+//! old by the time it is reached. A leader sends as much as fits, so there are two signs of the
+//! end:
 //!
-//! - It commits less than it sends. This holds only from the leader's own first entry on, because
-//!   until then it does not know what is committed.
-//! - It sends nothing although there is room. This holds only once it knows how much room there is,
-//!   which it learns from the reply to its first round. That reply may be late.
+//! - An append carries entries beyond its commit index. This holds only from the leader's own first
+//!   entry on, because until then the leader does not know what is committed.
+//! - An append is empty although the node has room. This holds only once the leader knows of that
+//!   room, which it learns from the reply to its first heartbeat round. That reply may be late.
 //!
 //! A node that has caught up once counts as caught up from then on. `raft_peer_lag_entries` shows
 //! later lag, and taking lagging nodes out under load would make it worse. But a node that cannot
 //! campaign (a learner, a removed node, or one with a full window or a hung disk) remembers its
-//! last leader until it hears of another. So it must also have heard from that leader recently.
+//! last leader until it learns of another. So it must also have heard from that leader recently.
 
 use core::time::Duration;
 
 use quorum::NodeId;
 use raft_core::{Append, LogIndex, Round, Term};
 
-/// How long a leader may not be heard: many of its rounds, and longer than an election.
+/// The longest time without a message from the leader in which a node stays ready. It spans many
+/// heartbeats, and is longer than an election.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// How long a write may last.
+/// A journal write that takes longer than this counts as a storage failure.
 pub(crate) const STORING_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Whether a follower's log has room for more.
+/// Whether a follower's log window has room for more entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Room {
-    /// The leader sends what it has.
-    Some,
-    /// It may hold back.
-    None,
+    /// The leader sends all the entries that it has.
+    Ample,
+    /// The leader may be holding entries back.
+    Scarce,
 }
 
-/// What a node knows of its place in the group.
+/// The facts about a node, besides its [`Readiness`], that decide whether it is ready.
 #[derive(Clone, Debug)]
 pub(crate) struct Place {
     pub(crate) own: NodeId,
     pub(crate) is_member: bool,
     pub(crate) leader: Option<NodeId>,
-    /// For how long that leader was not heard; `None` if it never was.
+    /// The time since that leader's last message; `None` if there has been none.
     pub(crate) silence: Option<Duration>,
-    /// Why nothing is stored, if so.
+    /// Why writes do not reach the disk, if so.
     pub(crate) trouble: Option<String>,
     pub(crate) applied: LogIndex,
 }
 
-/// What has been learned of the leader's log since the start.
+/// How far a node has caught up with its leader since it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readiness {
-    /// The leader's commit index is not known yet; the first round heard from it, if any.
+    /// The leader's commit index is not known yet. Holds the first heartbeat round that was
+    /// received from the leader, if any.
     Starting(Option<(Term, Round)>),
-    /// This term's leader had committed this much.
+    /// The leader of this term had committed up to this index, which is the target.
     CatchingUp(Term, LogIndex),
-    /// It is applied.
+    /// The target has been applied.
     CaughtUp,
 }
 
@@ -69,47 +72,55 @@ impl Default for Readiness {
 }
 
 impl Readiness {
-    /// The leader of a term has sent an append, to a node whose log has `room` for more or not.
-    /// Returns whether to ask it for its commit index.
+    /// Inspects an append from the leader of `term`. Returns whether it shows the end of the
+    /// leader's log, so that the node should now ask for the commit index.
     #[inline]
-    pub(crate) fn hear(&mut self, term: Term, append: &Append<'_>, room: Room) -> bool {
+    pub(crate) fn observe_append(&mut self, term: Term, append: &Append<'_>, room: Room) -> bool {
         let Self::Starting(first) = self else {
             return false;
         };
-        let round = match *first {
+
+        let first_round = match *first {
             Some((known, round)) if known == term => round,
             _ => append.round,
         };
-        *first = Some((term, round));
+        *first = Some((term, first_round));
+
         let entries = append.entries.iter(append.prev.index.next());
         let end = entries.last().map_or(append.prev, |entry| entry.id);
-        let is_end = match append.entries.is_empty() {
-            false => append.commit < end.index,
-            true => room == Room::Some && append.round > round,
+        let is_end = if append.entries.is_empty() {
+            // In the first round, the leader cannot know yet how much room there is.
+            room == Room::Ample && append.round > first_round
+        } else {
+            append.commit < end.index
         };
+
+        // Neither sign counts before the leader's own first entry.
         is_end && end.term == term
     }
 
-    /// The leader of a term has told its commit index.
-    pub(crate) fn learn(&mut self, term: Term, committed: LogIndex) {
+    /// Takes the commit index that the leader of `term` has reported as the target, unless there
+    /// already is one.
+    pub(crate) fn set_target(&mut self, term: Term, committed: LogIndex) {
         if let Self::Starting(_) = self {
             *self = Self::CatchingUp(term, committed);
         }
     }
 
-    /// Looks how far this node is: what it has applied, and what is committed if it leads and knows that.
+    /// Advances the state after a turn. `committed` is the commit index if this node is an
+    /// established leader, which has no other node to ask.
     #[inline]
     pub(crate) fn tick(&mut self, term: Term, applied: LogIndex, committed: Option<LogIndex>) {
         match (*self, committed) {
             (Self::Starting(_), Some(committed)) => *self = Self::CatchingUp(term, committed),
             (Self::CatchingUp(_, target), _) if applied >= target => *self = Self::CaughtUp,
-            // The next leader's log may end earlier.
-            (Self::CatchingUp(of, _), _) if of != term => *self = Self::default(),
+            // The next leader's log may end before the target, so ask again.
+            (Self::CatchingUp(target_term, _), _) if target_term != term => *self = Self::default(),
             (Self::Starting(_) | Self::CatchingUp(..) | Self::CaughtUp, _) => {}
         }
     }
 
-    /// Why no clients should be sent here, if so.
+    /// Why clients should not be sent to this node, if so.
     pub(crate) fn obstacle(self, place: Place) -> Option<String> {
         let Some(leader) = place.leader else {
             return Some("no leader is known".into());
@@ -157,7 +168,7 @@ mod tests {
         LogIndex::new(index)
     }
 
-    /// Node 2, which has heard its leader, node 1, just now.
+    /// Node 2, which has just received a message from its leader, node 1.
     fn place(applied: u64) -> Place {
         Place {
             own: NodeId::new(2),
@@ -178,22 +189,26 @@ mod tests {
     #[test]
     fn a_follower_asks_near_the_end_and_is_ready_when_it_has_what_was_committed_then() {
         let mut readiness = Readiness::default();
-        // Two entries without payload, of term 1: their headers are all there is.
+
+        // Two entries of term 1 without payload, so only their headers.
         let two = [[1, 0, 0, 0, 0, 0, 0, 0]; 2].concat();
         let two = Entries::from_bytes(&two);
         assert_eq!(two.iter(index(4)).count(), 2);
-        // As much as fits, all of it committed: there may be more.
-        assert!(!readiness.hear(TERM, &append(3, two, 5, 1), Room::Some));
-        // Nothing, because nothing fits.
-        assert!(!readiness.hear(TERM, &append(5, Entries::EMPTY, 5, 2), Room::None));
-        assert!(readiness.hear(TERM, &append(5, two, 6, 3), Room::Some));
-        readiness.learn(TERM, index(7));
+
+        // All entries of the append are committed, so the leader may have more.
+        assert!(!readiness.observe_append(TERM, &append(3, two, 5, 1), Room::Ample));
+
+        // The append is empty because nothing fits.
+        assert!(!readiness.observe_append(TERM, &append(5, Entries::EMPTY, 5, 2), Room::Scarce));
+        assert!(readiness.observe_append(TERM, &append(5, two, 6, 3), Room::Ample));
+        readiness.set_target(TERM, index(7));
         readiness.tick(TERM, index(6), None);
         let expected = "catching up: 6 of 7 entries are applied";
         check(readiness, place(6), expected);
-        // What comes later moves the goal no more.
-        assert!(!readiness.hear(TERM, &append(9, Entries::EMPTY, 9, 4), Room::Some));
-        readiness.learn(TERM, index(9));
+
+        // Later messages do not move the target.
+        assert!(!readiness.observe_append(TERM, &append(9, Entries::EMPTY, 9, 4), Room::Ample));
+        readiness.set_target(TERM, index(9));
         readiness.tick(TERM, index(7), None);
         assert_eq!(readiness.obstacle(place(7)), None);
     }
@@ -203,11 +218,12 @@ mod tests {
         let mut readiness = Readiness::default();
         // The leader has 9 entries, and holds them back until the node answers.
         let heartbeat = |round| append(7, Entries::EMPTY, 7, round);
-        let asks = [1, 2].map(|round| readiness.hear(TERM, &heartbeat(round), Room::Some));
+        let asks =
+            [1, 2].map(|round| readiness.observe_append(TERM, &heartbeat(round), Room::Ample));
         assert_eq!(asks, [false, true]);
         readiness.tick(TERM, index(7), None);
         check(readiness, place(7), "is not known yet");
-        readiness.learn(TERM, index(9));
+        readiness.set_target(TERM, index(9));
         readiness.tick(TERM, index(7), None);
         check(readiness, place(7), "7 of 9 entries");
     }
@@ -215,17 +231,20 @@ mod tests {
     #[test]
     fn a_leader_that_does_not_know_yet_what_fits_or_is_committed_is_not_asked() {
         let mut readiness = Readiness::default();
-        // Nothing, as before the restart nothing fitted.
-        assert!(!readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Some));
-        assert!(!readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Some));
-        // Entries of another term, with the commit of before its election.
+
+        // The appends are empty because nothing fitted before the restart.
+        assert!(!readiness.observe_append(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Ample));
+        assert!(!readiness.observe_append(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Ample));
+
+        // A new leader sends entries of an earlier term, with the commit index from before its
+        // election.
         let later = Term::new(2);
         let one = Entries::from_bytes(&[1, 0, 0, 0, 0, 0, 0, 0]);
-        assert!(!readiness.hear(later, &append(7, one, 7, 6), Room::Some));
-        assert!(!readiness.hear(later, &append(8, Entries::EMPTY, 8, 7), Room::Some));
+        assert!(!readiness.observe_append(later, &append(7, one, 7, 6), Room::Ample));
+        assert!(!readiness.observe_append(later, &append(8, Entries::EMPTY, 8, 7), Room::Ample));
         let own = Entries::from_bytes(&[2, 0, 0, 0, 0, 0, 0, 0]);
-        assert!(readiness.hear(later, &append(8, own, 7, 7), Room::Some));
-        readiness.learn(later, index(9));
+        assert!(readiness.observe_append(later, &append(8, own, 7, 7), Room::Ample));
+        readiness.set_target(later, index(9));
         // The next leader is asked again.
         readiness.tick(Term::new(3), index(8), None);
         assert_eq!(readiness, Readiness::default());

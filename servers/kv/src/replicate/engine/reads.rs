@@ -9,8 +9,8 @@
 //! - An entry commits that this leader proposed after the read arrived. Under heavy writes this
 //!   comes sooner.
 //!
-//! A read sees exactly what was in the log when it arrived, and is answered before any later entry
-//! is applied. So on one connection a `GET` after a `SET` sees it, and one before it does not.
+//! A read sees exactly the entries that were in the log when it arrived, and is answered before any
+//! later one is applied. So on one connection a `GET` sees an earlier `SET`, and not a later one.
 //! Expiry is also evaluated as of the read's arrival: by the time of the reply, a key could appear
 //! expired although an earlier write, still in flight, keeps it alive.
 
@@ -24,36 +24,45 @@ use crate::base::timestamp::{Now, Timestamp};
 use crate::state::answer::Inquiry;
 use crate::state::store::Store;
 
-/// The reads in the order in which they came, all in one term. `T` is what the protocol gives for a question.
+/// The waiting reads, which all arrived in one term. `T` is the protocol's ticket for a
+/// confirmation of leadership.
+///
+/// Reads are numbered in order of arrival, and answered in that order. So a few counters describe
+/// the state of all of them.
 #[derive(Debug)]
 pub(crate) struct Reads<T = ReadTicket> {
     waiting: VecDeque<Waiting>,
     term: Term,
-    /// How many were answered or sent away; those that wait are numbered from here on.
-    gone: u64,
-    /// All before this number have been asked about.
-    asked: u64,
-    questions: VecDeque<Question<T>>,
-    /// All before this number may be answered, under a lease only until that ends.
+    /// The number of reads that were answered or refused, and so the number of the first waiting
+    /// one.
+    finished: u64,
+    /// Reads with lower numbers need no new ticket.
+    ticketed: u64,
+    /// The tickets whose outcome is not known yet.
+    tickets: VecDeque<PendingTicket<T>>,
+    /// Leadership is confirmed for reads with lower numbers.
     proven: u64,
+    /// When that confirmation expires, if it rests on a lease.
     lease_end: Option<Instant>,
-    /// The time of those that came in this turn behind the same entry.
-    time: Option<(LogIndex, Now)>,
+    /// A clock reading that is shared by the reads that arrive in one turn at the same log
+    /// position.
+    shared_time: Option<(LogIndex, Now)>,
 }
 
+/// A read and its client.
 #[derive(Debug)]
 struct Waiting {
-    /// The last entry of the log when it came.
+    /// The last index of the log when the read arrived.
     position: LogIndex,
-    /// And the time.
+    /// The time of its arrival, which decides which keys have expired.
     now: Now,
-    question: Inquiry,
+    inquiry: Inquiry,
     asker: Asker,
 }
 
-/// A ticket for all reads before a number.
+/// A ticket that covers the reads with numbers below `end`.
 #[derive(Debug)]
-struct Question<T> {
+struct PendingTicket<T> {
     ticket: T,
     end: u64,
 }
@@ -63,30 +72,30 @@ impl<T> Default for Reads<T> {
         Self {
             waiting: VecDeque::new(),
             term: Term::default(),
-            gone: 0,
-            asked: 0,
-            questions: VecDeque::new(),
+            finished: 0,
+            ticketed: 0,
+            tickets: VecDeque::new(),
             proven: 0,
             lease_end: None,
-            time: None,
+            shared_time: None,
         }
     }
 }
 
-/// What a question came to.
+/// The outcome of a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
-    /// Nobody had taken over when it was asked.
+    /// This node was still the leader when the ticket was taken.
     Given,
-    /// The same, for answers given before this time.
+    /// This node holds a lease, so the reads may be answered before this time.
     Until(Instant),
-    /// Nobody can say.
+    /// Leadership could not be confirmed.
     None,
 }
 
 impl Reads {
-    /// A ticket of the Raft node has come to its end.
-    pub(crate) fn hear(&mut self, outcome: &ReadOutcome) {
+    /// Handles the outcome of a ticket of the Raft node.
+    pub(crate) fn handle_outcome(&mut self, outcome: &ReadOutcome) {
         let proof = match *outcome {
             ReadOutcome::Ready { valid_until, .. } => {
                 valid_until.map_or(Proof::Given, Proof::Until)
@@ -102,82 +111,96 @@ impl<T: PartialEq> Reads<T> {
         self.waiting.is_empty()
     }
 
-    /// The term in which they came.
+    /// The term in which the waiting reads arrived.
     pub(crate) fn term(&self) -> Term {
         self.term
     }
 
-    /// Keeps a read that came when the log ended at `position`, and `told` was the latest time in what is applied.
+    /// Queues a read that arrived in `term`, when the log ended at `position`. `log_time` is the
+    /// latest timestamp among the applied entries.
     pub(crate) fn park(
         &mut self,
         position: LogIndex,
         term: Term,
-        told: Timestamp,
-        question: Inquiry,
+        log_time: Timestamp,
+        inquiry: Inquiry,
         asker: Asker,
     ) {
         if term != self.term {
-            // No proof of this term says anything of them.
+            // A confirmation in the new term proves nothing for the reads of an earlier one.
             self.refuse("TRYAGAIN this node lost the leadership meanwhile");
         }
         self.term = term;
-        let known = self.time.filter(|(at, _)| *at == position);
+
+        let shared = self.shared_time.filter(|(at, _)| *at == position);
         let (_, now) = *self
-            .time
-            .insert(known.unwrap_or_else(|| (position, Now::read(told))));
+            .shared_time
+            .insert(shared.unwrap_or_else(|| (position, Now::read(log_time))));
         self.waiting.push_back(Waiting {
             position,
             now,
-            question,
+            inquiry,
             asker,
         });
     }
 
-    /// Whether some of them need a ticket.
+    /// Whether any waiting read is not covered by a ticket.
     pub(crate) fn want_ticket(&self) -> bool {
-        self.asked < self.end()
+        self.ticketed < self.end()
     }
 
+    /// The number that the next read will get.
     fn end(&self) -> u64 {
-        self.gone + self.waiting.len() as u64
+        self.finished + self.waiting.len() as u64
     }
 
-    /// A ticket that was drawn just now stands for all of them.
+    /// Covers all waiting reads with a ticket, which must have been taken after the last of them
+    /// arrived.
     pub(crate) fn ask(&mut self, ticket: T) {
-        self.asked = self.end();
-        self.time = None;
-        let end = self.asked;
-        self.questions.push_back(Question { ticket, end });
+        self.ticketed = self.end();
+        self.shared_time = None;
+        let end = self.ticketed;
+        self.tickets.push_back(PendingTicket { ticket, end });
     }
 
-    /// Nobody else has led since they came, which is known without a ticket.
+    /// Confirms all waiting reads without a ticket. The caller knows that no other node has led
+    /// since they arrived.
     pub(crate) fn prove(&mut self) {
-        (self.asked, self.proven) = (self.end(), self.end());
+        self.ticketed = self.end();
+        self.proven = self.end();
         self.lease_end = None;
     }
 
-    /// A ticket has come to its end.
+    /// Handles the outcome of a ticket. A ticket whose reads were all refused is ignored.
     pub(crate) fn conclude(&mut self, ticket: &T, proof: Proof) {
-        let is_it = |question: &Question<T>| question.ticket == *ticket;
-        let Some(place) = self.questions.iter().position(is_it) else {
+        let is_match = |pending: &PendingTicket<T>| pending.ticket == *ticket;
+        let Some(index) = self.tickets.iter().position(is_match) else {
             return;
         };
-        let Some(Question { end, .. }) = self.questions.remove(place) else {
+        let Some(PendingTicket { end, .. }) = self.tickets.remove(index) else {
             return;
         };
+
         match proof {
-            Proof::Given if end >= self.proven => (self.proven, self.lease_end) = (end, None),
-            Proof::Until(time) if end >= self.proven => {
-                (self.proven, self.lease_end) = (end, Some(time));
+            Proof::Given if end >= self.proven => {
+                self.proven = end;
+                self.lease_end = None;
             }
-            // A later one has proved more.
+            Proof::Until(time) if end >= self.proven => {
+                self.proven = end;
+                self.lease_end = Some(time);
+            }
+            // A later ticket has already confirmed these reads.
             Proof::Given | Proof::Until(_) => {}
-            // Another contact may succeed; whether this node still leads is decided elsewhere.
-            Proof::None => self.asked = self.proven.max(self.gone),
+            // The unconfirmed reads need a new ticket, which may succeed. If this node has lost the
+            // leadership, the engine refuses them.
+            Proof::None => self.ticketed = self.proven.max(self.finished),
         }
     }
 
-    /// The entry `next` is about to be applied: if it is this leader's it proves the reads before it.
+    /// Call this before applying the committed entry `next`. If this leader proposed it, it
+    /// confirms the reads that arrived before it, which are answered now so that they do not see
+    /// it.
     pub(crate) fn answer_before(&mut self, next: EntryId, store: &Store) {
         if next.term != self.term || self.waiting.is_empty() {
             return;
@@ -190,15 +213,19 @@ impl<T: PartialEq> Reads<T> {
     /// Answers the confirmed reads whose entries are applied. `now` must be later than the last
     /// apply; the map then holds the state of that time until the next entry is applied.
     pub(crate) fn answer_proven(&mut self, applied: LogIndex, now: Instant, store: &Store) {
-        self.time = None;
-        if self.waiting.is_empty() || self.proven <= self.gone {
+        self.shared_time = None;
+        if self.waiting.is_empty() || self.proven <= self.finished {
             return;
         }
+
         if self.lease_end.is_some_and(|end| now >= end) {
-            // Too late for those that are left.
-            (self.proven, self.asked, self.lease_end) = (self.gone, self.gone, None);
+            // The lease has expired, so the remaining reads need a new ticket.
+            self.proven = self.finished;
+            self.ticketed = self.finished;
+            self.lease_end = None;
             return;
         }
+
         let proven = self.proven;
         while let Some(read) =
             self.take_if(|read, number| number < proven && read.position <= applied)
@@ -207,30 +234,32 @@ impl<T: PartialEq> Reads<T> {
         }
     }
 
-    fn take_if(&mut self, may: impl Fn(&Waiting, u64) -> bool) -> Option<Waiting> {
-        let gone = self.gone;
-        let read = self.waiting.pop_front_if(|read| may(read, gone))?;
-        self.gone += 1;
-        self.asked = self.asked.max(self.gone);
+    /// Removes the oldest read if `is_due` accepts it and its number.
+    fn take_if(&mut self, is_due: impl Fn(&Waiting, u64) -> bool) -> Option<Waiting> {
+        let finished = self.finished;
+        let read = self.waiting.pop_front_if(|read| is_due(read, finished))?;
+        self.finished += 1;
+        self.ticketed = self.ticketed.max(self.finished);
         Some(read)
     }
 
-    /// Sends all of them away.
+    /// Answers all waiting reads with this error.
     pub(crate) fn refuse(&mut self, text: &str) {
         while let Some(Waiting { asker, .. }) = self.take_if(|_, _| true) {
             asker.refuse(text);
         }
-        self.questions.clear();
+        self.tickets.clear();
     }
 }
 
 impl Waiting {
     fn answer(self, store: &Store) {
-        if let Some(foreseen) = self.question.outdated(store) {
+        // A read-only script ran ahead of this read, and one of its keys has changed since.
+        if let Some(foreseen) = self.inquiry.outdated(store) {
             return self.asker.try_again(foreseen.job.as_ref());
         }
         self.asker.answer(Cause::Read, |encoder| {
-            self.question.answer(store, self.now, encoder);
+            self.inquiry.answer(store, self.now, encoder);
         });
     }
 }

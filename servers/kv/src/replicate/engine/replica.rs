@@ -1,4 +1,7 @@
 //! Implements the replica interface for the Raft engine.
+//!
+//! Where a method seems to call itself, it calls the inherent method of the same name, which takes
+//! precedence.
 
 use std::rc::Rc;
 use std::time::Instant as Clock;
@@ -38,7 +41,7 @@ impl Replica for Engine {
 
     fn members(&self) -> Vec<NodeId> {
         let members = self.raft.members();
-        members.map(|seat| seat.identity.node).collect()
+        members.map(|member| member.identity.node).collect()
     }
 
     fn applied(&self) -> LogIndex {
@@ -61,12 +64,12 @@ impl Replica for Engine {
 
     fn read(
         &mut self,
-        question: Inquiry,
+        inquiry: Inquiry,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        self.read(question, key, outbox, protocol)
+        self.read(inquiry, key, outbox, protocol)
     }
 
     fn outlook(&mut self) -> Outlook {
@@ -126,7 +129,7 @@ impl Replica for Engine {
     }
 
     fn receive_part(&mut self, from: NodeId) {
-        self.hear_part(from);
+        self.handle_partial_frame(from);
     }
 
     fn unreachable(&mut self, peer: NodeId) -> anyhow::Result<()> {

@@ -14,14 +14,16 @@ use resp::Protocol;
 use resp::encode::Encoder;
 
 impl Engine {
-    /// Whether requests have to wait: for the next leader, the map of this one, or a long write.
+    /// Whether requests must wait: for the successor after a leadership transfer, for a write that
+    /// enters the log in parts, or for this leader's map to be loaded.
     pub(super) fn is_unsettled(&self) -> bool {
         self.leadership.is_vacant(&self.raft)
             || self.common.long.is_busy()
             || (self.common.is_loading && self.raft.is_leader())
     }
 
-    /// Takes a write, whose client hears that reply once it is applied.
+    /// Proposes a write. Its client gets the reply that `reply` describes once the entry is
+    /// applied.
     pub fn write(
         &mut self,
         write: &Write<'_>,
@@ -35,14 +37,19 @@ impl Engine {
         if self.is_unsettled() {
             return Taken::NoRoom;
         }
+
+        // A leader that cannot store writes refuses them, unless it is transferring its leadership:
+        // the write then waits for the successor.
         let is_staying = self.raft.is_leader() && self.raft.transferring_to().is_none();
-        if let (Some(trouble), true) = (
-            self.common.trouble.refuses(write, &self.common.storage),
-            is_staying,
-        ) {
+        if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
+            && is_staying
+        {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
         }
+
+        // A script's write keeps the time at which the script ran, so that the same keys count as
+        // expired.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if self.raft.is_leader()
             && let Some(objection) = self.objection(operation.change.version())
@@ -50,6 +57,7 @@ impl Engine {
             refuse(&objection);
             return Taken::Yes;
         }
+
         self.payload.clear();
         operation.encode(&mut self.payload);
         match self.raft.propose(&self.payload) {
@@ -64,7 +72,8 @@ impl Engine {
                 self.common.cuts.run_short();
                 return Taken::NoRoom;
             }
-            // It goes to the successor, or is taken here if there is none.
+            // The write is retried after more entries have committed, or after the transfer: at the
+            // successor, or here if the transfer fails.
             Err(ProposeError::Uncommitted { .. } | ProposeError::Transferring { .. }) => {
                 return Taken::NoRoom;
             }
@@ -75,10 +84,10 @@ impl Engine {
         Taken::Yes
     }
 
-    /// Takes a read that has to see everything acknowledged before.
+    /// Queues a linearizable read. `key` is its first key, for a redirection.
     pub fn read(
         &mut self,
-        question: Inquiry,
+        inquiry: Inquiry,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
         protocol: Protocol,
@@ -90,10 +99,12 @@ impl Engine {
             outbox.reply(|out| self.redirect(key, out, protocol));
             return Taken::Yes;
         }
-        let asker = Asker::reserve(outbox, question.size(), protocol);
-        let (position, told) = (self.raft.last().index, self.common.store.clock());
+
+        let asker = Asker::reserve(outbox, inquiry.size(), protocol);
+        let position = self.raft.last().index;
+        let log_time = self.common.store.clock();
         self.reads
-            .park(position, self.raft.term(), told, question, asker);
+            .park(position, self.raft.term(), log_time, inquiry, asker);
         Taken::Yes
     }
 }

@@ -1,4 +1,8 @@
-//! Informs Raft about slow links, on which entries take long to arrive.
+//! Keeps slow links from causing elections.
+//!
+//! A large frame can take longer to arrive than an election timeout, and delays the heartbeats
+//! behind it. So the progress of a transfer counts as contact in both directions, and heartbeats
+//! overtake queued entries.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -6,16 +10,22 @@ use quorum::NodeId;
 use super::Engine;
 
 impl Engine {
-    /// More of an unfinished frame has arrived.
-    pub(super) fn hear_part(&mut self, from: NodeId) {
+    /// Handles the arrival of more of an unfinished frame. If the sender is the leader, that counts
+    /// as a heartbeat.
+    pub(super) fn handle_partial_frame(&mut self, from: NodeId) {
         let now = self.now();
         self.raft.handle_partial_frame(now, from);
-        if let Some((_, at)) = self.heard.as_mut().filter(|(leader, _)| *leader == from) {
+        if let Some((_, at)) = self
+            .leader_contact
+            .as_mut()
+            .filter(|(leader, _)| *leader == from)
+        {
             *at = now;
         }
     }
 
-    /// A leader does not step down while its transfers advance.
+    /// Tells Raft when each link's transfer last advanced, so that a leader does not step down for
+    /// lack of responses meanwhile.
     pub(super) fn report_contacts(&mut self, now: Instant) {
         let links = self.common.links.iter();
         let ages = links.filter_map(|(node, link)| Some((node, link.advanced()?)));
@@ -27,7 +37,8 @@ impl Engine {
         }
     }
 
-    /// Call it before the other frames are made.
+    /// Sends the due heartbeats ahead of the entries on congested links. Call it before the turn's
+    /// other frames are built.
     pub(super) fn overtake_backlogs(&mut self) {
         for (node, link) in self.common.links.iter() {
             if link.was_congested()

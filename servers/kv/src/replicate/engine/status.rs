@@ -1,4 +1,4 @@
-//! A node's status report on itself and its group.
+//! A Raft node's status reports on itself and its group, and the dispatch of operator commands.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -8,7 +8,7 @@ use quorum::NodeId;
 use raft_core::{CatchingUp, Identity, Incarnation, Role, Standing};
 
 use super::Engine;
-use super::members::Wish;
+use super::members::Request;
 use super::readiness::Place;
 use crate::base::outbox::{Asker, Outbox};
 use crate::base::protocol::Protocol;
@@ -18,15 +18,15 @@ use crate::replicate::common::Common;
 use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica as _;
 use crate::state::command::Raft;
-use resp::Protocol as Spelling;
+use resp::Protocol as RespVersion;
 use resp::encode::Encoder;
 
 impl Engine {
     /// The group as clients see it.
     pub fn topology(&self) -> Topology {
         let members = self.raft.members();
-        let nodes = members.filter_map(|seat| {
-            let id = seat.identity.node.value();
+        let nodes = members.filter_map(|member| {
+            let id = member.identity.node.value();
             let (host, port) = self.common.store.address(id)?.client_host_and_port();
             Some(Node {
                 id,
@@ -35,19 +35,24 @@ impl Engine {
                 health: self.common.health.of(id),
             })
         });
-        let heir = self.leadership.heir().filter(|_| self.common.is_removed);
-        let leader = self.raft.leader().or(heir);
+
+        // A removed node never learns the next leader, so it names the target of its transfer.
+        let successor = self
+            .leadership
+            .last_target()
+            .filter(|_| self.common.is_removed);
+        let leader = self.raft.leader().or(successor);
         Topology {
             group: self.raft.group().value(),
             own_id: self.common.settings.id,
             leader: leader.map(NodeId::value),
-            last_leader: self.heard.map(|(leader, _)| leader.value()),
+            last_leader: self.leader_contact.map(|(leader, _)| leader.value()),
             term: u64::from(self.raft.term().value()),
             nodes: nodes.collect(),
         }
     }
 
-    /// The node's part in the group.
+    /// The protocol's part of the node's status.
     pub fn raft_facts(&self) -> RaftFacts {
         let snapshot = self.common.log.latest();
         RaftFacts {
@@ -76,10 +81,10 @@ impl Engine {
     fn peers(&self) -> impl Iterator<Item = PeerFacts> {
         let own = self.raft.identity().node;
         let others = self.raft.members();
-        let others = others.filter(move |seat| seat.identity.node != own);
-        others.map(|seat| {
-            let id = seat.identity.node;
-            let is_voter = seat.standing != Standing::Learner;
+        let others = others.filter(move |member| member.identity.node != own);
+        others.map(|member| {
+            let id = member.identity.node;
+            let is_voter = member.standing != Standing::Learner;
             PeerFacts {
                 is_voter,
                 progress: self.progress(id),
@@ -88,23 +93,30 @@ impl Engine {
         })
     }
 
-    /// Why no clients should be sent to this node now, if so.
+    /// Why clients should not be sent to this node now, if so.
     pub fn obstacle(&self) -> Option<String> {
         let own = self.raft.identity().node;
         let leader = self.raft.leader();
-        let heard = self.heard.filter(|(from, _)| Some(*from) == leader);
+        // Contact with an earlier leader does not count.
+        let contact = self
+            .leader_contact
+            .filter(|(from, _)| Some(*from) == leader);
         let place = Place {
             own,
-            is_member: self.raft.members().any(|seat| seat.identity.node == own),
+            is_member: self
+                .raft
+                .members()
+                .any(|member| member.identity.node == own),
             leader,
-            silence: heard.map(|(_, at)| self.since(at)),
+            silence: contact.map(|(_, at)| self.since(at)),
             trouble: self.common.storage_trouble(),
             applied: self.applied,
         };
         self.common.readiness.obstacle(place)
     }
 
-    /// Raft does not know how far the transfer of a snapshot is.
+    /// A member's replication progress. The engine runs snapshot transfers itself, so it adds their
+    /// progress to Raft's.
     fn progress(&self, member: NodeId) -> Option<raft_core::MemberProgress> {
         let mut progress = self.raft.progress(member)?;
         if let Some((snapshot, stored)) = self.catch_up.progress(member) {
@@ -119,9 +131,10 @@ impl Engine {
         Duration::from_micros(micros)
     }
 
-    /// Takes a command of an operator.
-    pub fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: Spelling) {
-        let wish = match *command {
+    /// Executes an operator's command. Any node answers queries, but only the leader accepts
+    /// membership changes and leadership transfers.
+    pub fn operate(&mut self, command: &Raft<'_>, outbox: &Rc<Outbox>, protocol: RespVersion) {
+        let request = match *command {
             Raft::Info => {
                 let text = self.raft_facts().text();
                 return outbox.reply(|out| Encoder::new(out, protocol).text(&text));
@@ -130,11 +143,12 @@ impl Engine {
                 outbox.reply(|out| self.status(&mut Encoder::new(out, protocol)));
                 return;
             }
-            Raft::Backup(question) => {
-                let (group, applied) = (self.raft.group(), self.applied);
+            Raft::Backup(backup) => {
+                let group = self.raft.group();
+                let applied = self.applied;
                 return outbox.reply(|out| {
                     self.common
-                        .back_up(question, group, applied, &mut Encoder::new(out, protocol))
+                        .back_up(backup, group, applied, &mut Encoder::new(out, protocol))
                 });
             }
             Raft::Add {
@@ -147,25 +161,26 @@ impl Engine {
                     let text = "ERR an incarnation has 32 bits";
                     return outbox.reply(|out| Encoder::new(out, protocol).error(text));
                 };
-                Wish::Add {
+                Request::Add {
                     identity: Identity::new(NodeId::new(id), Incarnation::new(incarnation)),
                     peer: peer.into(),
                     client: client.into(),
                 }
             }
-            Raft::Remove { id } => Wish::Remove(NodeId::new(id)),
-            Raft::Demote { id } => Wish::Demote(NodeId::new(id)),
-            Raft::Promote { id } => Wish::Promote(NodeId::new(id)),
+            Raft::Remove { id } => Request::Remove(NodeId::new(id)),
+            Raft::Demote { id } => Request::Demote(NodeId::new(id)),
+            Raft::Promote { id } => Request::Promote(NodeId::new(id)),
             Raft::Transfer { to } => return self.transfer(to.map(NodeId::new), outbox, protocol),
         };
+
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
         let asker = Asker::reserve(outbox, 0, protocol);
-        self.members.wish(wish, asker);
+        self.members.submit(request, asker);
     }
 
-    fn transfer(&mut self, to: Option<NodeId>, outbox: &Rc<Outbox>, protocol: Spelling) {
+    fn transfer(&mut self, to: Option<NodeId>, outbox: &Rc<Outbox>, protocol: RespVersion) {
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
@@ -177,15 +192,16 @@ impl Engine {
 
     /// Answers `RAFT.STATUS`.
     fn status(&self, encoder: &mut Encoder<'_>) {
-        let members = self.raft.members().map(|seat| {
-            let identity = seat.identity;
-            (identity, format!("{:?}", seat.standing))
+        let members = self.raft.members().map(|member| {
+            let identity = member.identity;
+            (identity, format!("{:?}", member.standing))
         });
         tell_status(&self.raft_facts(), members, &self.common, encoder);
     }
 }
 
-/// Answers `RAFT.STATUS`: what a node that wants to join needs first.
+/// Encodes the reply to `RAFT.STATUS` for either protocol. A node that wants to join asks for it
+/// first. `members` yields each member with the name of its standing, such as `Voter`.
 pub(crate) fn tell_status(
     facts: &RaftFacts,
     members: impl Iterator<Item = (Identity, String)>,
@@ -220,18 +236,23 @@ pub(crate) fn tell_status(
         ),
         ("health", common.health.group().to_string()),
     ];
+
+    // The additional field is the list of members.
     encoder.map(fields.len() + 1);
     for (name, value) in fields {
         encoder.bulk(name.as_bytes());
         encoder.bulk(value.as_bytes());
     }
+
     encoder.bulk(b"members");
     encoder.array(facts.members);
     for (identity, standing) in members {
-        let (id, life) = (identity.node.value(), identity.incarnation);
+        let id = identity.node.value();
+        let incarnation = identity.incarnation;
         let address = common.store.address(id);
         let (peer, client) = address.map_or(("?", "?"), |known| (&known.peer, &known.client));
-        let mut text = format!("{id} {standing} incarnation {life} peer {peer} client {client}");
+        let mut text =
+            format!("{id} {standing} incarnation {incarnation} peer {peer} client {client}");
         if let Some(peer) = facts.peers.iter().find(|peer| peer.id == id) {
             describe(peer, facts, &mut text);
         }
@@ -239,7 +260,7 @@ pub(crate) fn tell_status(
     }
 }
 
-/// What this node knows of another: names and values in turn, without what it does not know.
+/// Appends a peer's status to `out` as pairs of a name and a value. Unknown values are omitted.
 fn describe(peer: &PeerFacts, facts: &RaftFacts, out: &mut String) {
     let contact = peer.contact.map(|since| since.as_millis().to_string());
     let progress = peer.progress;
@@ -247,10 +268,13 @@ fn describe(peer: &PeerFacts, facts: &RaftFacts, out: &mut String) {
         ("connected", Some(u64::from(peer.is_connected).to_string())),
         ("contact-ms", contact),
         ("reads", peer.reads.map(|version| version.to_string())),
-        ("match", progress.map(|it| it.matched.to_string())),
-        ("next", progress.map(|it| it.next.to_string())),
-        ("room", progress.map(|it| it.room.to_string())),
-        ("mode", progress.map(|it| mode(it.catching_up))),
+        (
+            "match",
+            progress.map(|progress| progress.matched.to_string()),
+        ),
+        ("next", progress.map(|progress| progress.next.to_string())),
+        ("room", progress.map(|progress| progress.room.to_string())),
+        ("mode", progress.map(|progress| mode(progress.catching_up))),
         ("lag", peer.lag(facts).map(|lag| lag.to_string())),
         ("queued", Some(peer.queued.to_string())),
     ];
@@ -291,7 +315,7 @@ mod tests {
 
     const WINDOW_BYTES: usize = 64 * 1024;
 
-    /// Node 2 on its way into a group.
+    /// The engine of node 2, which is joining a group.
     fn newcomer(directory: &std::path::Path) -> Engine {
         let settings = Settings {
             id: 2,
@@ -313,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_remembered_makes_nobody_ready() {
+    fn a_node_whose_leader_is_silent_is_not_ready() {
         let root = tempfile::tempdir().unwrap();
         let mut engine = newcomer(&root.path().join("n2"));
         assert_eq!(engine.obstacle().unwrap(), "no leader is known");
@@ -333,11 +357,13 @@ mod tests {
         engine.receive(NodeId::new(1), &frame).unwrap();
         let expected = "this node is not a member of its group";
         assert_eq!(engine.obstacle().unwrap(), expected);
-        // Long ago.
+
+        // The leader stays silent for ten seconds.
         engine.common.watch.age(Duration::from_secs(10));
         let expected = "no heartbeat from the leader, node 1";
         assert_eq!(engine.obstacle().unwrap(), expected);
-        // A write that does not end.
+
+        // A journal write that hangs is reported too.
         assert_eq!(engine.common.storage_trouble(), None);
         engine.common.storing = Some(Instant::ZERO);
         assert!(

@@ -7,7 +7,7 @@ use super::*;
 use crate::base::outbox::Outbox;
 use resp::Protocol;
 
-/// A group of one, with a map that has applied what was delivered.
+/// A leader that is its group's only voter, and its map.
 struct Rig {
     raft: Machine,
     store: Store,
@@ -18,7 +18,8 @@ impl Rig {
     fn new() -> Self {
         let config = Config::builder(NodeId::new(1)).build().unwrap();
         let raft = Raft::found(config, vec![0; 1 << 16], 7, Instant::ZERO).unwrap();
-        let (store, links) = (Store::default(), Links::default());
+        let store = Store::default();
+        let links = Links::default();
         let mut rig = Rig { raft, store, links };
         rig.raft.campaign(Instant::ZERO).unwrap();
         rig.persist();
@@ -60,6 +61,7 @@ impl Rig {
     }
 }
 
+/// A request to add node 2.
 fn add() -> Task {
     let identity = Identity {
         node: NodeId::new(2),
@@ -67,7 +69,7 @@ fn add() -> Task {
     };
     let outbox = Rc::<Outbox>::default();
     Task {
-        wish: Wish::Add {
+        request: Request::Add {
             identity,
             peer: "here:1".into(),
             client: "here:2".into(),
@@ -77,7 +79,7 @@ fn add() -> Task {
             outbox,
             protocol: Protocol::Resp2,
         },
-        end: Clock::now() + CHANGE_TIMEOUT,
+        deadline: Clock::now() + CHANGE_TIMEOUT,
         is_announced: false,
         accepted: None,
     }
@@ -96,7 +98,8 @@ fn fulfil(rig: &mut Rig, task: &mut Task) {
             Step::Refused(text) => panic!("{text}"),
         }
         rig.persist();
-        // Committed is not applied.
+
+        // The entries are committed but not applied, so the request must still wait.
         assert!(matches!(rig.step(task), Step::Wait));
         rig.apply();
     }
@@ -104,9 +107,11 @@ fn fulfil(rig: &mut Rig, task: &mut Task) {
 }
 
 #[test]
-fn a_newcomer_is_in_when_its_address_outlives_what_was_to_be_forgotten() {
+fn a_join_restores_an_address_that_an_entry_in_flight_drops() {
     let mut rig = Rig::new();
-    // Its predecessor listened there too, was removed, and is forgotten by an entry that is on its way.
+
+    // An earlier incarnation had the same address and was removed. The entry that drops its address
+    // is still in flight.
     assert!(announce(&mut rig.raft, &rig.store, 2, "here:1", "here:2"));
     rig.persist();
     rig.apply();
@@ -117,7 +122,7 @@ fn a_newcomer_is_in_when_its_address_outlives_what_was_to_be_forgotten() {
 }
 
 #[test]
-fn a_member_that_is_added_again_is_in_when_its_address_is_applied() {
+fn adding_a_member_again_completes_when_its_address_is_applied() {
     let mut rig = Rig::new();
     fulfil(&mut rig, &mut add());
     forget(&mut rig.raft, &rig.store, 2);

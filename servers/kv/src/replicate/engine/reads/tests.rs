@@ -12,7 +12,7 @@ use crate::state::operation::{Answer, Change, Condition, Expiry, Operation};
 use resp::Protocol;
 use resp::decode::{Decoder, Limits};
 
-/// Reads of one client, the map they see, and somebody who draws tickets.
+/// One client's reads, the map that they see, and a Raft leader that issues the tickets.
 struct Rig {
     reads: Reads,
     store: Store,
@@ -38,7 +38,7 @@ impl Rig {
         }
     }
 
-    /// The client reads the key; the log ends at `position`.
+    /// The client sends `GET a` while the log ends at `position`.
     fn read(&mut self, position: u64) {
         self.read_in(TERM, position);
     }
@@ -52,12 +52,13 @@ impl Rig {
             outbox: Rc::clone(&self.outbox),
             protocol: Protocol::Resp2,
         };
-        let question = Inquiry::One(args);
-        let (position, told) = (LogIndex::new(position), self.store.clock());
-        self.reads.park(position, term, told, question, asker);
+        let inquiry = Inquiry::One(args);
+        let position = LogIndex::new(position);
+        let log_time = self.store.clock();
+        self.reads.park(position, term, log_time, inquiry, asker);
     }
 
-    /// A ticket for all reads that want one.
+    /// Takes a ticket for all reads that need one.
     fn ask(&mut self) -> ReadTicket {
         assert!(self.reads.want_ticket());
         let ticket = self.machine.read(Instant::ZERO).unwrap();
@@ -66,15 +67,16 @@ impl Rig {
         ticket
     }
 
+    /// Confirms a ticket, under a lease if `valid_until` is given.
     fn ready(&mut self, ticket: ReadTicket, valid_until: Option<u64>) {
-        self.reads.hear(&ReadOutcome::Ready {
+        self.reads.handle_outcome(&ReadOutcome::Ready {
             ticket,
             index: LogIndex::ZERO,
             valid_until: valid_until.map(Instant::from_micros),
         });
     }
 
-    /// Applies an entry that writes its index.
+    /// Applies an entry that sets the key to the entry's index.
     fn apply(&mut self, index: u64) {
         self.apply_of(TERM, index);
     }
@@ -95,11 +97,12 @@ impl Rig {
     }
 
     fn answer(&mut self, applied: u64, now: u64) {
-        let (applied, now) = (LogIndex::new(applied), Instant::from_micros(now));
+        let applied = LogIndex::new(applied);
+        let now = Instant::from_micros(now);
         self.reads.answer_proven(applied, now, &self.store);
     }
 
-    /// What the client has got since it was last asked: values, and the first words of errors.
+    /// The replies since the last call: the first word of each value or error.
     fn answers(&self) -> Vec<String> {
         let mut all = Vec::new();
         let mut context = Context::from_waker(Waker::noop());
@@ -116,7 +119,7 @@ impl Rig {
     }
 }
 
-const NOBODY: [&str; 0] = [];
+const NO_REPLIES: [&str; 0] = [];
 
 #[test]
 fn a_read_waits_for_its_proof_and_for_what_was_in_the_log() {
@@ -125,10 +128,10 @@ fn a_read_waits_for_its_proof_and_for_what_was_in_the_log() {
     rig.read(5);
     let ticket = rig.ask();
     rig.answer(5, 0);
-    assert_eq!(rig.answers(), NOBODY, "without proof");
+    assert_eq!(rig.answers(), NO_REPLIES, "without proof");
     rig.ready(ticket, None);
     rig.answer(4, 0);
-    assert_eq!(rig.answers(), NOBODY, "before its entries are applied");
+    assert_eq!(rig.answers(), NO_REPLIES, "before its entries are applied");
     rig.apply(5);
     rig.answer(5, 0);
     assert_eq!(rig.answers(), ["5"]);
@@ -150,7 +153,8 @@ fn a_read_sees_what_had_expired_when_it_came() {
     let answers = [(); 2].map(|()| {
         rig.read(5);
         let ticket = rig.ask();
-        // Now a write may be on its way that lets the key stay.
+
+        // The key expires meanwhile, but a write in flight might have extended its life.
         std::thread::sleep(std::time::Duration::from_millis(250));
         rig.ready(ticket, None);
         rig.answer(5, 0);
@@ -182,10 +186,12 @@ fn a_later_entry_of_this_leader_proves_a_read_and_is_not_seen_by_it() {
     rig.read(5);
     rig.read(6);
     rig.apply(5);
-    assert_eq!(rig.answers(), NOBODY, "before its entries are applied");
+    assert_eq!(rig.answers(), NO_REPLIES, "before its entries are applied");
     rig.apply(6);
     assert_eq!(rig.answers(), ["5"]);
-    // The ticket of what is answered already answers nothing else.
+
+    // A ticket covers the read at 6. Entry 7 then confirms it along with a later read, and nothing
+    // stays confirmed for the reads after those.
     let ticket = rig.ask();
     rig.read(6);
     rig.ready(ticket, None);
@@ -194,7 +200,11 @@ fn a_later_entry_of_this_leader_proves_a_read_and_is_not_seen_by_it() {
     assert!(rig.reads.is_empty() && !rig.reads.want_ticket());
     rig.read(7);
     rig.answer(7, 0);
-    assert_eq!(rig.answers(), NOBODY, "of a read that nobody has proved");
+    assert_eq!(
+        rig.answers(),
+        NO_REPLIES,
+        "of a read that nobody has proved"
+    );
 }
 
 #[test]
@@ -205,7 +215,7 @@ fn a_lease_that_has_ended_answers_nothing() {
     rig.ready(ticket, Some(100));
     rig.answer(4, 50);
     rig.answer(5, 100);
-    assert_eq!(rig.answers(), NOBODY);
+    assert_eq!(rig.answers(), NO_REPLIES);
     let ticket = rig.ask();
     rig.ready(ticket, Some(200));
     rig.answer(5, 199);
@@ -222,16 +232,20 @@ fn a_read_whose_ticket_failed_is_asked_for_again() {
     rig.ready(second, None);
     let reason = ReadFailure::TimedOut;
     let ticket = first;
-    rig.reads.hear(&ReadOutcome::Failed { ticket, reason });
-    // The later one proves the earlier read, too.
+    rig.reads
+        .handle_outcome(&ReadOutcome::Failed { ticket, reason });
+
+    // The later ticket confirms the earlier read too.
     assert!(!rig.reads.want_ticket());
     rig.answer(5, 0);
     assert_eq!(rig.answers(), ["$-1", "$-1"]);
     rig.read(5);
     let ticket = rig.ask();
-    rig.reads.hear(&ReadOutcome::Failed { ticket, reason });
+    rig.reads
+        .handle_outcome(&ReadOutcome::Failed { ticket, reason });
     let ticket = rig.ask();
-    // Heard of for the second time, or when nobody asks any more.
+
+    // The outcome of a ticket whose reads were refused confirms no later read.
     rig.reads.refuse("-ERR");
     rig.ready(ticket, None);
     rig.read(5);
@@ -245,21 +259,22 @@ fn the_entry_of_another_leader_proves_nothing() {
     rig.read(5);
     rig.apply_of(TERM.next().unwrap(), 6);
     rig.answer(6, 0);
-    assert_eq!(rig.answers(), NOBODY);
+    assert_eq!(rig.answers(), NO_REPLIES);
 }
 
 #[test]
-fn what_is_left_of_an_earlier_term_is_not_answered_by_tickets_of_this_one() {
+fn a_ticket_confirms_only_reads_of_its_own_term() {
     let mut rig = Rig::new();
     rig.read(5);
     let early = rig.ask();
     let next = TERM.next().unwrap();
     rig.read_in(next, 9);
     assert_eq!(rig.answers(), ["-TRYAGAIN"]);
-    // Nor what came in this one by those of the earlier.
+
+    // Nor does the earlier term's ticket confirm a read of the new term.
     rig.ready(early, None);
     rig.answer(9, 0);
-    assert_eq!(rig.answers(), NOBODY);
+    assert_eq!(rig.answers(), NO_REPLIES);
     let ticket = rig.ask();
     rig.ready(ticket, None);
     rig.answer(9, 0);

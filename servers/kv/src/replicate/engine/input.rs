@@ -1,0 +1,116 @@
+//! Passes peer frames and storage completions to the Raft node.
+//!
+//! The resulting messages, disk writes and replies are left to the engine's next turn.
+
+use anyhow::bail;
+use quorum::NodeId;
+use raft_core::error::FrameError;
+use raft_core::{Body, wire};
+use tracing::{debug, error, warn};
+
+use super::readiness::{Readiness, Room};
+use super::{Engine, amnesia};
+use crate::io::storage::Done;
+
+/// The precision of `Engine::leader_contact`. Within this time, further frames of the leader are
+/// not decoded a second time.
+const CONTACT_PRECISION: clocks::Duration = clocks::Duration::from_millis(10);
+
+/// The leader may be holding entries back if less than `1 / HOLDING_BACK_SHARE` of a follower's
+/// window is free.
+const HOLDING_BACK_SHARE: usize = 8;
+
+impl Engine {
+    /// Handles a frame from a peer.
+    pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
+        if amnesia::intercept(
+            &self.raft,
+            &self.common.links,
+            &self.common.storage,
+            from,
+            frame,
+        )? {
+            return Ok(());
+        }
+
+        let now = self.now();
+        self.catch_up.observe_frame(from, frame);
+        match self.raft.handle_frame(now, from, frame) {
+            Ok(None) => {}
+            Ok(Some(chunk)) => self.catch_up.store(chunk, &self.common.storage),
+            Err(FrameError::Malformed(damage)) => {
+                warn!("a frame of node {from} is damaged: {damage}");
+                self.common.metrics.bad_frames.inc();
+            }
+            Err(stopped @ FrameError::Faulted(_)) => bail!(stopped),
+        }
+
+        // Readiness depends on the leader's messages, so the frame is decoded again here. A node
+        // that has caught up needs only the time of the last contact, and skips most frames.
+        let is_recent =
+            |(leader, at)| leader == from && now.saturating_since(at) < CONTACT_PRECISION;
+        let can_skip = self.common.readiness == Readiness::CaughtUp
+            && self.leader_contact.is_some_and(is_recent);
+        if !can_skip
+            && self.raft.leader() == Some(from)
+            && let Ok(message) = wire::decode(frame)
+            && message.term == self.raft.term()
+        {
+            self.leader_contact = Some((from, now));
+            let room = self.room();
+            let readiness = &mut self.common.readiness;
+            if let Body::ReadReply(reply) = &message.body {
+                // Take the index from the reply itself. The read's outcome would be a failure if
+                // applying up to that index takes long.
+                readiness.set_target(message.term, reply.index);
+            } else if let Body::Append(append) = &message.body
+                && readiness.observe_append(message.term, append, room)
+                && self.raft.reads() == 0
+                && let Err(refused) = self.raft.read(now)
+            {
+                debug!("cannot ask for the leader's commit index: {refused}");
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the window has enough room that the leader sends all the entries that it has.
+    fn room(&self) -> Room {
+        let free = self.raft.log_bytes_max() - self.raft.log_bytes();
+        if free < self.raft.log_bytes_max() / HOLDING_BACK_SHARE {
+            Room::Scarce
+        } else {
+            Room::Ample
+        }
+    }
+
+    /// Handles a storage completion.
+    pub fn report(&mut self, done: Done) -> anyhow::Result<()> {
+        let now = self.now();
+        match done {
+            Done::Appended(record, stored) => {
+                match (self.ticket.take(), self.common.appended(record, stored)?) {
+                    (Some(ticket), true) => self.raft.handle_persisted(now, ticket)?,
+                    (Some(ticket), false) => self.raft.handle_persist_failed(now, ticket)?,
+                    (None, _) => {}
+                }
+            }
+            Done::Stored(stored) => match (self.catch_up.storing.take(), stored) {
+                (Some(receipt), Ok(())) => self.raft.handle_stored(now, receipt)?,
+                (Some(receipt), Err(failure)) => {
+                    error!("cannot store a snapshot chunk: {failure:#}");
+                    self.raft.handle_store_failed(now, receipt)?;
+                }
+                (None, _) => {}
+            },
+            Done::Lent(loan) => {
+                let loan = self.common.log.lent(loan);
+                self.catch_up
+                    .send_fetched(loan, &mut self.raft, &mut self.common, &mut self.frame);
+            }
+            Done::Loaded(loaded) => self.common.loaded(loaded, self.raft.delivered())?,
+            Done::Saved(saved) => self.common.log.saved(saved),
+        }
+        Ok(())
+    }
+}
