@@ -27,26 +27,27 @@ pub struct Transaction {
     pub queue: Option<Queue>,
     /// The watched keys.
     pub watching: Watching,
-    /// The slot of the first key among both.
+    /// The hash slot of the first key that was watched or queued.
     pub slot: Option<u16>,
 }
 
 /// The commands between `MULTI` and `EXEC`.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// What they change.
+    /// Their changes, as the operation that `EXEC` will replicate.
     pub draft: Draft,
-    /// How they are answered.
+    /// The form of each command's reply.
     pub script: Script,
-    /// When keys go away, as their clients said it, and where in the draft.
+    /// Each time as the client gave it, with its position in the draft. `set_times` fills them in.
     times: Vec<(TimePlace, When)>,
-    /// Their requests, one after the other.
+    /// Their raw requests, concatenated.
     pub requests: Vec<u8>,
     /// How many of these bytes are values of strings.
     string_bytes: usize,
-    /// One of them is a script or a message, so all are [tried out](crate::io::script::Attempt) first.
+    /// Whether one of them runs a script or publishes a message. All are then [executed
+    /// speculatively](crate::io::script::Attempt) first.
     pub is_tried_out: bool,
-    /// One of them was refused, so none will take place.
+    /// Whether one of them was refused, so that `EXEC` will abort.
     pub is_refused: bool,
 }
 
@@ -54,11 +55,11 @@ pub struct Queue {
 #[derive(Debug, Default)]
 pub struct Watching {
     mark: Mark,
-    /// With each, whether it held anything.
+    /// Each key, and whether it existed when it was watched.
     keys: Vec<(Box<[u8]>, bool)>,
-    /// Their bytes.
+    /// The total length of the keys.
     size: usize,
-    /// The term in which the first one was named.
+    /// The term in which the first key was watched.
     term: u64,
 }
 
@@ -77,20 +78,24 @@ impl Transaction {
 }
 
 impl Queue {
-    /// How many commands there are.
+    /// The number of queued commands.
     pub fn count(&self) -> i64 {
         i64::try_from(self.script.len()).unwrap_or(i64::MAX)
     }
 
-    /// Adds a command, which came as this request. Says whether there is room.
+    /// Queues a command and the raw request that it was parsed from. Returns `false` if the queue
+    /// has no room for it.
     pub fn push(&mut self, command: &Command<'_>, request: &[u8]) -> bool {
         if let Command::Write(write) = command {
             self.string_bytes += write.string_bytes();
         }
+
+        // The values of strings have their own allowance, so that the longest string fits.
         let max = QUEUED_BYTES_MAX + self.string_bytes.min(STRING_BYTES_MAX);
         if self.requests.len() + request.len() > max {
             return false;
         }
+
         self.requests.extend_from_slice(request);
         self.is_tried_out |= matches!(
             command,
@@ -98,8 +103,9 @@ impl Queue {
         );
         self.script.push(command, request);
         if let Command::Write(write) = command {
-            let place = self.draft.add(&write.change(Now::default()));
-            self.times.extend(place.zip(write.when()));
+            // The real time is known only at `EXEC`, so a placeholder is used until `set_times`.
+            let position = self.draft.add(&write.change(Now::default()));
+            self.times.extend(position.zip(write.when()));
         }
         true
     }
@@ -107,19 +113,19 @@ impl Queue {
     /// Converts its times to live into absolute times, counting from `now`.
     pub fn set_times(&mut self, now: Now) {
         self.script.set_time(now);
-        for (place, when) in &self.times {
-            self.draft.set_time(*place, when.since(now));
+        for (position, when) in &self.times {
+            self.draft.set_time(*position, when.since(now));
         }
     }
 }
 
 impl Watching {
-    /// How many keys there are.
+    /// The number of watched keys.
     pub fn count(&self) -> usize {
         self.keys.len()
     }
 
-    /// How many bytes they have.
+    /// The total length of the watched keys, in bytes.
     pub fn size(&self) -> usize {
         self.size
     }
@@ -131,25 +137,24 @@ impl Watching {
             .fold(0, usize::saturating_add)
     }
 
-    /// The keys.
+    /// The watched keys, in the order in which they were added.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.keys.iter().map(|(key, _)| &**key)
     }
 
-    /// Watches one more key.
-    pub fn add(&mut self, key: &[u8], is_there: bool, term: u64) -> &Mark {
+    /// Watches one more key. Returns the mark that the caller has to register with the store.
+    pub fn add(&mut self, key: &[u8], exists: bool, term: u64) -> &Mark {
         if self.keys.is_empty() {
             self.term = term;
         }
         self.size += key.len();
-        self.keys.push((key.into(), is_there));
+        self.keys.push((key.into(), exists));
         &self.mark
     }
 
-    /// Whether all keys are as they were, as far as this node has applied the log.
+    /// Whether no watched key was modified, as far as this node has applied the log.
     pub fn is_kept(&self, store: &Store, now: Timestamp, term: u64) -> bool {
-        let is_expired =
-            |(key, was_there): &(Box<[u8]>, bool)| *was_there && !store.contains(key, now);
+        let is_expired = |(key, existed): &(Box<[u8]>, bool)| *existed && !store.contains(key, now);
         self.keys.is_empty()
             || (self.term == term && !self.mark.is_touched() && !self.keys.iter().any(is_expired))
     }

@@ -42,24 +42,25 @@ registry::value_types! {
     SortedSet(Box<SortedSet>), SortedSetChange, SortedSetRead, kind 26, tag 4;
 }
 
-/// Each key of a blocked pop takes about 600 bytes at the leader.
+/// The most keys that one pop may block on. Each takes about 600 bytes at the leader.
 const BLOCKED_KEYS_MAX: usize = 4096;
 
-/// Takes the words of one exported command.
+/// A callback that receives the arguments of one exported command.
 pub(crate) type Say<'a> = dyn FnMut(&[&[u8]]) -> io::Result<()> + 'a;
 
-/// Takes away the bytes of a snapshot that have gathered.
+/// A callback that consumes the bytes of a snapshot that have accumulated in the buffer.
 pub(crate) type Flush<'a> = dyn FnMut(&mut Vec<u8>) + 'a;
 
-/// The circumstances of a change.
+/// The inputs of a change besides the change itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context {
     /// When the leader accepted it, if its type [is timed](ValueType::IS_TIMED).
     pub(crate) time: Timestamp,
+    /// Whether a client of this node waits for the outcome.
     pub(crate) audience: Audience,
 }
 
-/// All that the server knows about one type of value.
+/// The commands, costs and stored form of one type of value.
 ///
 /// Scripts and snapshots clone a value before it changes, so clones must share their memory.
 pub(crate) trait ValueType: Clone + Default + Footprint {
@@ -70,7 +71,7 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Whether its changes carry a time of their own in the log.
     const IS_TIMED: bool = false;
 
-    /// A write as the log has it, without its first key.
+    /// A write as it is stored in the log, without its first key.
     type Change<'a>: Layout<'a>;
     /// A read, without its first key.
     type Read<'a>;
@@ -81,16 +82,16 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Whether a change can only make the map smaller.
     fn only_deletes(change: &Self::Change<'_>) -> bool;
 
-    /// Shows every key but the first that a change reads or writes.
-    fn other_keys<'a>(_: &Self::Change<'a>, _show: &mut dyn FnMut(&'a [u8])) {}
+    /// Visits every key that a change reads or writes, except the first.
+    fn other_keys<'a>(_: &Self::Change<'a>, _visit: &mut dyn FnMut(&'a [u8])) {}
 
-    /// The same for a read.
-    fn other_keys_read<'a>(_: &Self::Read<'a>, _show: &mut dyn FnMut(&'a [u8])) {}
+    /// Visits every key of a read, except the first.
+    fn other_keys_read<'a>(_: &Self::Read<'a>, _visit: &mut dyn FnMut(&'a [u8])) {}
 
     /// Counts the work and the memory of a change before it is applied.
     fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Self::Change<'a>);
 
-    /// Applies a change. The result may depend only on the change and on what its keys hold.
+    /// Applies a change. The result may depend only on the change and on the values of its keys.
     fn apply(
         store: &mut Store,
         key: &[u8],
@@ -123,21 +124,22 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Adjusts times for a move to a shard whose clock is ahead by the given milliseconds.
     fn shift_times(&mut self, _millis: i64) {}
 
-    /// A number that tells values apart, in constant time. Saving and loading keep it.
+    /// A hash of the value, in constant time. It must be the same after saving and loading.
     fn digest(&self) -> u64;
 
-    /// Appends the value as a snapshot has it, and calls `flush` between items.
+    /// Appends the value in the snapshot format, and calls `flush` between items.
     fn save(&self, out: &mut Vec<u8>, flush: &mut Flush<'_>);
 
-    /// Reads what [`save`](Self::save) wrote.
+    /// Reads a value that [`save`](Self::save) wrote.
     fn load(input: &mut Input<'_>) -> Result<Self, DecodeError>;
 
-    /// Says the commands that give the value to a missing key.
+    /// Passes to `say` the commands that recreate the value under a missing key.
     fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()>;
 }
 
 /// Conversions between one type and the enums of all types. `value_types!` implements it.
 pub(crate) trait Registered: ValueType {
+    /// The collection in `value`, if it is of this type.
     fn of(value: Value<'_>) -> Option<&Self>;
 
     fn of_mut(collection: &mut Collection) -> Option<&mut Self>;

@@ -3,21 +3,22 @@
 /// Where a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// For other nodes.
+    /// The address that other nodes connect to.
     pub peer: Box<str>,
-    /// For clients; what `MOVED` and `CLUSTER SLOTS` say.
+    /// The address that clients connect to, as `MOVED` and `CLUSTER SLOTS` report it.
     pub client: Box<str>,
-    /// It is to stay without a vote.
+    /// Whether the node is to remain a learner, and not become a voter.
     pub is_learner: bool,
 }
 
 impl Address {
-    /// The client address cut at its last colon, as `CLUSTER SLOTS` wants it.
+    /// The client address, split at its last colon as `CLUSTER SLOTS` needs it.
     pub fn client_host_and_port(&self) -> (&str, u16) {
         split_host(&self.client)
     }
 }
 
+/// Splits `host:port`, and strips the brackets of an IPv6 host. A missing or invalid port is 0.
 fn split_host(address: &str) -> (&str, u16) {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
     let bare = host

@@ -1,4 +1,7 @@
-//! What each kind of operation does to one key, or to some.
+//! Applies the changes to strings, and those to keys of any type: deletion, renaming and expiry.
+//!
+//! All of them decide whether a key has expired by the store's replicated clock, so every replica
+//! gets the same outcome.
 
 use super::entry::Entry;
 use super::{Audience, Outcome, Store, WrongType};
@@ -18,13 +21,15 @@ pub const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The longest string in a log of this version.
 pub fn string_bytes_max(version: Version) -> usize {
-    match version >= Version::SEVENTH {
-        true => STRING_BYTES_MAX,
-        false => VALUE_BYTES_MAX,
+    if version >= Version::SEVENTH {
+        STRING_BYTES_MAX
+    } else {
+        VALUE_BYTES_MAX
     }
 }
 
 impl Store {
+    /// Applies `SET` and its variants. `answer` selects the form of the reply.
     pub(super) fn set(
         &mut self,
         key: &[u8],
@@ -34,39 +39,45 @@ impl Store {
         answer: Answer,
         audience: Audience,
     ) -> Outcome {
+        // Fast path: a plain `SET` does not depend on the previous value.
         let plain = (Condition::Always, Expiry::Never, Answer::Status);
         if (condition, expiry, answer) == plain {
             self.put(key, value, None);
             return Outcome::Done;
         }
+
+        // `SET` overwrites a value of any type, unless it has to return or compare that value.
         let previous = self.live(key, self.clock);
         let held = previous.and_then(|entry| entry.value().string());
-        let is_looked_at = answer == Answer::Previous || matches!(condition, Condition::If(_));
-        if is_looked_at && previous.is_some() && held.is_none() {
+        let reads_previous = answer == Answer::Previous || matches!(condition, Condition::If(_));
+        if reads_previous && previous.is_some() && held.is_none() {
             return Outcome::WrongType;
         }
-        let met = match condition {
+
+        let is_met = match condition {
             Condition::Always => true,
             Condition::IfAbsent => previous.is_none(),
             Condition::IfPresent => previous.is_some(),
             Condition::If(comparison) => comparison.is_met(held),
         };
         let outcome = match answer {
-            Answer::Status if met => Outcome::Done,
+            Answer::Status if is_met => Outcome::Done,
             Answer::Status => Outcome::Refused,
             Answer::Previous => previous_value(held, audience),
-            Answer::Count => Outcome::Integer(i64::from(met)),
+            Answer::Count => Outcome::Integer(i64::from(is_met)),
         };
-        let is_timed = matches!(expiry, Expiry::At(_));
+
+        let sets_expiry = matches!(expiry, Expiry::At(_));
         let expiry = match expiry {
             Expiry::Never => None,
             Expiry::Keep => previous.and_then(|entry| entry.expiry()),
             Expiry::At(at) => Some(at),
         };
-        if met {
+
+        if is_met {
             self.put(key, value, expiry);
         }
-        if met && is_timed {
+        if is_met && sets_expiry {
             self.tell(key, "expire");
         }
         outcome
@@ -84,6 +95,8 @@ impl Store {
         count(usize::from(comparison.is_met(held) && self.remove(key)))
     }
 
+    /// Returns a key's string, and sets its expiry to `at`. `None` makes the key persistent, and a
+    /// time that has been reached deletes it.
     pub(super) fn get_and_expire(
         &mut self,
         key: &[u8],
@@ -101,7 +114,8 @@ impl Store {
         outcome
     }
 
-    /// The string that a key holds, and when it goes away; `absent` if there is no such key.
+    /// A key's string and its expiry. A missing key counts as the string `absent`, without an
+    /// expiry.
     fn string_or<'a>(
         &'a self,
         key: &[u8],
@@ -123,6 +137,7 @@ impl Store {
         let Some(sum) = value.checked_add(by) else {
             return Outcome::Overflow;
         };
+
         self.put(key, sum.to_string().as_bytes(), expiry);
         Outcome::Integer(sum)
     }
@@ -134,10 +149,13 @@ impl Store {
         }
     }
 
+    /// Writes `part` into a string at `offset`, and returns the string's new length. The caller has
+    /// checked the key's type.
     fn write_at(&mut self, key: &[u8], offset: u64, part: &[u8]) -> Outcome {
         let Some(end) = end_of(offset, part, self.version) else {
             return Outcome::TooLong(string_bytes_max(self.version));
         };
+
         let mut len = 0;
         self.edit_string(key, end, |bytes| {
             bytes[end - part.len()..end].copy_from_slice(part);
@@ -147,40 +165,43 @@ impl Store {
         count(len)
     }
 
-    /// Pads a string with zeros to at least `len` bytes, and lets `edit` change it in place and say
-    /// whether it did. The key must be missing or hold a string.
+    /// Pads a string with zeros to at least `len` bytes, and lets `edit` change it in place. `edit`
+    /// returns whether it changed anything. The key must be missing or hold a string.
     pub(crate) fn edit_string(
         &mut self,
         key: &[u8],
         len: usize,
         edit: impl FnOnce(&mut [u8]) -> bool,
     ) {
-        let held = self.value(key, self.clock).map(<[u8]>::len);
-        if held.is_none() {
+        let old_len = self.value(key, self.clock).map(<[u8]>::len);
+        if old_len.is_none() {
             self.put(key, b"", None);
         }
-        let mut is_changed = held < Some(len);
+
+        // Padding counts as a change, even if `edit` makes none.
+        let mut is_changed = old_len < Some(len);
         self.change_entry(key, |entry| {
             is_changed |= entry.padded(len).is_some_and(edit)
         });
-        if is_changed && held.is_some() {
+
+        // If the key is new, `put` has already notified watchers and subscribers.
+        if is_changed && old_len.is_some() {
             self.touch(key);
         }
     }
 
+    /// Applies `INCRBYFLOAT`, `SETRANGE`, `RENAME` or `COPY`.
     pub(super) fn change_value(&mut self, key: &[u8], change: ValueChange<'_>) -> Outcome {
-        let is_there = |key| self.contains(key, self.clock);
+        let exists = |key| self.contains(key, self.clock);
         match change {
             ValueChange::AddDecimal { by } => self.add_decimal(key, by),
             ValueChange::Overwrite { offset, part } => self.overwrite(key, offset, part),
-            ValueChange::Rename { .. } if !is_there(key) => {
-                Outcome::Failed("ERR no such key".into())
-            }
+            ValueChange::Rename { .. } if !exists(key) => Outcome::Failed("ERR no such key".into()),
             ValueChange::Copy { to, .. } if to == key => {
                 Outcome::Failed("ERR source and destination objects are the same".into())
             }
             ValueChange::Rename { to, replaces } | ValueChange::Copy { to, replaces }
-                if !replaces && is_there(to) =>
+                if !replaces && exists(to) =>
             {
                 count(0)
             }
@@ -191,6 +212,8 @@ impl Store {
                     self.touch_as(key, "rename_from");
                     self.put_entry(to, entry);
                 }
+
+                // `RENAME` replies with `OK`, and `RENAMENX` with a count.
                 if replaces { Outcome::Done } else { count(1) }
             }
             ValueChange::Copy { to, .. } => {
@@ -203,14 +226,14 @@ impl Store {
         }
     }
 
-    /// Gives a key the value and the expiry of another key's entry.
+    /// Stores the value and the expiry of `entry` under `key`, replacing any previous entry.
     pub(super) fn put_entry(&mut self, key: &[u8], entry: Entry) {
-        if self
-            .remove_entry(key)
-            .is_some_and(|old| !old.is_live(self.clock))
-        {
+        // The old entry may have expired without having been swept yet.
+        let replaced = self.remove_entry(key);
+        if replaced.is_some_and(|old| !old.is_live(self.clock)) {
             self.tell(key, "expired");
         }
+
         self.insert_entry(entry.renamed(key));
         self.note_untidy(key);
         self.touch(key);
@@ -226,12 +249,14 @@ impl Store {
         let Some(sum) = decimal_sum(held, by) else {
             return Outcome::Failed("ERR increment would produce NaN or Infinity".into());
         };
+
         self.put(key, sum.as_bytes(), expiry);
         Outcome::Value(Some(sum.into_bytes().into()))
     }
 
     fn overwrite(&mut self, key: &[u8], offset: u64, part: &[u8]) -> Outcome {
         match self.string_or(key, b"") {
+            // An empty `SETRANGE` neither creates nor pads the string.
             Ok((before, _)) if part.is_empty() => count(before.len()),
             Ok(_) => self.write_at(key, offset, part),
             Err(WrongType) => Outcome::WrongType,
@@ -247,8 +272,9 @@ impl Store {
         let Some(entry) = self.live(key, self.clock) else {
             return Outcome::Integer(0);
         };
-        // A key that stays for ever counts as one that goes away at the end of time.
-        let met = match condition {
+
+        // A key without an expiry compares as if it expired infinitely late.
+        let is_met = match condition {
             ExpireCondition::Always => true,
             ExpireCondition::IfPersistent => entry.expiry().is_none(),
             ExpireCondition::IfExpiring => entry.expiry().is_some(),
@@ -256,34 +282,39 @@ impl Store {
             ExpireCondition::IfEarlier => entry.expiry().is_none_or(|expiry| at < expiry),
             ExpireCondition::IfExpiringEarlier => entry.expiry().is_some_and(|expiry| at < expiry),
         };
-        if met && at <= self.clock {
+
+        if is_met && at <= self.clock {
             self.remove(key);
-        } else if met {
+        } else if is_met {
             self.change_expiry(key, Some(at));
         }
-        Outcome::Integer(i64::from(met))
+        Outcome::Integer(i64::from(is_met))
     }
 
     pub(super) fn persist(&mut self, key: &[u8]) -> Outcome {
-        let expiring = self.live(key, self.clock);
-        let met = expiring.is_some_and(|entry| entry.expiry().is_some());
-        if met {
+        let entry = self.live(key, self.clock);
+        let is_met = entry.is_some_and(|entry| entry.expiry().is_some());
+        if is_met {
             self.change_expiry(key, None);
         }
-        Outcome::Integer(i64::from(met))
+        Outcome::Integer(i64::from(is_met))
     }
 }
 
+/// A count as an integer outcome.
 pub(crate) fn count(count: usize) -> Outcome {
     Outcome::Integer(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
-/// Where a part of a string ends, unless no string is that long.
+/// The offset at which `part` ends when it is written at `offset`. `None` if that exceeds the
+/// longest string of `version`.
 pub(super) fn end_of(offset: u64, part: &[u8], version: Version) -> Option<usize> {
     let end = usize::try_from(offset).ok()?.checked_add(part.len())?;
     (end <= string_bytes_max(version)).then_some(end)
 }
 
+/// The outcome that returns a key's previous string. The string is copied only if a client waits
+/// for it.
 fn previous_value(held: Option<&[u8]>, audience: Audience) -> Outcome {
     match audience {
         Audience::Client => Outcome::Value(held.map(Box::from)),

@@ -1,16 +1,16 @@
-//! What a log entry will cost, worked out before any of it is applied.
+//! Estimates the cost of a log entry before any of it is applied.
 //!
-//! An entry takes place whole or not at all, so it cannot be stopped half way. Instead its cost is
-//! estimated from what its keys hold and from what its earlier changes may add to them. The leader
-//! does that before the entry enters the log. Entries in flight may still enlarge the keys, so
-//! every replica does it again when it applies the entry, and all come to the same verdict.
+//! An entry is atomic, so it cannot be stopped half way. Instead its cost is estimated from the
+//! values of its keys, and from the data that its earlier changes may add to them. The leader
+//! estimates the entry before it enters the log. Entries in flight may still enlarge the keys, so
+//! every replica estimates it again when it applies the entry, and all reach the same verdict.
 //!
 //! An entry full of ordinary commands on short values fits the budget. Freeing memory is not
-//! counted: each byte is freed only once, and a delete has to pass.
+//! counted: each byte is freed only once, and a delete must not be refused.
 //!
 //! **These numbers are part of the log's format**, and change only with a new version. A new kind
-//! of change gets an arm in `Estimate::add` or in `ValueType::estimate`,
-//! and with it the budget and `--max-memory`.
+//! of change needs an arm in `Estimate::add` or in `ValueType::estimate`, which subjects it to the
+//! budget and to `--max-memory`.
 
 use std::collections::HashMap;
 
@@ -32,12 +32,13 @@ pub(crate) const ITEM_BYTES_MIN: usize = 64;
 const LONG_DECIMAL: usize = 64 * ITEM;
 /// The steps for replacing the table.
 const CLEAR: usize = 1024 * ITEM;
-/// The steps for decoding one byte of a slot that arrives.
+/// The steps for decoding one byte of a slot that arrives from another shard.
 const DECODE: usize = 16;
-/// The least steps of a copy. It limits the copies in flight of a key that is itself in flight.
+/// The minimum steps of a copy. This bounds the number of copies in flight of a key whose own write
+/// is still in flight.
 const COPY: usize = 64 * ITEM;
 
-/// What a log entry costs.
+/// The estimated cost of a log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     /// Its work and its reply, in [steps](crate::base::budget). Counting stops beyond the budget.
@@ -50,12 +51,12 @@ pub struct Cost {
     pub moved: usize,
     /// How many keys it copies.
     pub copies: usize,
-    /// How many of its parts cost more if their key holds more.
+    /// The number of its charges that depend on the size of a key's value.
     pub variable_parts: usize,
     /// The longest name of a consumer that it may create.
     pub consumer_len: usize,
-    /// How close it comes to a bound that [`Version::SEVENTH`] raises, where [`VALUE_BYTES_MAX`] is
-    /// the bound; `None` if none of them applies.
+    /// How close it comes to a bound that [`Version::SEVENTH`] raises, on a scale where the old
+    /// bound is [`VALUE_BYTES_MAX`]. `None` if no such bound applies.
     reach: Option<usize>,
 }
 
@@ -69,12 +70,13 @@ impl Cost {
     }
 }
 
-/// What the earlier changes of an entry may have done to a key.
+/// Upper bounds on the effects that an entry's earlier changes may have on one key. In the fields,
+/// "they" are those changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Added {
     /// The longest string that they gave it.
     string_len: usize,
-    /// The length that they padded its string to, and the count of other changes at that time.
+    /// The length that they padded its string to, and `Estimate::non_padding_changes` at that time.
     padded: (usize, usize),
     /// The most bytes that they added to its collection.
     pub(crate) bytes: usize,
@@ -84,9 +86,9 @@ pub(crate) struct Added {
     pub(crate) longest_held: Option<usize>,
     /// They may have given members of its sorted set different scores.
     pub(crate) mixes_scores: bool,
-    /// The most members that they popped from its sorted set, and the steps that they paid for those.
+    /// The most members that they popped from its sorted set, and the steps charged for those.
     pub(crate) popped_members: (usize, usize),
-    /// The longest item among these.
+    /// The length of the longest item that they added.
     pub(crate) longest: usize,
     /// The most items that they added, or gave a consumer group to read.
     pub(crate) unread: usize,
@@ -94,26 +96,28 @@ pub(crate) struct Added {
     pub(crate) pending: usize,
     /// The items that they popped at each end of its list.
     pub(crate) popped: [usize; 2],
-    /// The bytes that their pops paid for items which could not be looked at.
+    /// The bytes that their pops were charged for items which could not be inspected in advance.
     pub(crate) prepaid: usize,
 }
 
-/// The cost of an entry, as far as it is counted.
+/// Accumulates the cost of an entry, change by change, without modifying the store.
 pub(crate) struct Estimate<'a> {
     pub(crate) store: &'a Store,
     pub(crate) now: Timestamp,
-    /// That of the log once the entry is in it.
+    /// The log's version once the entry is in it.
     pub(crate) version: Version,
     pub(crate) cost: Cost,
     pub(crate) is_transaction: bool,
-    /// How many changes so far were no writes of bits, and so may have shortened a string.
-    others: usize,
-    /// `None` if no part of the entry depends on an earlier one.
+    /// The number of changes so far that were not writes of bits, and so may have shortened a
+    /// string.
+    non_padding_changes: usize,
+    /// The effects of the earlier changes, by key. `None` in the first pass of `Store::cost`, which
+    /// suffices if no change depends on an earlier one.
     pub(crate) added: Option<HashMap<&'a [u8], Added>>,
 }
 
 impl Store {
-    /// What an operation costs if it is applied next. Finding that out is bounded by the budget too.
+    /// The cost of an operation if it is applied next. Estimating it is bounded by the budget too.
     pub fn cost(&self, operation: &Operation<'_>) -> Cost {
         let version = operation.change.version();
         let estimate = |added| {
@@ -123,23 +127,29 @@ impl Store {
                 version: version.max(self.version),
                 cost: Cost::default(),
                 is_transaction: matches!(operation.change, Change::Transaction(_)),
-                others: 0,
+                non_padding_changes: 0,
                 added,
             };
             estimate.add(&operation.change);
             estimate.cost
         };
-        // Most entries need no record of what their parts add.
+
+        // The first pass does not track the effects of earlier changes. Most entries need no more.
         let cost = estimate(None);
+
+        // No change precedes the charges for watched keys, or the first charge of a single change.
         let independent = match operation.change {
             Change::Transaction(transaction) => transaction.watched().count(),
             _ => 1,
         };
-        // Without the record, each pop is charged for the same item, which may be a long one.
+
+        // The first pass charges each pop for the same item, which may be a long one. So an entry
+        // that may pop can fit the budget in the second pass, even if it did not in the first.
         let may_fit = || cost.steps <= STEPS_MAX || version >= Version::FIFTH;
-        match cost.variable_parts > independent && may_fit() {
-            true => estimate(Some(HashMap::new())),
-            false => cost,
+        if cost.variable_parts > independent && may_fit() {
+            estimate(Some(HashMap::new()))
+        } else {
+            cost
         }
     }
 
@@ -183,12 +193,13 @@ impl<'a> Estimate<'a> {
                 self.cost.growth += bytes.len();
                 self.spend(CLEAR + bytes.len().min(PIECE_BYTES_MAX) * DECODE);
             }
-            // Any of them may pass over all slots.
+            // Any other shard operation may iterate over all slots.
             Change::Shard(_) => self.spend(CLEAR),
             Change::Transaction(transaction) => {
                 for (key, _) in transaction.watched() {
                     self.spend_on_key(self.store.fingerprint_steps(key, self.now));
                 }
+
                 for change in transaction.changes() {
                     if self.is_exceeded() {
                         break;
@@ -198,7 +209,7 @@ impl<'a> Estimate<'a> {
                         change,
                         Change::Bits(_, BitChange::Set { .. } | BitChange::Fields { .. })
                     );
-                    self.others += usize::from(!is_padding);
+                    self.non_padding_changes += usize::from(!is_padding);
                 }
             }
             Change::Delete(_)
@@ -244,9 +255,13 @@ impl<'a> Estimate<'a> {
         }
     }
 
+    /// Charges for adding the float `by` to `held`, which is a string or a hash field.
     pub(crate) fn add_decimal(&mut self, key: &'a [u8], held: Option<&[u8]>, by: &[u8]) {
-        let (held, added) = (held.unwrap_or_default(), self.added(key));
+        let held = held.unwrap_or_default();
+        let added = self.added(key);
         self.spend_on_key(ITEM + held.len().max(added.longest).max(added.string_len));
+
+        // The sum may be long if an operand is, or if an earlier change may have replaced `held`.
         if added.is_rewritten || added.string_len > 0 || is_long(held) || is_long(by) {
             self.spend(LONG_DECIMAL);
             self.note(key, |added| added.is_rewritten = true);
@@ -258,14 +273,15 @@ impl<'a> Estimate<'a> {
         self.cost.reach = self.cost.reach.max(Some(reach));
     }
 
-    /// The steps for deleting from a key what would cost `steps` item by item. From
-    /// [`Version::SEVENTH`] on, they are at most `max`.
+    /// The steps for a deletion from a key that would cost `steps` item by item. From
+    /// [`Version::SEVENTH`] on, they are capped at `max`.
     pub(crate) fn deletion(&mut self, key: &[u8], steps: usize, max: usize) -> usize {
         // No item costs more than 16 times its footprint.
         self.reach(self.footprint(key) / 16);
-        match self.version >= Version::SEVENTH {
-            true => steps.min(max),
-            false => steps,
+        if self.version >= Version::SEVENTH {
+            steps.min(max)
+        } else {
+            steps
         }
     }
 
@@ -277,26 +293,28 @@ impl<'a> Estimate<'a> {
         self.cost.steps = self.cost.steps.saturating_add(steps);
     }
 
-    /// Spends steps that depend on what a key holds.
+    /// Charges steps that depend on the size of a key's value.
     pub(crate) fn spend_on_key(&mut self, steps: usize) {
         self.cost.variable_parts += 1;
         self.spend(steps);
     }
 
+    /// Charges for moving a key's string in memory, as a new name or expiry may require.
     fn move_string(&mut self, key: &[u8]) {
         self.spend_on_key(scan(self.string_len(key)));
     }
 
+    /// Charges for a reply that contains a key's string.
     fn return_string(&mut self, key: &[u8]) {
         self.spend_on_key(self.string_len(key));
     }
 
-    /// What a key holds before the entry, if that is of this type.
+    /// A key's collection before the entry, if it is of type `T`.
     pub(crate) fn held<T: Registered>(&self, key: &[u8]) -> Option<&'a T> {
         self.store.get(key, self.now).ok()?
     }
 
-    /// Whether no earlier change has left a note about a key.
+    /// Whether no effect of an earlier change is recorded for a key.
     pub(crate) fn is_untouched(&self, key: &[u8]) -> bool {
         self.added.iter().all(|added| !added.contains_key(key))
     }
@@ -308,13 +326,13 @@ impl<'a> Estimate<'a> {
             .unwrap_or_default()
     }
 
-    /// The most bytes of a string that a key holds by now.
+    /// An upper bound on the length of a key's string after the earlier changes.
     pub(crate) fn string_len(&self, key: &[u8]) -> usize {
         let held = self.store.value(key, self.now).map_or(0, <[u8]>::len);
         held.max(self.added(key).string_len)
     }
 
-    /// The most bytes of any value that a key holds by now.
+    /// An upper bound on the footprint of a key's value after the earlier changes.
     pub(crate) fn footprint(&self, key: &[u8]) -> usize {
         let held = self
             .store
@@ -324,12 +342,14 @@ impl<'a> Estimate<'a> {
             .max(self.string_len(key))
     }
 
+    /// Records an effect on a key for the later changes. Does nothing in the first pass.
     pub(crate) fn note(&mut self, key: &'a [u8], note: impl FnOnce(&mut Added)) {
         if let Some(added) = &mut self.added {
             note(added.entry(key).or_default());
         }
     }
 
+    /// Counts `bytes` of new data, and the key itself, since it may be new too.
     pub(crate) fn grow(&mut self, key: &[u8], bytes: usize) {
         self.cost.growth = self
             .cost
@@ -338,7 +358,7 @@ impl<'a> Estimate<'a> {
             .saturating_add(KEY_OVERHEAD + key.len());
     }
 
-    /// A key may get a string of `len` bytes, of which `new` were not there before.
+    /// Records that a key may get a string of `len` bytes, of which `new` are new data.
     pub(crate) fn put_string(&mut self, key: &'a [u8], len: usize, new: usize) {
         self.grow(key, new);
         let max = string_bytes_max(self.version);
@@ -347,29 +367,35 @@ impl<'a> Estimate<'a> {
         });
     }
 
-    /// A string is changed in place, which costs little unless it has to grow to `len` bytes.
+    /// Charges for changing a string in place, which is cheap unless it has to grow to `len` bytes.
     pub(crate) fn pad_string(&mut self, key: &'a [u8], len: usize) {
-        let ((padded, since), others) = (self.added(key).padded, self.others);
+        let (padded, since) = self.added(key).padded;
+        let non_padding_changes = self.non_padding_changes;
         let held = self.store.value(key, self.now).map_or(0, <[u8]>::len);
-        let least = match others {
+
+        // A known length is a lower bound only while no change since can have shortened the string.
+        let min_len = match non_padding_changes {
             0 => held.max(padded),
-            _ if since == others => padded,
+            _ if since == non_padding_changes => padded,
             _ => 0,
         };
+
         self.spend_on_key(ITEM);
-        if least < len && len <= string_bytes_max(self.version) {
+        if min_len < len && len <= string_bytes_max(self.version) {
             self.spend(scan(len));
-            self.put_string(key, len, len - least);
-            self.note(key, |added| added.padded = (len, others));
+            self.put_string(key, len, len - min_len);
+            self.note(key, |added| added.padded = (len, non_padding_changes));
         }
     }
 
+    /// Counts `items` new items with `len` bytes in total.
     pub(crate) fn grow_collection(&mut self, key: &'a [u8], len: usize, items: usize) {
         self.grow(key, len + items * ITEM_BYTES_MIN);
         self.note_items(key, len, items);
     }
 
-    /// A key gets an item of another one. That stores no new data, so workers can drain a full queue.
+    /// Records that `to` gets an item of another key. That does not count as new data, so workers
+    /// can drain a queue even when memory is full.
     pub(crate) fn move_item(&mut self, to: &'a [u8], len: usize, overhead: usize) {
         if !self.store.contains(to, self.now) {
             self.cost.bookkeeping += KEY_OVERHEAD + to.len() + overhead;
@@ -387,21 +413,23 @@ impl<'a> Estimate<'a> {
         });
     }
 
-    /// A key may get whatever another one holds.
+    /// Records that `key` may get the value of `from`.
     pub(crate) fn inherit(&mut self, key: &'a [u8], from: &[u8]) {
-        let (bytes, string_len) = (self.footprint(from), self.string_len(from));
+        let bytes = self.footprint(from);
+        let string_len = self.string_len(from);
         self.cost.moved = self.cost.moved.saturating_add(bytes);
         self.replace(key, bytes, string_len);
     }
 
-    /// A key may get a value of any type with this footprint.
+    /// Records that a key may get a value of any type, with a footprint of `bytes`.
     pub(super) fn replace(&mut self, key: &'a [u8], bytes: usize, string_len: usize) {
         self.note(key, |added| {
             added.string_len = added.string_len.max(string_len);
             added.bytes = added.bytes.max(bytes);
             added.is_rewritten = true;
             added.popped_members = (0, 0);
-            (added.popped, added.prepaid) = ([0; 2], 0);
+            added.popped = [0; 2];
+            added.prepaid = 0;
             added.longest = added.longest.max(bytes.min(VALUE_BYTES_MAX));
             added.unread = added.unread.max(bytes / ITEM_BYTES_MIN);
             added.pending = added.pending.max(bytes / ITEM_BYTES_MIN);

@@ -18,6 +18,7 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout, layout};
 use crate::state::types::{Collection, Value};
 
+/// The magic and the version byte.
 const HEAD: &[u8] = b"kv-value\x01";
 const REFUSED: &str = "ERR DUMP payload version or checksum are wrong: RESTORE takes only what \
      kv's DUMP returned; to copy keys from Redis or Valkey, use `kv import`";
@@ -33,41 +34,42 @@ pub struct Dump<'a> {
 
 layout!(struct Dump<'a> { payload, replaces });
 
-/// The payload of a value, unless it is too long.
+/// The `DUMP` payload of a value, or `None` if it would exceed `VALUE_BYTES_MAX`.
 fn encode(value: Value<'_>) -> Option<Vec<u8>> {
     let mut out = HEAD.to_vec();
     (value.footprint() as u64, value.string().is_some()).put(&mut out);
-    out.extend(
-        value
-            .string()
-            .unwrap_or_default()
-            .iter()
-            .take(VALUE_BYTES_MAX),
-    );
+
+    // Only one of the next two steps writes anything. Both truncate their output to bound memory,
+    // and the checksum then takes a truncated payload over the limit.
+    let string = value.string().unwrap_or_default();
+    out.extend(string.iter().take(VALUE_BYTES_MAX));
     value.save(&mut out, &mut |out| out.truncate(VALUE_BYTES_MAX));
+
     crc32fast::hash(&out).put(&mut out);
     (out.len() <= VALUE_BYTES_MAX).then_some(out)
 }
 
 impl<'a> Dump<'a> {
-    /// The footprint, whether it is a string, and the encoded value.
+    /// Checks the magic and the checksum. Returns the claimed footprint, whether the value is a
+    /// string, and the encoded value.
     fn open(self) -> Option<(u64, bool, &'a [u8])> {
-        let (summed, sum) = self.payload.split_last_chunk()?;
-        let mut rest = summed.strip_prefix(HEAD)?;
+        let (body, checksum) = self.payload.split_last_chunk()?;
+        let mut rest = body.strip_prefix(HEAD)?;
         let (footprint, is_string) = Layout::take(&mut rest).ok()?;
-        (crc32fast::hash(summed).to_le_bytes() == *sum).then_some((footprint, is_string, rest))
+        (crc32fast::hash(body).to_le_bytes() == *checksum).then_some((footprint, is_string, rest))
     }
 
     fn decode(self, key: &[u8], expiry: Option<Timestamp>) -> Option<Entry> {
         let (_, is_string, mut rest) = self.open()?;
         let len = rest.len() as u64;
-        let entry = match is_string {
-            true => Entry::new(key, rest, expiry),
-            false => {
-                let collection = Collection::load(&mut Input::new(&[], &mut rest, len)).ok()?;
-                Entry::with(key, collection, expiry)
-            }
+        let entry = if is_string {
+            Entry::new(key, rest, expiry)
+        } else {
+            let collection = Collection::load(&mut Input::new(&[], &mut rest, len)).ok()?;
+            Entry::with(key, collection, expiry)
         };
+
+        // Loading does not check all invariants of hashes and streams, and a client may break them.
         let is_valid = match entry.value() {
             Value::Hash(hash) => hash.is_valid(),
             Value::Stream(stream) => stream.entries().is_valid(),
@@ -76,12 +78,15 @@ impl<'a> Dump<'a> {
         (is_valid && encode(entry.value())? == self.payload).then_some(entry)
     }
 
-    /// These numbers are part of the log's format.
+    /// Charges for a `RESTORE` without decoding it. These numbers are part of the log's format.
     pub(super) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
         let (footprint, is_string, rest) = self.open().unwrap_or_default();
-        // No payload decodes to more, and the sum of many cannot overflow.
+
+        // The claimed footprint is not verified yet. No payload decodes to more than this cap,
+        // which also keeps the sum of many from overflowing.
         let bytes = footprint.min(128 * self.payload.len() as u64) as usize;
-        // An item of a list may take a single byte, so collections pay much for each.
+
+        // A list item may take a single byte, so each byte of a collection is expensive.
         estimate.spend_on_key(self.payload.len() * if is_string { 1 } else { 48 });
         estimate.grow(key, bytes);
         estimate.replace(key, bytes, if is_string { rest.len() } else { 0 });
@@ -89,6 +94,7 @@ impl<'a> Dump<'a> {
 }
 
 impl Store {
+    /// Writes the reply to `DUMP`.
     pub(crate) fn dump(&self, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) {
         match self.held(key, now) {
             None => encoder.null(),
@@ -100,6 +106,7 @@ impl Store {
         }
     }
 
+    /// Applies `RESTORE`. An expiry `at` that has already been reached deletes the key instead.
     pub(super) fn restore(&mut self, key: &[u8], at: Option<Timestamp>, dump: Dump<'_>) -> Outcome {
         if !dump.replaces && self.contains(key, self.clock) {
             return Outcome::Failed("BUSYKEY Target key name already exists.".into());

@@ -8,23 +8,24 @@
 use crate::base::timestamp::Timestamp;
 use crate::state::types::{Collection, Value};
 
-/// The key stays.
-const STAYS: u8 = 0;
-/// It goes away at the time before it.
+/// The state of a key without an expiry.
+const PERSISTENT: u8 = 0;
+/// The state of a key whose expiry is stored in front of it.
 const EXPIRES: u8 = 1;
-/// It was removed: this stands in front of an older entry.
+/// The state of a tombstone, which hides an older entry of a removed key.
 const REMOVED: u8 = 2;
-const FATE_BITS: u8 = 2;
-/// The length of the key does not fit the first byte, and follows it.
-const LONG: u8 = u8::MAX >> FATE_BITS;
+const STATE_BITS: u8 = 2;
+/// In place of a length: the key's length does not fit the first byte, and follows it.
+const LONG_KEY: u8 = u8::MAX >> STATE_BITS;
 
+/// A key with its value and expiry. A string is packed as the module describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
     String(Box<[u8]>),
     Collection(Box<Keyed>),
 }
 
-// The table has a place of this size for each key, and as many that are free.
+// The table has a bucket of this size for each key, and about as many empty ones.
 const _: () = assert!(size_of::<Entry>() == size_of::<Box<[u8]>>());
 
 /// A collection with its key.
@@ -35,7 +36,7 @@ pub(super) struct Keyed {
     collection: Collection,
 }
 
-/// What lies in the piece of a string.
+/// The fields of a packed string entry.
 #[derive(Default)]
 struct Unpacked<'a> {
     expiry: Option<Timestamp>,
@@ -43,37 +44,42 @@ struct Unpacked<'a> {
     value: &'a [u8],
 }
 
-fn pack(fate: u8, Unpacked { expiry, key, value }: Unpacked<'_>) -> Box<[u8]> {
-    let short = u8::try_from(key.len()).map_or(LONG, |len| len.min(LONG));
-    let long = (short == LONG).then(|| key.len().to_ne_bytes());
+fn pack(state: u8, Unpacked { expiry, key, value }: Unpacked<'_>) -> Box<[u8]> {
+    let short = u8::try_from(key.len()).map_or(LONG_KEY, |len| len.min(LONG_KEY));
+    let long = (short == LONG_KEY).then(|| key.len().to_ne_bytes());
     let time = expiry.map(|at| at.0.to_le_bytes());
     let long = long.as_ref().map_or(&[][..], |bytes| bytes);
     let time = time.as_ref().map_or(&[][..], |bytes| bytes);
-    let first = [short << FATE_BITS | fate];
+
+    let first = [short << STATE_BITS | state];
     [&first, long, time, key, value].concat().into()
 }
 
 #[inline]
-fn unpack(piece: &[u8]) -> Option<Unpacked<'_>> {
-    let (first, mut rest) = piece.split_first()?;
-    let mut len = usize::from(first >> FATE_BITS);
-    if len == usize::from(LONG) {
+fn unpack(packed: &[u8]) -> Option<Unpacked<'_>> {
+    let (first, mut rest) = packed.split_first()?;
+    let mut len = usize::from(first >> STATE_BITS);
+    if len == usize::from(LONG_KEY) {
         let (long, tail) = rest.split_first_chunk()?;
-        (len, rest) = (usize::from_ne_bytes(*long), tail);
+        len = usize::from_ne_bytes(*long);
+        rest = tail;
     }
+
     let mut expiry = None;
     if first & EXPIRES != 0 {
         let (time, tail) = rest.split_first_chunk()?;
-        (expiry, rest) = (Some(Timestamp(u64::from_le_bytes(*time))), tail);
+        expiry = Some(Timestamp(u64::from_le_bytes(*time)));
+        rest = tail;
     }
+
     let (key, value) = rest.split_at_checked(len)?;
     Some(Unpacked { expiry, key, value })
 }
 
 impl Entry {
     pub(super) fn new(key: &[u8], value: &[u8], expiry: Option<Timestamp>) -> Self {
-        let fate = expiry.map_or(STAYS, |_| EXPIRES);
-        Self::String(pack(fate, Unpacked { expiry, key, value }))
+        let state = expiry.map_or(PERSISTENT, |_| EXPIRES);
+        Self::String(pack(state, Unpacked { expiry, key, value }))
     }
 
     pub(super) fn with(key: &[u8], collection: Collection, expiry: Option<Timestamp>) -> Self {
@@ -87,15 +93,15 @@ impl Entry {
     /// The same value and expiry under another key.
     pub(super) fn renamed(self, key: &[u8]) -> Self {
         match self {
-            Self::String(piece) => {
-                let held = unpack(&piece).unwrap_or_default();
+            Self::String(packed) => {
+                let held = unpack(&packed).unwrap_or_default();
                 Self::new(key, held.value, held.expiry)
             }
             Self::Collection(keyed) => Self::with(key, keyed.collection, keyed.expiry),
         }
     }
 
-    /// What stands in front of an older entry of a key that was removed.
+    /// A tombstone for `key`. It hides the key's older entry in the base of a `Section`.
     pub(super) fn removed(key: &[u8]) -> Self {
         let nothing = Unpacked::default();
         Self::String(pack(REMOVED, Unpacked { key, ..nothing }))
@@ -104,7 +110,7 @@ impl Entry {
     #[inline]
     pub(super) fn key(&self) -> &[u8] {
         match self {
-            Self::String(piece) => unpack(piece).unwrap_or_default().key,
+            Self::String(packed) => unpack(packed).unwrap_or_default().key,
             Self::Collection(keyed) => &keyed.key,
         }
     }
@@ -112,7 +118,7 @@ impl Entry {
     #[inline]
     pub(super) fn value(&self) -> Value<'_> {
         match self {
-            Self::String(piece) => Value::String(unpack(piece).unwrap_or_default().value),
+            Self::String(packed) => Value::String(unpack(packed).unwrap_or_default().value),
             Self::Collection(keyed) => keyed.collection.value(),
         }
     }
@@ -124,32 +130,34 @@ impl Entry {
         }
     }
 
-    /// Its string, if it has one, padded with zeros to at least `len` bytes.
+    /// Pads the string with zeros to at least `len` bytes, and returns it. `None` for a collection.
     pub(super) fn padded(&mut self, len: usize) -> Option<&mut [u8]> {
         let held = self.value().string()?.len();
-        let Self::String(piece) = self else {
+        let Self::String(packed) = self else {
             return None;
         };
-        let start = piece.len() - held;
+
+        // The value comes last in the allocation, so it grows without repacking.
+        let start = packed.len() - held;
         if len > held {
-            let mut grown = Vec::from(core::mem::take(piece));
+            let mut grown = Vec::from(core::mem::take(packed));
             grown.reserve_exact(len - held);
             grown.resize(start + len, 0);
-            *piece = grown.into();
+            *packed = grown.into();
         }
-        Some(&mut piece[start..])
+        Some(&mut packed[start..])
     }
 
-    /// When the key goes away, if it does.
+    /// When the key expires, if it does.
     #[inline]
     pub(super) fn expiry(&self) -> Option<Timestamp> {
         match self {
-            Self::String(piece) => unpack(piece)?.expiry,
+            Self::String(packed) => unpack(packed)?.expiry,
             Self::Collection(keyed) => keyed.expiry,
         }
     }
 
-    /// Adds milliseconds to its expiry, and to each time in its value.
+    /// Adds `millis` to the expiry, and to each timestamp in the value.
     pub(super) fn shift_times(&mut self, millis: i64) {
         self.expire(self.expiry().map(|at| at.saturating_add(millis)));
         if let Some(collection) = self.collection_mut() {
@@ -162,18 +170,18 @@ impl Entry {
     }
 
     pub(super) fn is_removed(&self) -> bool {
-        matches!(self, Self::String(piece) if piece.first().is_some_and(|first| first & REMOVED != 0))
+        matches!(self, Self::String(packed) if packed.first().is_some_and(|first| first & REMOVED != 0))
     }
 
-    /// Gives the key a string, and another time to go away. Returns the time before.
+    /// Replaces the value with a string, and sets the expiry. Returns the previous expiry.
     pub(super) fn put(&mut self, value: &[u8], expiry: Option<Timestamp>) -> Option<Timestamp> {
         let before = self.expiry();
-        let fits = matches!(self.value(), Value::String(held) if held.len() == value.len());
+        let has_same_len = matches!(self.value(), Value::String(held) if held.len() == value.len());
         match self {
-            // Values of one size are the usual case, and then the memory is kept.
-            Self::String(piece) if fits => {
-                let start = piece.len() - value.len();
-                piece[start..].copy_from_slice(value);
+            // Usually the new value is as long as the old one, and the allocation is reused.
+            Self::String(packed) if has_same_len => {
+                let start = packed.len() - value.len();
+                packed[start..].copy_from_slice(value);
                 self.expire(expiry);
             }
             _ => *self = Self::new(self.key(), value, expiry),
@@ -181,19 +189,21 @@ impl Entry {
         before
     }
 
-    /// Gives the key another time to go away. Returns the one before.
+    /// Sets the expiry, and returns the previous one.
     pub(super) fn expire(&mut self, expiry: Option<Timestamp>) -> Option<Timestamp> {
-        let piece = match self {
-            Self::String(piece) => piece,
+        let packed = match self {
+            Self::String(packed) => packed,
             Self::Collection(keyed) => return core::mem::replace(&mut keyed.expiry, expiry),
         };
-        let held = unpack(piece).unwrap_or_default();
+
+        let held = unpack(packed).unwrap_or_default();
         let before = held.expiry;
         match (before, expiry) {
             (None, None) => {}
+            // An expiry is overwritten in place. Adding or removing one changes the layout.
             (Some(_), Some(at)) => {
-                let end = piece.len() - held.key.len() - held.value.len();
-                piece[end - size_of::<u64>()..end].copy_from_slice(&at.0.to_le_bytes());
+                let end = packed.len() - held.key.len() - held.value.len();
+                packed[end - size_of::<u64>()..end].copy_from_slice(&at.0.to_le_bytes());
             }
             _ => *self = Self::new(held.key, held.value, expiry),
         }
@@ -209,7 +219,8 @@ mod tests {
     fn a_string_keeps_its_key_and_its_time_at_every_length_of_the_key() {
         for len in [0, 1, 62, 63, 64, 255, 256, 70_000] {
             let key = vec![b'k'; len];
-            let (mut entry, mut before) = (Entry::new(&key, b"old", None), None);
+            let mut entry = Entry::new(&key, b"old", None);
+            let mut before = None;
             let times = [Some(5), Some(6), None, None, Some(7), Some(8)];
             for (value, time) in ["new", "two", "one", "longer", "", ""].iter().zip(times) {
                 let expiry = time.map(Timestamp);

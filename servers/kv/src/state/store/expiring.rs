@@ -8,12 +8,14 @@ use crate::base::timestamp::Timestamp;
 /// The keys of one section that expire, soonest first.
 pub(super) type Queue = BTreeSet<(Timestamp, Box<[u8]>)>;
 
+/// All keys with an expiry, in one queue for each section.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Expiring {
-    /// None of them is empty.
+    /// The queues by section number. None of them is empty.
     queues: BTreeMap<u16, Queue>,
-    /// The first expiry of each queue.
+    /// The earliest expiry of each queue, with its section number.
     heads: BTreeSet<(Timestamp, u16)>,
+    /// The total number of keys in the queues.
     len: usize,
 }
 
@@ -22,15 +24,17 @@ impl Expiring {
         self.len
     }
 
-    /// Lets `edit` change the queue of a section.
+    /// Lets `edit` change the queue of a section, and keeps `heads` and `len` consistent with it.
     pub(super) fn edit<T>(&mut self, section: u16, edit: impl FnOnce(&mut Queue) -> T) -> T {
         let queue = self.queues.entry(section).or_default();
         let head = |queue: &Queue| queue.first().map(|(at, _)| (*at, section));
+
         let before = head(queue);
         self.len -= queue.len();
         let edited = edit(queue);
         self.len += queue.len();
         let after = head(queue);
+
         if before != after {
             if let Some(before) = before {
                 self.heads.remove(&before);
@@ -52,7 +56,7 @@ impl Expiring {
             .map(|(_, key)| &**key)
     }
 
-    /// Takes out the earliest key, if it has expired at `now`.
+    /// Removes the key with the earliest expiry, if it has expired at `now`.
     #[inline]
     pub(super) fn pop(&mut self, now: Timestamp) -> Option<Box<[u8]>> {
         let &(_, section) = self.heads.first().filter(|(at, _)| *at <= now)?;

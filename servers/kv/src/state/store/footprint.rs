@@ -4,8 +4,8 @@
 //! and item, as on a 64-bit machine. So it is the same on all replicas and after a restart. The
 //! [cost](super::Cost) of `COPY` depends on it, which fixes the overheads within collections.
 //!
-//! The table counts every change of an entry, and a collection that keeps its
-//! items in a `Sorted` has their sum at hand.
+//! The total is maintained incrementally: the table updates it at every change of an entry, and a
+//! collection that keeps its items in a `Sorted` always knows their sum.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(super) const KEY_OVERHEAD: usize = 48;
 
 /// Something that takes memory in the map.
 pub(crate) trait Footprint {
-    /// Its bytes, overhead included. This takes constant time.
+    /// The size in bytes, including overhead. This must take constant time.
     fn footprint(&self) -> usize;
 }
 
@@ -48,38 +48,40 @@ impl<A: Footprint, B: Footprint> Footprint for (A, B) {
 
 impl Footprint for Entry {
     fn footprint(&self) -> usize {
-        // The index of expiring keys has the key once more.
+        // The index of expiring keys holds a second copy of the key.
         let keys = 1 + usize::from(self.expiry().is_some());
         keys * (KEY_OVERHEAD + self.key().len()) + self.value().footprint()
     }
 }
 
 impl Store {
-    /// The bytes that the keys and values take, those included that expired and were not removed yet.
+    /// The bytes that keys and values take. This includes expired keys that are not swept yet, and
+    /// the data of slots that are arriving from other shards.
     pub fn used_memory(&self) -> usize {
         let staged = self.shard().into_iter().flat_map(Shard::staged);
         self.entries.bytes() + staged.map(|(_, bytes)| bytes).sum::<usize>()
     }
 
-    /// What one key adds to [`used_memory`](Self::used_memory).
+    /// The bytes that one key adds to [`used_memory`](Self::used_memory).
     pub fn memory_of(&self, key: &[u8], now: Timestamp) -> Option<usize> {
         self.live(key, now).map(Entry::footprint)
     }
 
-    /// Adds a key that is not there.
+    /// Adds an entry to the table and the expiry index. Its key must not be in the table.
     pub(super) fn insert_entry(&mut self, entry: Entry) {
         self.index(entry.key(), None, entry.expiry());
         self.entries.insert(entry);
     }
 
-    /// Removes a key, and tells nobody.
+    /// Removes a key from the table and the expiry index, without notifying watchers or
+    /// subscribers.
     pub(super) fn remove_entry(&mut self, key: &[u8]) -> Option<Entry> {
         let entry = self.entries.remove(key)?;
         self.index(key, entry.expiry(), None);
         Some(entry)
     }
 
-    /// Gives the entry of a key to `change`, if there is one; says whether there is.
+    /// Calls `change` on a key's entry, even an expired one. Returns whether there is an entry.
     pub(super) fn change_entry(&mut self, key: &[u8], change: impl FnOnce(&mut Entry)) -> bool {
         self.entries.change(key, change)
     }

@@ -1,13 +1,14 @@
-//! Buffered input for loading a snapshot: it holds at least one item, and never the whole map.
+//! Buffered input for loading a snapshot. The buffer holds at least one item, but never the whole
+//! map.
 
 use std::io::{self, Read};
 
 use crate::state::operation::{DecodeError, Layout};
 
-/// What is read at a time, unless one item is longer.
+/// The size of one read, unless a single item is longer.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// The bytes of a saved map before its checksum.
+/// Reads the bytes of a snapshot up to its checksum, and computes their CRC on the way.
 pub(crate) struct Input<'a> {
     source: &'a mut dyn Read,
     /// The bytes before the checksum that are still in the source.
@@ -16,11 +17,13 @@ pub(crate) struct Input<'a> {
     /// How much of the buffer is parsed.
     used: usize,
     sum: crc32fast::Hasher,
+    /// An error of the source. Parsers see it as truncated input, and `finish` reports it.
     failure: Option<io::Error>,
 }
 
 impl<'a> Input<'a> {
-    /// `head` was read already. The source has `unread` more bytes, and then the checksum.
+    /// `head` was already read, and counts towards the checksum. The source has `unread` more
+    /// bytes, followed by the checksum.
     pub(super) fn new(head: &[u8], source: &'a mut dyn Read, unread: u64) -> Self {
         let mut sum = crc32fast::Hasher::new();
         sum.update(head);
@@ -63,29 +66,34 @@ impl<'a> Input<'a> {
         self.unread == 0 && self.used == self.buffer.len()
     }
 
-    /// Skips what is left, and says whether the checksum is right.
+    /// Skips the remaining bytes, and returns whether the checksum matches.
     pub(super) fn finish(mut self) -> io::Result<bool> {
         while self.fill() {
             self.used = self.buffer.len();
         }
         self.failure.map_or(Ok(()), Err)?;
+
         let mut sum = [0; 4];
         self.source.read_exact(&mut sum)?;
         Ok(self.sum.finalize() == u32::from_le_bytes(sum))
     }
 
-    /// Reads more, and says whether there was any.
+    /// Drops the parsed bytes and reads more. Returns whether it read any.
     fn fill(&mut self) -> bool {
         self.buffer.drain(..core::mem::take(&mut self.used));
+
+        // Doubling the buffer for a long item bounds how often that item is parsed again.
         let kept = self.buffer.len();
         let unread = usize::try_from(self.unread).unwrap_or(usize::MAX);
         let len = kept.max(CHUNK_BYTES).min(unread);
         self.buffer.resize(kept + len, 0);
         if let Err(failure) = self.source.read_exact(&mut self.buffer[kept..]) {
             self.buffer.truncate(kept);
-            (self.failure, self.unread) = (Some(failure), 0);
+            self.failure = Some(failure);
+            self.unread = 0;
             return false;
         }
+
         self.sum.update(&self.buffer[kept..]);
         self.unread -= len as u64;
         len > 0

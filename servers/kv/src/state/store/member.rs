@@ -9,13 +9,15 @@ use hashring::hash::xx64;
 use super::footprint::Footprint;
 use super::sorted::{Item, Iter, Sorted};
 
-/// As many bytes as fit beside a length in the room that a pointer to shared bytes needs.
+/// The most bytes that fit inline, beside their length, without making a `Member` larger.
 const INLINE_MAX: usize = 22;
 
-/// So short that a cursor is exact as a number of JavaScript, and printed whole by Lua.
+/// Hashes serve as scan cursors. With this few bits, a cursor is exact as a JavaScript number, and
+/// Lua prints all its digits.
 const HASH_BITS: u32 = 46;
 
-/// Bytes that are cheap to clone. Short ones need no allocation, and no cache miss to be compared.
+/// A byte string that is cheap to clone. A short one is stored inline, so it needs no allocation,
+/// and comparing it causes no cache miss.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member(Form);
 
@@ -87,7 +89,7 @@ impl Hashed {
         }
     }
 
-    /// Compares keys with a member, without copying it.
+    /// A comparator that finds `member` in a `Sorted`, without copying it.
     pub(crate) fn seek(member: &[u8]) -> impl Fn(&Self) -> Ordering {
         let hash = hash(member);
         move |key| key.hash.cmp(&hash).then_with(|| (*key.member).cmp(member))
@@ -105,10 +107,12 @@ impl<V: Item> Sorted<Hashed, V> {
         Some(&self.search(Hashed::seek(member))?.1)
     }
 
-    /// The next cursor, which is 0 at the end, and about `count` members from a cursor on.
+    /// Returns the next cursor, which is 0 at the end, and about `count` members from `cursor` on.
     pub(crate) fn scan(&self, cursor: u64, count: usize) -> (u64, Iter<'_, Hashed, V>) {
         let start = self.partition_point(|key| key.hash < cursor);
         let last = self.nth(start.saturating_add(count.saturating_sub(1)));
+
+        // A cursor cannot point between members with equal hashes, so all of them are returned.
         let end = last.map_or(self.len(), |(last, _)| {
             self.partition_point(|key| key.hash <= last.hash)
         });

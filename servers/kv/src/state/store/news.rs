@@ -1,8 +1,11 @@
-//! The events of the latest operation, for subscribers.
+//! Records the events of applied operations, for keyspace notifications and pub/sub.
 //!
-//! They are local to this node, and neither saved nor replicated, but all replicas produce the same
-//! events in the same order. Each change of a key calls [`Store::touch`], which serves both `WATCH`
-//! and the subscribers.
+//! These events, the "news", are local to this node, and neither saved nor replicated. Still, all
+//! replicas produce the same events in the same order. Each change of a key calls [`Store::touch`],
+//! which serves both `WATCH` and the subscribers.
+//!
+//! The module also counts the work done in one turn of the engine, so that applying entries does
+//! not keep the node from serving its peers.
 
 use core::ops::Range;
 
@@ -11,41 +14,41 @@ use hashring::handoff::Slots;
 use super::Store;
 use crate::base::budget::TURN_STEPS_MAX;
 
-/// One thing that an operation did.
+/// One event that an operation caused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Item<'a> {
-    /// It changed a key.
+    /// A key changed.
     Changed {
         /// The key.
         key: &'a [u8],
-        /// What Redis calls this in its notifications: `set`, `del`, `expired`.
+        /// The event's name in Redis notifications, such as `set`, `del` or `expired`.
         event: &'static str,
     },
-    /// It removed every key.
+    /// All keys were removed.
     Cleared,
     /// These slots belong to another shard now.
     Left(Slots),
     /// These slots belong to this shard now.
     Arrived(Slots),
-    /// Its messages come from another shard.
+    /// The messages that follow were relayed from another shard.
     Relayed {
-        /// Earlier ones are missing.
+        /// Whether earlier messages of that shard are missing.
         has_gap: bool,
     },
-    /// It published a message.
+    /// A message was published.
     Published {
-        /// Where.
+        /// The channel that it was published to.
         channel: &'a [u8],
-        /// What.
+        /// The payload.
         message: &'a [u8],
-        /// Whether the channel is one of `SSUBSCRIBE`.
+        /// Whether the channel is a shard channel, as `SSUBSCRIBE` uses them.
         is_sharded: bool,
     },
 }
 
-/// An item whose strings lie in the bytes of the news.
+/// An `Item` whose strings are ranges of `News::bytes`, so that it needs no allocation of its own.
 #[derive(Clone, Debug)]
-enum Kept {
+enum StoredItem {
     Changed(Range<usize>, &'static str),
     Cleared,
     Left(Slots),
@@ -54,50 +57,57 @@ enum Kept {
     Published(Range<usize>, Range<usize>, bool),
 }
 
+/// The events recorded since the last call of `Store::expect_news`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct News {
-    is_wanted: bool,
-    /// What the operations have cost in this turn.
+    /// Events are dropped until `Store::expect_news` is first called.
+    is_recording: bool,
+    /// The cost of the operations applied in this turn.
     pub(super) steps: usize,
-    /// The event of the change that takes place.
+    /// The event name of the change that is being applied.
     event: &'static str,
-    items: Vec<Kept>,
+    items: Vec<StoredItem>,
     bytes: Vec<u8>,
 }
 
 impl News {
-    /// A change begins whose keys have this event.
+    /// Sets the event name for the keys that are touched from now on.
     pub(super) fn begin(&mut self, event: &'static str) {
         self.event = event;
     }
 
     pub(super) fn add(&mut self, item: Item<'_>) {
-        if !self.is_wanted {
+        if !self.is_recording {
             return;
         }
-        let kept = match item {
-            Item::Changed { key, event } => Kept::Changed(self.keep(key), event),
-            Item::Cleared => Kept::Cleared,
-            Item::Relayed { has_gap } => Kept::Relayed(has_gap),
-            Item::Left(slots) => Kept::Left(slots),
-            Item::Arrived(slots) => Kept::Arrived(slots),
+
+        let stored = match item {
+            Item::Changed { key, event } => StoredItem::Changed(self.push_bytes(key), event),
+            Item::Cleared => StoredItem::Cleared,
+            Item::Relayed { has_gap } => StoredItem::Relayed(has_gap),
+            Item::Left(slots) => StoredItem::Left(slots),
+            Item::Arrived(slots) => StoredItem::Arrived(slots),
             Item::Published {
                 channel,
                 message,
                 is_sharded,
-            } => Kept::Published(self.keep(channel), self.keep(message), is_sharded),
+            } => StoredItem::Published(
+                self.push_bytes(channel),
+                self.push_bytes(message),
+                is_sharded,
+            ),
         };
-        self.items.push(kept);
+        self.items.push(stored);
     }
 
-    fn keep(&mut self, string: &[u8]) -> Range<usize> {
+    fn push_bytes(&mut self, string: &[u8]) -> Range<usize> {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(string);
         start..self.bytes.len()
     }
 }
 
-/// Maps are equal whatever their news are.
+/// Recorded events do not count when stores are compared.
 impl PartialEq for News {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -113,31 +123,31 @@ impl Store {
         self.news.steps >= TURN_STEPS_MAX
     }
 
-    /// The engine begins to apply entries.
+    /// Resets the count of work. The engine calls this before it applies a run of entries.
     pub fn begin_turn(&mut self) {
         self.news.steps = 0;
     }
 
     /// Clears the recorded events, and records those of the operations that follow.
     pub fn expect_news(&mut self) {
-        self.news.is_wanted = true;
+        self.news.is_recording = true;
         self.news.items.clear();
         self.news.bytes.clear();
     }
 
-    /// What has happened since [`expect_news`](Self::expect_news), in its order.
+    /// The events since [`expect_news`](Self::expect_news), in order.
     pub fn news(&self) -> impl Iterator<Item = Item<'_>> {
-        let string = |place: &Range<usize>| self.news.bytes.get(place.clone()).unwrap_or_default();
-        self.news.items.iter().map(move |kept| match kept {
-            Kept::Changed(key, event) => Item::Changed {
+        let string = |range: &Range<usize>| self.news.bytes.get(range.clone()).unwrap_or_default();
+        self.news.items.iter().map(move |stored| match stored {
+            StoredItem::Changed(key, event) => Item::Changed {
                 key: string(key),
                 event,
             },
-            Kept::Cleared => Item::Cleared,
-            Kept::Relayed(has_gap) => Item::Relayed { has_gap: *has_gap },
-            Kept::Left(slots) => Item::Left(*slots),
-            Kept::Arrived(slots) => Item::Arrived(*slots),
-            Kept::Published(channel, message, is_sharded) => Item::Published {
+            StoredItem::Cleared => Item::Cleared,
+            StoredItem::Relayed(has_gap) => Item::Relayed { has_gap: *has_gap },
+            StoredItem::Left(slots) => Item::Left(*slots),
+            StoredItem::Arrived(slots) => Item::Arrived(*slots),
+            StoredItem::Published(channel, message, is_sharded) => Item::Published {
                 channel: string(channel),
                 message: string(message),
                 is_sharded: *is_sharded,
@@ -145,23 +155,24 @@ impl Store {
         })
     }
 
-    /// The change that takes place has changed this key. Subscribers hear its [event](crate::state::operation::Change::event).
+    /// Notifies watchers and subscribers that the current change has modified `key`. Subscribers
+    /// get that change's [event](crate::state::operation::Change::event).
     pub(crate) fn touch(&mut self, key: &[u8]) {
         self.touch_as(key, self.news.event);
     }
 
-    /// The rest of the change that takes place has another event.
+    /// Uses another event name for the rest of the current change.
     pub(crate) fn set_event(&mut self, event: &'static str) {
         self.news.begin(event);
     }
 
-    /// Touches a key with another event.
+    /// Like `touch`, but with the given event name.
     pub(crate) fn touch_as(&mut self, key: &[u8], event: &'static str) {
         self.watches.touch(key);
         self.tell(key, event);
     }
 
-    /// Subscribers hear this of a key, and `WATCH` does not.
+    /// Notifies subscribers of an event on `key`, without affecting `WATCH`.
     pub(crate) fn tell(&mut self, key: &[u8], event: &'static str) {
         self.news.add(Item::Changed { key, event });
     }

@@ -6,29 +6,34 @@
 
 use super::entry::Entry;
 
-const STEP: usize = size_of::<u64>();
+const PREFIX_BYTES: usize = size_of::<u64>();
 
-/// The entries in ascending order, each behind a number that means nothing any more.
+/// The entries in ascending order of their keys. The number beside each is scratch space of the
+/// sort.
 pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, &'a Entry)> {
     let mut list: Vec<_> = entries.map(|entry| (0, entry)).collect();
-    // Ranges of the list, each with the length of its keys' common prefix.
-    let mut open = vec![(0..list.len(), 0)];
-    while let Some((range, depth)) = open.pop() {
-        let (mut start, part) = (range.start, &mut list[range]);
+
+    // The ranges that are still unsorted, each with the length of its keys' common prefix.
+    let mut pending = vec![(0..list.len(), 0)];
+    while let Some((range, depth)) = pending.pop() {
+        let mut start = range.start;
+        let part = &mut list[range];
         let mut longest = 0;
-        for (number, entry) in part.iter_mut() {
-            *number = bytes_at(entry.key(), depth);
+        for (prefix, entry) in part.iter_mut() {
+            *prefix = bytes_at(entry.key(), depth);
             longest = longest.max(entry.key().len());
         }
+
         if longest <= depth {
-            // They differ only in how many zeros they end with.
+            // The keys are equal when padded with zeros, so they differ only in length.
             part.sort_unstable_by_key(|(_, entry)| entry.key().len());
             continue;
         }
-        part.sort_unstable_by_key(|(number, _)| *number);
+
+        part.sort_unstable_by_key(|(prefix, _)| *prefix);
         for run in part.chunk_by(|one, other| one.0 == other.0) {
             if run.len() > 1 {
-                open.push((start..start + run.len(), depth + STEP));
+                pending.push((start..start + run.len(), depth + PREFIX_BYTES));
             }
             start += run.len();
         }
@@ -36,11 +41,12 @@ pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, 
     list
 }
 
-/// Eight bytes of a key, filled up with zeros, as a number that has their order.
+/// The eight bytes of a key from `depth` on, padded with zeros, as a number that sorts like them.
 fn bytes_at(key: &[u8], depth: usize) -> u64 {
-    let mut bytes = [0; STEP];
-    let places = bytes.iter_mut().zip(key.iter().skip(depth));
-    places.for_each(|(place, byte)| *place = *byte);
+    let mut bytes = [0; PREFIX_BYTES];
+    for (target, byte) in bytes.iter_mut().zip(key.iter().skip(depth)) {
+        *target = *byte;
+    }
     u64::from_be_bytes(bytes)
 }
 

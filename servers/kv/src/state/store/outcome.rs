@@ -5,18 +5,18 @@ use super::member::Member;
 use crate::state::types::stream::{self, Claimed, Id};
 use crate::state::types::zset::{Popped, Score};
 
-/// What applying an operation came to; it says what the client is told.
+/// The result of applying an operation, from which the client's reply is built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// The operation succeeded, and has no value to return.
     Done,
-    /// The condition of a `Set` did not hold; nothing changed.
+    /// A condition did not hold, such as that of a `Set`; nothing changed.
     Refused,
     /// How many keys changed, or the number a key now holds.
     Integer(i64),
     /// The value a key held before.
     Value(Option<Box<[u8]>>),
-    /// The key holds no whole number; nothing changed.
+    /// The key's value is not an integer; nothing changed.
     NotAnInteger,
     /// The sum does not fit 64 bits; nothing changed.
     Overflow,
@@ -24,7 +24,8 @@ pub enum Outcome {
     TooLong(usize),
     /// The entry would exceed its [budget](crate::base::budget); nothing changed.
     TooCostly,
-    /// The entry cannot take place here and now, as this error says; nothing changed.
+    /// The entry cannot be applied here and now, for example because its slot has moved. The text
+    /// is the error for the client; nothing changed.
     Diverted(Box<str>),
     /// The key holds another type; nothing changed.
     WrongType,
@@ -40,17 +41,18 @@ pub enum Outcome {
     Set(Vec<Outcome>),
     /// The new score of a member.
     Score(Score),
-    /// What was taken from a sorted set.
+    /// The members that were popped from a sorted set.
     Popped(Box<Popped>),
     /// The id of a new entry of a stream.
     Added(Id),
-    /// What a consumer was handed, from each stream that had something for it.
+    /// The entries delivered to a consumer, by the key of each stream that had any.
     Batches(Vec<(Box<[u8]>, Vec<stream::Item>)>),
-    /// What a consumer has taken over from others.
+    /// The entries that a consumer has claimed from other consumers.
     Claimed(Box<Claimed>),
 }
 
 impl Outcome {
+    /// The result of an edit of a collection that fails with this error, and changes nothing.
     pub(crate) fn failure(text: &str) -> (Self, Effect) {
         (Self::Failed(text.into()), Effect::None)
     }

@@ -1,4 +1,4 @@
-//! A hash table split into many small partitions.
+//! A hash table split into many small partitions, called parts.
 //!
 //! A key stays in the same partition for as long as the process runs. So `SCAN` can visit the
 //! partitions in turn, with any pause between them, and returns each key that exists throughout
@@ -8,40 +8,42 @@
 //! key count, and then be more than half empty. These double one after another, and each can reuse
 //! the memory that another has freed.
 //!
-//! A shard has one such table for each slot. It begins as a single part, and is split once it has many keys.
+//! A shard has one such table for each slot. It begins as a single part, and is split once it has
+//! many keys.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 
 use hashbrown::HashTable;
-use hashbrown::hash_table::Entry as Place;
+use hashbrown::hash_table::Entry as TableEntry;
 
 use super::entry::Entry;
 
-/// The parts of an unsharded map.
+/// The number of parts of an unsharded map.
 pub(super) const PARTS: usize = 1024;
-/// The parts of a slot with many keys.
+/// The number of parts of a slot with many keys.
 pub(super) const SLOT_PARTS: usize = 256;
-/// The most keys of a table with a single part.
+/// The most keys of a table with a single part. The next insertion splits it.
 const SINGLE_LEN_MAX: usize = 1536;
 
-/// How many operations are looked at ahead, and how many entries are fetched at once.
+/// The most operations that prefetching looks ahead, and the most entries that it loads at once.
 pub const FETCHED_MAX: usize = 16;
 
-/// Clients choose the keys, and must not be able to choose collisions.
+/// Randomly keyed, because clients choose the keys and must not be able to choose collisions.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 type Part = HashTable<Entry>;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Parts {
-    /// The only part while there are no others.
+    /// The only part until the table is split, and empty afterwards.
     single: Part,
+    /// Empty until the table is split.
     parts: Box<[Part]>,
     len: usize,
 }
 
-/// A key that is looked for, perhaps in two tables.
+/// A key with its hash, so that it is hashed only once for a lookup in two tables.
 #[derive(Clone, Copy)]
 pub(super) struct Key<'a> {
     pub(super) bytes: &'a [u8],
@@ -56,11 +58,14 @@ impl<'a> Key<'a> {
     }
 }
 
-/// Within a part, the lowest and the highest bits of the hash say where a key lies.
+/// The index of a key's part among `width` parts. It uses the middle bits of the hash, because the
+/// part's own table uses the lowest and the highest.
 #[inline]
 fn part_of(hash: u64, width: usize) -> usize {
     const ONE: u64 = 1 << 16;
-    // For x from 0 to 1, the slope of (2x + x²) / 3 doubles.
+
+    // `x` is a fixed-point fraction from 0 to 1. Over that range the slope of (2x + x²) / 3
+    // doubles, so the last part gets half as many keys as the first.
     let x = (hash >> 32) % ONE;
     let part = width as u64 * (2 * ONE * x + x * x) / (3 * ONE * ONE);
     usize::try_from(part).unwrap_or(0)
@@ -76,7 +81,7 @@ impl Parts {
         }
     }
 
-    /// How many parts there are.
+    /// The number of parts.
     pub(super) fn width(&self) -> usize {
         self.parts.len().max(1)
     }
@@ -118,43 +123,50 @@ impl Parts {
     pub(super) fn fetch<'a, 'k>(mut keys: impl Iterator<Item = (&'a Self, &'k [u8])>) {
         loop {
             let mut hashes = [None; FETCHED_MAX];
-            let places = hashes.iter_mut().zip(&mut keys);
+            let batch = hashes.iter_mut().zip(&mut keys);
             let hashed =
-                places.map(|(place, (parts, key))| *place = Some((parts, Key::new(key).hash)));
+                batch.map(|(cell, (parts, key))| *cell = Some((parts, Key::new(key).hash)));
+            // A single lookup has nothing to overlap with.
             if hashed.count() < 2 {
                 return;
             }
+
             let mut found = [None; FETCHED_MAX];
-            for (place, (parts, hash)) in found.iter_mut().zip(hashes.iter().map_while(|it| *it)) {
-                // The first one that looks like it nearly always is it.
-                *place = parts.part_for(hash).find(hash, |_| true);
+            let lookups = hashes.iter().map_while(|lookup| *lookup);
+            for (cell, (parts, hash)) in found.iter_mut().zip(lookups) {
+                // The first candidate is nearly always right, so keys are not compared.
+                *cell = parts.part_for(hash).find(hash, |_| true);
             }
+
+            // Reading each key's length loads its entry. `black_box` keeps those reads in the code.
             let lens = found.into_iter().flatten().map(|entry| entry.key().len());
             core::hint::black_box(lens.fold(0, usize::wrapping_add));
         }
     }
 
-    /// Puts an entry in the place of whatever its key had before.
+    /// Inserts an entry, replacing any previous entry of its key.
     pub(super) fn insert(&mut self, entry: Entry) {
         let Key { bytes, hash } = Key::new(entry.key());
         if self.single.len() >= SINGLE_LEN_MAX {
-            let before = core::mem::replace(self, Self::new(SLOT_PARTS));
-            before
-                .single
-                .into_iter()
-                .for_each(|entry| self.insert(entry));
+            let unsplit = core::mem::replace(self, Self::new(SLOT_PARTS));
+            for moved in unsplit.single {
+                self.insert(moved);
+            }
         }
+
         let part = self.part_for_mut(hash);
         if part.len() == part.capacity() {
-            // It is about to hash all of its keys again, and would wait for the memory of each in turn.
+            // The part is about to grow and rehash all its keys, with one cache miss after another.
+            // Reading them first lets the CPU overlap the misses.
             let ends = part.iter().filter_map(|known| known.key().last());
             core::hint::black_box(ends.fold(0, |sum, byte| sum ^ byte));
         }
-        let is_it = |known: &Entry| known.key() == bytes;
-        match part.entry(hash, is_it, |known| Key::new(known.key()).hash) {
-            Place::Occupied(mut place) => *place.get_mut() = entry,
-            Place::Vacant(place) => {
-                place.insert(entry);
+
+        let has_same_key = |known: &Entry| known.key() == bytes;
+        match part.entry(hash, has_same_key, |known| Key::new(known.key()).hash) {
+            TableEntry::Occupied(mut occupied) => *occupied.get_mut() = entry,
+            TableEntry::Vacant(vacant) => {
+                vacant.insert(entry);
                 self.len += 1;
             }
         }
@@ -162,22 +174,26 @@ impl Parts {
 
     pub(super) fn remove(&mut self, key: Key<'_>) -> Option<Entry> {
         let part = self.part_for_mut(key.hash);
-        let place = part.find_entry(key.hash, |entry| entry.key() == key.bytes);
-        let (entry, _) = place.ok()?.remove();
+        let found = part.find_entry(key.hash, |entry| entry.key() == key.bytes);
+        let (entry, _) = found.ok()?.remove();
         self.len -= 1;
         Some(entry)
     }
 
-    /// Moves at most `count` entries out, all of one part, so that at most one part grows by taking them.
+    /// Passes at most `count` entries to `take`, and removes them. All come from one part, so at
+    /// most one part of the receiving table has to grow.
     pub(super) fn drain(&mut self, count: usize, mut take: impl FnMut(Entry)) {
         let mut parts = self.parts.iter_mut().chain([&mut self.single]);
         let Some(part) = parts.find(|part| !part.is_empty()) else {
             return;
         };
+
         for entry in part.extract_if(|_| true).take(count) {
             self.len -= 1;
             take(entry);
         }
+
+        // Free the memory of a drained part.
         if part.is_empty() {
             *part = Part::default();
         }
@@ -191,7 +207,8 @@ impl Parts {
         self.parts.into_iter().flatten().chain(self.single)
     }
 
-    /// What lies in one of `width` parts, or will lie there once the table is split.
+    /// The entries of one of `width` parts. If the table is not split yet, these are the entries
+    /// that the split will put there.
     pub(super) fn part(&self, part: usize, width: usize) -> impl Iterator<Item = &Entry> {
         let belongs =
             move |entry: &&Entry| width == 1 || part_of(Key::new(entry.key()).hash, width) == part;

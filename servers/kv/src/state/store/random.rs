@@ -7,7 +7,8 @@ use crate::base::budget::VISIT;
 use crate::base::timestamp::Timestamp;
 
 impl Store {
-    /// One of the live keys that are wanted. The search ends when `spend` refuses its steps.
+    /// A random live key for which `is_wanted` holds. The search reports its steps to `spend`, and
+    /// gives up when that returns `false`.
     pub fn random_key(
         &self,
         now: Timestamp,
@@ -15,6 +16,8 @@ impl Store {
         mut spend: impl FnMut(usize) -> bool,
     ) -> Option<&[u8]> {
         let [start, stride, rank] = [(); 3].map(|()| RandomState::new().hash_one(()) as usize);
+
+        // Visit the parts in random order, and choose from the first one that has a candidate.
         for part in self.entries.shuffled(start, stride) {
             let mut keys = Vec::new();
             for entry in part {
@@ -23,6 +26,8 @@ impl Store {
                     keys.push(entry.key());
                 }
             }
+
+            // The remainder is `None` if this part has no candidate.
             if let Some(rank) = rank.checked_rem(keys.len()) {
                 return keys.get(rank).copied();
             }

@@ -18,12 +18,12 @@ impl Store {
         match self.entries.find(key).map(Entry::value) {
             None => 0,
             Some(Value::String(bytes)) => bytes.len(),
-            // The copy of a collection shares its pieces. Any one collection fits a budget.
+            // A collection's copy shares its memory. The cap lets any one collection fit a budget.
             Some(collection) => (collection.footprint() / 1024).min(STEPS_MAX / 16),
         }
     }
 
-    /// Lets a key hold what it holds in another map, its expiry included.
+    /// Makes a key's value and expiry equal to those in `from`, or removes it if `from` lacks it.
     pub fn copy_key(&mut self, key: &[u8], from: &Self) {
         self.forget_key(key);
         if let Some(entry) = from.entries.find(key) {
@@ -31,18 +31,19 @@ impl Store {
         }
     }
 
-    /// Removes a key without a trace.
+    /// Removes a key without notifying watchers or subscribers.
     pub fn forget_key(&mut self, key: &[u8]) {
         self.remove_entry(key);
         self.untidy.0.remove(key);
     }
 
-    /// Sets the version, whose bounds the next change is tried out with.
+    /// Sets the version whose bounds apply to the next speculative change.
     pub fn set_version(&mut self, version: Version) {
         self.version = version;
     }
 
-    /// Sets the clock, also back: the next change is tried out at this time. No replica may do that to its own map.
+    /// Sets the time of the next speculative change, even to an earlier one. A replica must never
+    /// do this to its own map.
     pub fn set_clock(&mut self, clock: Timestamp) {
         self.clock = clock;
     }

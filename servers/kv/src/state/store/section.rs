@@ -12,16 +12,17 @@ use super::parts::{Key, Parts};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Section {
+    /// The entries that copies of this section share.
     pub(super) base: Arc<Parts>,
-    /// What is not merged yet, with a tombstone for each removal.
+    /// The changes that are not merged into the base yet, with a tombstone for each removal.
     delta: Option<Box<Parts>>,
-    /// How many keys there are. The table counts them.
+    /// The number of keys. The `Table` keeps this and `bytes` up to date.
     pub(super) len: usize,
     /// The sum of their footprints.
     pub(super) bytes: usize,
 }
 
-/// Where the change of a key goes.
+/// The layer that a write goes to: the base, or the delta while the base is shared.
 enum Layer<'a> {
     Base(&'a mut Parts),
     Delta {
@@ -30,10 +31,12 @@ enum Layer<'a> {
     },
 }
 
+/// Applies one entry of a delta to the base.
 fn merge(base: &mut Parts, changed: Entry) {
-    match changed.is_removed() {
-        false => base.insert(changed),
-        true => drop(base.remove(Key::new(changed.key()))),
+    if changed.is_removed() {
+        base.remove(Key::new(changed.key()));
+    } else {
+        base.insert(changed);
     }
 }
 
@@ -73,14 +76,20 @@ impl Section {
                 .get_or_insert_with(|| Box::new(Parts::new(base.width())));
             return Layer::Delta { base, delta };
         }
+
+        // Merge the key's entry in the delta first, or it would hide the write to the base.
         let base = Arc::make_mut(&mut self.base);
-        if let Some(changed) = self.delta.as_mut().and_then(|it| it.remove(Key::new(key))) {
+        if let Some(changed) = self
+            .delta
+            .as_mut()
+            .and_then(|delta| delta.remove(Key::new(key)))
+        {
             merge(base, changed);
         }
         Layer::Base(base)
     }
 
-    /// Gives the entry of a key to `change`, if there is one.
+    /// Calls `change` on a key's entry, if there is one. An entry in a shared base is copied first.
     pub(super) fn change<T>(
         &mut self,
         key: &[u8],
@@ -113,6 +122,8 @@ impl Section {
             Layer::Delta { base, delta } => {
                 let in_base = base.get(key);
                 let removed = delta.remove(key).or_else(|| in_base.cloned());
+
+                // The shared base cannot change, so a tombstone hides its entry.
                 if in_base.is_some() {
                     delta.insert(Entry::removed(key.bytes));
                 }
@@ -121,19 +132,23 @@ impl Section {
         }
     }
 
-    /// Merges at most `count` changes, and says how many. A base that is shared is copied first.
+    /// Merges at most `count` changes, and returns their number. A shared base is copied first.
     pub(super) fn merge(&mut self, count: usize) -> usize {
         let Some(delta) = &mut self.delta else {
             return 0;
         };
-        let (base, before) = (Arc::make_mut(&mut self.base), delta.len());
+
+        let base = Arc::make_mut(&mut self.base);
+        let len_before = delta.len();
         delta.drain(count, |changed| merge(base, changed));
-        let merged = before - delta.len();
+        let merged = len_before - delta.len();
+
         self.delta.take_if(|delta| delta.len() == 0);
         merged
     }
 
-    /// How many parts there are.
+    /// The number of parts. The base and the delta are split independently, so this is the larger
+    /// of their widths.
     pub(super) fn width(&self) -> usize {
         self.delta
             .iter()
@@ -141,7 +156,7 @@ impl Section {
             .fold(self.base.width(), usize::max)
     }
 
-    /// What lies in one part.
+    /// The entries of one part.
     pub(super) fn part(&self, part: usize) -> impl Iterator<Item = &Entry> {
         self.overlay(move |parts| parts.part(part, self.width()))
     }
@@ -150,21 +165,22 @@ impl Section {
         self.overlay(Parts::iter)
     }
 
-    /// The entries that `select` finds in the delta, and those of the base that it does not hide.
+    /// The entries that `select` finds in either layer, without tombstones and without the entries
+    /// of the base that the delta hides.
     fn overlay<'a, I: Iterator<Item = &'a Entry>>(
         &'a self,
         select: impl Fn(&'a Parts) -> I,
     ) -> impl Iterator<Item = &'a Entry> {
         let delta = self.delta.as_deref();
-        let is_kept =
-            move |entry: &&Entry| delta.is_none_or(|it| it.get(Key::new(entry.key())).is_none());
-        let kept = select(&self.base).filter(is_kept);
-        kept.chain(
-            delta
-                .into_iter()
-                .flat_map(select)
-                .filter(|entry| !entry.is_removed()),
-        )
+        let is_unchanged = move |entry: &&Entry| {
+            delta.is_none_or(|delta| delta.get(Key::new(entry.key())).is_none())
+        };
+        let unchanged = select(&self.base).filter(is_unchanged);
+        let changed = delta
+            .into_iter()
+            .flat_map(select)
+            .filter(|entry| !entry.is_removed());
+        unchanged.chain(changed)
     }
 
     pub(super) fn into_entries(mut self) -> impl Iterator<Item = Entry> {

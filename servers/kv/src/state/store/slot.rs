@@ -1,7 +1,8 @@
 //! The hash slot of a key, fast enough to be computed for every access.
 //!
-//! `hashring` computes the same without tables, for small devices. Here 8 KiB of tables take eight
-//! bytes at a time, and notice a `{` on the way.
+//! `hashring` computes the same slot without tables, for small devices. Here 8 KiB of tables
+//! process eight bytes at a time (slicing-by-8). The same pass detects a `{`, so a key without a
+//! hash tag is read only once.
 
 use hashring::handoff::Slots;
 use hashring::interop::redis::{SLOTS, hash_tag};
@@ -13,14 +14,16 @@ pub const ALL_SLOTS: Slots = Slots {
 };
 
 const STRIDE: usize = 8;
-const CRC: u32 = 0xffff;
+const CRC_MASK: u32 = 0xffff;
 
-/// Row `n` has the CRC-16/XMODEM of each byte followed by `n` zeros. For `{` it also has bit 16 + `n`.
+/// Row `n` has the CRC-16/XMODEM of each byte followed by `n` zeros. The entry for `{` also has bit
+/// `16 + n` set. Each row has its own bit, so that two braces do not cancel out under XOR.
 static TABLES: [[u32; 256]; STRIDE] = {
     let mut tables = [[0; 256]; STRIDE];
     let mut byte = 0;
     while byte < 256 {
-        let (mut crc, mut bit) = (byte << 8, 0);
+        let mut crc = byte << 8;
+        let mut bit = 0;
         while bit < 8 * STRIDE {
             crc = (crc << 1) ^ ((crc >> 15) * 0x1_1021);
             tables[bit / 8][byte as usize] = crc | ((byte == b'{' as u32) as u32) << (16 + bit / 8);
@@ -34,33 +37,39 @@ static TABLES: [[u32; 256]; STRIDE] = {
 /// The slot of a key, as `CLUSTER KEYSLOT` gives it.
 pub fn slot_of(key: &[u8]) -> u16 {
     match checksum(key) {
-        crc @ ..=CRC => crc as u16 % SLOTS,
+        crc @ ..=CRC_MASK => crc as u16 % SLOTS,
         _ => slot_of_tagged(key),
     }
 }
 
+/// The slow path, for a key that contains a `{` and so may have a hash tag.
 #[inline(never)]
 fn slot_of_tagged(key: &[u8]) -> u16 {
-    (checksum(hash_tag(key).unwrap_or(key)) & CRC) as u16 % SLOTS
+    (checksum(hash_tag(key).unwrap_or(key)) & CRC_MASK) as u16 % SLOTS
 }
 
 /// The CRC in the low 16 bits. A higher bit is set if there is a `{`.
 #[inline(always)]
 fn checksum(bytes: &[u8]) -> u32 {
-    let of = |bytes: &[u8]| {
+    let lookup = |bytes: &[u8]| {
         let rows = bytes.iter().rev().zip(&TABLES);
         rows.fold(0, |sum, (byte, row)| sum ^ row[usize::from(*byte)])
     };
+
+    // The CRC starts at 0, so the bytes that do not fill a word are simplest to process first.
     let (head, words) = bytes.as_rchunks::<STRIDE>();
-    let mut crc = of(head);
+    let mut crc = lookup(head);
     let mut seen = crc;
     for word in words {
-        let (high, low) = ((crc >> 8 & 0xff) as usize, (crc & 0xff) as usize);
-        let sum = of(word);
+        let high = (crc >> 8 & 0xff) as usize;
+        let low = (crc & 0xff) as usize;
+        let sum = lookup(word);
+
+        // Take the brace bits only from the key's bytes: `high` or `low` may equal `{` by chance.
         seen |= sum;
         crc = sum ^ TABLES[STRIDE - 1][high] ^ TABLES[STRIDE - 2][low];
     }
-    (crc & CRC) | (seen & !CRC)
+    (crc & CRC_MASK) | (seen & !CRC_MASK)
 }
 
 #[cfg(test)]

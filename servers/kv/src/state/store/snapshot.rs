@@ -32,6 +32,8 @@
 //! The checksum detects corruption, not tampering: a snapshot comes from the local disk or a peer.
 //! Loading still trusts no length, so the worst that a forged one can do is be refused.
 
+mod sink;
+
 use core::error::Error;
 use core::fmt;
 use std::collections::BTreeMap;
@@ -47,31 +49,30 @@ use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 use crate::state::operation::{DecodeError, Layout, take_array};
 use crate::state::types::Collection;
+use sink::Sink;
 
 const MAGIC: &[u8; 7] = b"kv-map\n";
-/// That of a map which operations of the first version led to.
+/// The format of a map that only operations of the first version have changed.
 const VERSION: u8 = 2;
-/// That of any other map of strings.
+/// The format of a map of strings after operations of the second to fourth version.
 const VERSION_LATER: u8 = 3;
-/// That of a map with hashes or streams.
+/// The format of a map with hashes or streams, before the fifth version of operations.
 const VERSION_TYPES: u8 = 4;
-/// That of a map which operations of the fifth version or a later one led to.
+/// The format of any map from the fifth version of operations on.
 const VERSION_LATEST: u8 = 5;
-/// What is gathered before it is checksummed and written.
-const CHUNK_LEN: usize = 64 * 1024;
 
 /// Why bytes cannot be loaded as a map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoadError {
-    /// They do not start as a saved map does: the file is something else.
+    /// The magic is missing: the bytes are not a snapshot.
     Foreign,
-    /// Another release wrote them.
+    /// Another release wrote the snapshot, in this unsupported format version.
     Version(u8),
-    /// A later release wrote them, with operations that this one does not read.
+    /// A later release wrote the snapshot, after operations of this unsupported version.
     Operations(Version),
-    /// Their checksum is wrong: they are damaged or were cut short.
+    /// The checksum is wrong: the snapshot is corrupt or truncated.
     Checksum,
-    /// The checksum is right and what they say makes no sense: not written by this program.
+    /// The checksum is right but the contents are invalid, so this program did not write them.
     Malformed,
 }
 
@@ -96,7 +97,7 @@ impl fmt::Display for LoadError {
 
 impl Error for LoadError {}
 
-/// The map as it was at one moment, to be saved elsewhere while the map itself goes on changing.
+/// A point-in-time copy of the map, which another thread can save while the map keeps changing.
 #[derive(Clone, Debug)]
 pub struct Frozen {
     entries: Table,
@@ -111,7 +112,8 @@ impl Frozen {
     /// Writes the map, sorted by key. Takes time in proportion to the map, and 16 bytes per key.
     ///
     /// # Errors
-    /// Those of `out`, and `Interrupted` if a move has freed pieces that were still to be written.
+    /// Any error of `out`, or `Interrupted` if an incoming slot move has freed pieces that were
+    /// still to be written.
     pub fn save(&self, out: &mut impl Write) -> io::Result<()> {
         save(
             self.entries.iter(),
@@ -129,7 +131,7 @@ impl Store {
     /// Writes the map, sorted by key. Takes time in proportion to the map, and 16 bytes per key.
     ///
     /// # Errors
-    /// Those of `out`; the store is unchanged.
+    /// Any error of `out`. The store is unchanged.
     pub fn save(&self, out: &mut impl Write) -> io::Result<()> {
         let state = (self.version, self.clock);
         save(
@@ -156,13 +158,14 @@ impl Store {
         }
     }
 
-    /// Once the [`Frozen`] is gone, each call merges a bounded part of what has changed meanwhile.
-    /// Says whether nothing is left to merge now.
+    /// Once the [`Frozen`] is dropped, each call merges a bounded part of the delta. Returns
+    /// whether nothing more can be merged now.
     pub fn thaw(&mut self) -> bool {
         self.entries.thaw()
     }
 
-    /// Takes the map out, to make room for another one. What a node needs to reach its peers and to redirect clients stays.
+    /// Takes the map out, to make room for another one. The state that a node needs to reach its
+    /// peers and to redirect clients stays.
     pub fn vacate(&mut self) -> Self {
         let vacant = Self {
             shard: self.shard().map(|shard| Box::new(shard.without_pieces())),
@@ -171,7 +174,8 @@ impl Store {
             version: self.version,
             ..Self::default()
         };
-        // This sets all marks.
+
+        // Dropping the watches marks all watched keys as modified.
         self.watches = Watches::default();
         core::mem::replace(self, vacant)
     }
@@ -188,10 +192,10 @@ impl Store {
     /// Reads a saved map of `len` bytes as a stream.
     ///
     /// # Errors
-    /// The outer one is that of `source`, and the inner one as for [`load`](Self::load).
+    /// The outer error comes from `source`. The inner one is as for [`load`](Self::load).
     pub fn read(source: &mut dyn Read, len: u64) -> io::Result<Result<Self, LoadError>> {
         let mut loaded = read(source, len, parse)?;
-        if let Some(shard) = loaded.as_mut().ok().and_then(|it| it.shard.as_mut()) {
+        if let Some(shard) = loaded.as_mut().ok().and_then(|store| store.shard.as_mut()) {
             shard.prepare();
         }
         Ok(loaded)
@@ -206,7 +210,8 @@ impl Store {
     }
 }
 
-/// Reads the header and the checksum, and lets `parse` read what is between them.
+/// Reads the header and the checksum, and lets `parse` read the body between them. `parse` gets the
+/// version of the format and that of the operations.
 fn read<T>(
     source: &mut dyn Read,
     len: u64,
@@ -223,6 +228,7 @@ fn read<T>(
         (Some(&[version]), Some(_)) => return Ok(Err(LoadError::Version(version))),
         (Some(_), _) => return Ok(Err(LoadError::Checksum)),
     };
+
     let mut input = Input::new(&head, source, unread);
     let operations = match version {
         VERSION => Ok(Version::FIRST),
@@ -233,13 +239,18 @@ fn read<T>(
         Ok(known) => parse(&mut input, version, known).ok_or(LoadError::Malformed),
         Err(_) => Err(LoadError::Malformed),
     };
-    Ok(match input.finish()? {
-        true => parsed,
-        false => Err(LoadError::Checksum),
+
+    // A wrong checksum overrides any error of parsing, which the corruption may have caused.
+    let is_intact = input.finish()?;
+    Ok(if is_intact {
+        parsed
+    } else {
+        Err(LoadError::Checksum)
     })
 }
 
-/// `shift` is added to the clock and to each time, in milliseconds.
+/// Writes a snapshot of the live `entries`. `shift` is added to the clock and to each timestamp, in
+/// milliseconds.
 pub(super) fn save<'a>(
     entries: impl Iterator<Item = &'a Entry>,
     (version, clock): (Version, Timestamp),
@@ -254,7 +265,9 @@ pub(super) fn save<'a>(
     if version >= Version::FIFTH {
         sink.push(&[&[VERSION_LATEST, version.number()]])?;
     }
-    // Before the slow sort, because a move does not wait for its pieces to be written.
+
+    // The shard is written before the slow sort, because an incoming move may free its pieces
+    // without waiting for this snapshot.
     if version >= Version::SIXTH {
         let relays = shard.and_then(|shard| shard.relays.to_bytes());
         sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
@@ -262,6 +275,7 @@ pub(super) fn save<'a>(
         shard.map_or(Ok(()), |shard| shard.save(version, write))?;
         sink.push(&[&relays.unwrap_or_default()])?;
     }
+
     let live = entries.filter(|entry| entry.is_live(clock));
     let mut sorted = order::by_key(live);
     let is_collection = |(_, entry): &mut (_, &Entry)| matches!(entry, Entry::Collection(_));
@@ -269,6 +283,8 @@ pub(super) fn save<'a>(
         .extract_if(.., is_collection)
         .map(|(_, entry)| entry)
         .collect();
+
+    // The older formats depend on whether there are collections, which is known only now.
     match version {
         later if later >= Version::FIFTH => {}
         Version::FIRST if collections.is_empty() => sink.push(&[&[VERSION]])?,
@@ -278,8 +294,10 @@ pub(super) fn save<'a>(
     sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
     sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
     sink.push(&[&length::<u32>(addresses.len())?.to_le_bytes()])?;
+
     for (_, entry) in sorted {
-        let (key, value) = (entry.key(), entry.value().string().unwrap_or_default());
+        let key = entry.key();
+        let value = entry.value().string().unwrap_or_default();
         let expiry = entry.expiry().map(|at| at.saturating_add(shift));
         sink.push(&[
             &length::<u32>(key.len())?.to_le_bytes(),
@@ -290,6 +308,7 @@ pub(super) fn save<'a>(
             value,
         ])?;
     }
+
     for (node, address) in addresses {
         sink.push(&[
             &node.to_le_bytes(),
@@ -300,14 +319,18 @@ pub(super) fn save<'a>(
             address.client.as_bytes(),
         ])?;
     }
+
     if version >= Version::FIFTH || !collections.is_empty() {
         sink.push(&[&length::<u64>(collections.len())?.to_le_bytes()])?;
     }
     for entry in collections {
         let mut shifted = (shift != 0).then(|| entry.clone());
-        shifted.iter_mut().for_each(|it| it.shift_times(shift));
+        if let Some(copy) = &mut shifted {
+            copy.shift_times(shift);
+        }
         save_collection(shifted.as_ref().unwrap_or(entry), &mut sink)?;
     }
+
     if !staged.is_empty() {
         sink.push(&[&length::<u32>(staged.len())?.to_le_bytes(), staged])?;
     }
@@ -315,13 +338,16 @@ pub(super) fn save<'a>(
 }
 
 fn save_collection(entry: &Entry, sink: &mut Sink<'_, impl Write>) -> io::Result<()> {
-    let (mut bytes, mut written) = (Vec::new(), Ok(()));
+    let mut bytes = Vec::new();
+    // `flush` cannot return an error, so the first one is kept here and later output is dropped.
+    let mut written = Ok(());
     let mut flush = |bytes: &mut Vec<u8>| {
         if written.is_ok() {
             written = sink.push(&[bytes]);
         }
         bytes.clear();
     };
+
     (entry.expiry().unwrap_or_default(), entry.key()).put(&mut bytes);
     entry.value().save(&mut bytes, &mut flush);
     flush(&mut bytes);
@@ -343,7 +369,8 @@ fn parse_string(rest: &mut &[u8]) -> Result<Entry, DecodeError> {
     let key_len = u32::from_le_bytes(take_array(rest)?);
     let value_len = u32::from_le_bytes(take_array(rest)?);
     let expiry = Timestamp(u64::from_le_bytes(take_array(rest)?));
-    let (key, value) = (take_slice(rest, key_len)?, take_slice(rest, value_len)?);
+    let key = take_slice(rest, key_len)?;
+    let value = take_slice(rest, value_len)?;
     Ok(Entry::new(key, value, (expiry.0 != 0).then_some(expiry)))
 }
 
@@ -357,14 +384,18 @@ fn parse_address(rest: &mut &[u8]) -> Result<Address, DecodeError> {
     })
 }
 
+/// Builds a store from the body of a snapshot in format `version`. `None` if it is malformed.
 fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Store> {
     let mut store = Store {
         version: operations,
         ..Store::default()
     };
-    let flag: u8 = match operations >= Version::SIXTH {
-        true => input.take().ok().filter(|flag| *flag <= 2)?,
-        false => 0,
+
+    // 0 is an unsharded map, 1 a shard, and 2 a shard followed by its counts of relayed messages.
+    let flag: u8 = if operations >= Version::SIXTH {
+        input.take().ok().filter(|flag| *flag <= 2)?
+    } else {
+        0
     };
     if flag > 0 {
         let shard = store
@@ -375,9 +406,11 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         }
         store.entries = Table::by_slot();
     }
+
     let (clock, entries_len): (Timestamp, u64) = input.take().ok()?;
     let addresses_len = u32::from_le_bytes(input.item(take_array).ok()?);
-    // Nothing is saved that has expired, and no key twice.
+
+    // `save` writes no expired key, and no key twice.
     let mut add = |entry: Entry| entry.is_live(clock).then(|| store.insert_entry(entry));
     let mut last_key = Vec::new();
     for number in 0..entries_len {
@@ -388,6 +421,7 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         entry.key().clone_into(&mut last_key);
         add(entry)?;
     }
+
     let mut addresses: BTreeMap<u64, Address> = BTreeMap::new();
     for _ in 0..addresses_len {
         let node: u64 = input.take().ok()?;
@@ -397,18 +431,23 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         }
         addresses.insert(node, input.item(parse_address).ok()?);
     }
+
     if version >= VERSION_TYPES {
         for _ in 0..input.take::<u64>().ok()? {
             add(parse_collection(input).ok()?)?;
         }
     }
+
     if operations >= Version::SEVENTH && !input.is_empty() {
         let len = input.take().ok()?;
         store.staged = input
             .item(|rest| take_slice(rest, len).map(Vec::from))
             .ok()?;
     }
-    (store.clock, store.addresses) = (clock, addresses);
+
+    store.clock = clock;
+    store.addresses = addresses;
+    // The order of the strings rules out their duplicates, but not those among collections.
     (input.is_empty() && store.entries.is_distinct()).then_some(store)
 }
 
@@ -421,45 +460,7 @@ fn text(bytes: &[u8]) -> Result<Box<str>, DecodeError> {
     text.map(Box::from).map_err(|_| DecodeError::Address)
 }
 
+/// Converts a length to the integer type that the format has for it.
 fn length<T: TryFrom<usize>>(len: usize) -> io::Result<T> {
     T::try_from(len).map_err(|_| io::Error::other("too long to be saved"))
-}
-
-/// Checksums what passes through it, in chunks.
-struct Sink<'a, W> {
-    out: &'a mut W,
-    sum: crc32fast::Hasher,
-    chunk: Vec<u8>,
-}
-
-impl<'a, W: Write> Sink<'a, W> {
-    fn new(out: &'a mut W) -> Self {
-        Self {
-            out,
-            sum: crc32fast::Hasher::new(),
-            chunk: Vec::with_capacity(CHUNK_LEN),
-        }
-    }
-
-    fn push(&mut self, pieces: &[&[u8]]) -> io::Result<()> {
-        for piece in pieces {
-            self.chunk.extend_from_slice(piece);
-        }
-        if self.chunk.len() >= CHUNK_LEN {
-            self.flush()?;
-        }
-        Ok(())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.sum.update(&self.chunk);
-        self.out.write_all(&self.chunk)?;
-        self.chunk.clear();
-        Ok(())
-    }
-
-    fn finish(mut self) -> io::Result<()> {
-        self.flush()?;
-        self.out.write_all(&self.sum.finalize().to_le_bytes())
-    }
 }

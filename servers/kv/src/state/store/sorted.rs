@@ -1,9 +1,9 @@
 //! A sorted map with ranks, whose copies share their memory.
 //!
-//! A key that changes during a snapshot or in a script is copied first, and it may hold millions of
-//! items. So this is a copy-on-write B+ tree: a copy takes one pointer, and a change copies only the
-//! path to its leaf. Each subtree knows its length, so access by rank is logarithmic too. With `()`
-//! for keys it is a plain sequence.
+//! A value that changes during a snapshot or in a script is copied first, and it may hold millions
+//! of items. So this is a copy-on-write B+ tree: a copy takes one pointer, and a change copies only
+//! the path to its leaf. Each subtree knows its length, so access by rank is logarithmic too. With
+//! `()` for keys it is a plain sequence.
 //!
 //! The shape of the tree depends on its history and differs between replicas. No result reveals it.
 
@@ -20,13 +20,14 @@ use super::table::discard;
 use node::{ByKey, ByRank, Seek, Subtree};
 
 /// More items than this are freed on another thread.
-const FREED_HERE_MAX: usize = 32 * 1024;
+const INLINE_FREE_MAX: usize = 32 * 1024;
 
-/// What can be kept in the map.
+/// A type that can be a key or a value of the map.
 pub(crate) trait Item: Footprint + Clone + Send + Sync + 'static {}
 
 impl<T: Footprint + Clone + Send + Sync + 'static> Item for T {}
 
+/// A sorted map with access by rank, which is cloned in constant time.
 #[derive(Clone, Debug)]
 pub(crate) struct Sorted<K: Item, V: Item> {
     root: Option<Subtree<K, V>>,
@@ -60,14 +61,14 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
 
     /// Finds an item as `binary_search_by` does.
     pub(crate) fn search(&self, compare: impl Fn(&K) -> Ordering) -> Option<&(K, V)> {
-        let (items, place) = self.root.as_ref()?.leaf(ByKey(compare));
-        items.get(place.ok()?)
+        let (items, position) = self.root.as_ref()?.leaf(ByKey(compare));
+        items.get(position.ok()?)
     }
 
     /// The item at the zero-based `rank`.
     pub(crate) fn nth(&self, rank: usize) -> Option<&(K, V)> {
-        let (items, place) = self.root.as_ref()?.leaf(ByRank(rank));
-        items.get(place.ok()?)
+        let (items, position) = self.root.as_ref()?.leaf(ByRank(rank));
+        items.get(position.ok()?)
     }
 
     pub(crate) fn iter(&self) -> Iter<'_, K, V> {
@@ -95,7 +96,7 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
             .rev()
     }
 
-    /// How many keys are less than this one, or `max` if there are more.
+    /// The number of keys that are less than `key`, capped at `max`.
     pub(crate) fn rank(&self, key: &K, max: usize) -> usize {
         self.partition_point(|other| other < key).min(max)
     }
@@ -107,13 +108,14 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
             .map_or(0, |root| root.partition_point(is_before))
     }
 
-    /// Returns what the key had before.
+    /// Inserts an item, and returns the key's previous value.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let sought = key.clone();
         self.put(ByKey(|other: &K| other.cmp(&sought)), (key, value))
     }
 
-    /// Adds an item behind `rank` others, or at the end. The caller keeps the keys in order.
+    /// Inserts an item at `rank`, or at the end if there are fewer items. The caller must keep the
+    /// keys in order.
     pub(crate) fn insert_at(&mut self, rank: usize, key: K, value: V) {
         self.put(ByRank(rank), (key, value));
     }
@@ -145,19 +147,21 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         let Some(root) = self.root.as_mut().filter(|_| !ranks.is_empty()) else {
             return;
         };
-        let (count, mut removed) = (ranks.len(), Vec::new());
+
+        let count = ranks.len();
+        let mut removed = Vec::new();
         root.remove_range(ranks, &mut removed);
-        self.lower_root();
-        if count > FREED_HERE_MAX {
+        self.shrink_root();
+        if count > INLINE_FREE_MAX {
             discard(removed);
         }
     }
 
-    /// Removes the items with these ranks, which ascend and exist, in one pass.
+    /// Removes the items with these ranks in one pass. The ranks must ascend and exist.
     pub(crate) fn remove_each(&mut self, ranks: &[usize]) {
         if let Some(root) = self.root.as_mut().filter(|_| !ranks.is_empty()) {
             root.remove_each(ranks, 0);
-            self.lower_root();
+            self.shrink_root();
         }
     }
 
@@ -166,7 +170,10 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
             self.root = Some(Subtree::single(item));
             return None;
         };
+
         let replaced = root.insert(seek, item);
+
+        // The tree grows in height only here, at the root.
         if let Some(upper) = root.split() {
             self.root = self.root.take().map(|lower| Subtree::pair(lower, upper));
         }
@@ -175,11 +182,13 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
 
     fn take(&mut self, seek: impl Seek<K, V>) -> Option<(K, V)> {
         let item = self.root.as_mut()?.remove(seek)?;
-        self.lower_root();
+        self.shrink_root();
         Some(item)
     }
 
-    fn lower_root(&mut self) {
+    /// After a removal, drops an empty root, and replaces a root that has a single child by that
+    /// child.
+    fn shrink_root(&mut self) {
         self.root.take_if(|root| root.len == 0);
         while let Some(child) = self.root.as_ref().and_then(Subtree::only_child) {
             self.root = Some(child.clone());
@@ -187,12 +196,13 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
     }
 }
 
-/// Some items in order. It descends from the root once for each leaf, and so needs no stack.
+/// Iterates over a range of ranks. It descends from the root once for each leaf, and so needs no
+/// stack.
 #[derive(Clone)]
 pub(crate) struct Iter<'a, K, V> {
     root: Option<&'a Subtree<K, V>>,
     ranks: Range<usize>,
-    /// What is left of the leaves at both ends.
+    /// The remaining items of the current leaf at each end.
     front: &'a [(K, V)],
     back: &'a [(K, V)],
 }
@@ -203,8 +213,8 @@ impl<'a, K: Item, V: Item> Iterator for Iter<'a, K, V> {
     fn next(&mut self) -> Option<Self::Item> {
         let rank = self.ranks.next()?;
         if self.front.is_empty() {
-            let (items, place) = self.root?.leaf(ByRank(rank));
-            self.front = &items[place.ok()?..];
+            let (items, position) = self.root?.leaf(ByRank(rank));
+            self.front = &items[position.ok()?..];
         }
         self.front.split_off_first()
     }
@@ -218,8 +228,8 @@ impl<K: Item, V: Item> DoubleEndedIterator for Iter<'_, K, V> {
     fn next_back(&mut self) -> Option<Self::Item> {
         let rank = self.ranks.next_back()?;
         if self.back.is_empty() {
-            let (items, place) = self.root?.leaf(ByRank(rank));
-            self.back = &items[..=place.ok()?];
+            let (items, position) = self.root?.leaf(ByRank(rank));
+            self.back = &items[..=position.ok()?];
         }
         self.back.split_off_last()
     }
@@ -235,8 +245,9 @@ impl<K: Item, V: Item> Default for Sorted<K, V> {
 
 impl<K: Item, V: Item> Drop for Sorted<K, V> {
     fn drop(&mut self) {
+        // Nodes that a copy shares are not freed now, so only the others count.
         let is_large = |root: &mut Subtree<K, V>| {
-            root.len > FREED_HERE_MAX && root.spend_on_unshared(FREED_HERE_MAX).is_none()
+            root.len > INLINE_FREE_MAX && root.spend_on_unshared(INLINE_FREE_MAX).is_none()
         };
         if let Some(root) = self.root.take_if(is_large) {
             discard(root);

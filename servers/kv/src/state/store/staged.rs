@@ -1,4 +1,4 @@
-//! Puts an operation together from its [parts](Part).
+//! Reassembles an operation that is too long for one log entry from its [parts](Part).
 
 use super::{Audience, Observer, Outcome, Store};
 use crate::state::operation::{Change, Operation, Part};
@@ -6,9 +6,11 @@ use crate::state::operation::{Change, Operation, Part};
 const INTERRUPTED: &str = "TRYAGAIN a change of leader interrupted the write";
 
 impl Store {
-    /// Keeps a part, and applies the operation after its last one. `None` for any other change.
+    /// Buffers a part, and applies the whole operation after its last part. Returns `None` if the
+    /// change is not a part.
     ///
-    /// The clock stands still between parts, so a script's write takes place when the script ran.
+    /// The clock does not advance between parts, so a script's write takes effect at the time when
+    /// the script ran.
     pub(super) fn stage(
         &mut self,
         audience: Audience,
@@ -17,13 +19,17 @@ impl Store {
     ) -> Option<Outcome> {
         let part = match change {
             Change::Part(part) => part,
-            // A leader writes only these between parts. After any other, the rest will never come.
+            // A leader writes only these changes between parts. After any other change, the
+            // remaining parts will never come.
             Change::Address { .. } | Change::Vote { .. } | Change::Forget { .. } => return None,
             _ => {
                 self.staged = Vec::new();
                 return None;
             }
         };
+
+        // A part that does not continue the buffer discards it. That part is then kept only if it
+        // begins a new operation, at offset 0.
         if part.offset != self.staged.len() as u64 {
             self.staged = Vec::new();
         }
@@ -31,6 +37,9 @@ impl Store {
             self.staged.extend_from_slice(part.bytes);
         }
         self.news.steps = self.news.steps.saturating_add(part.bytes.len());
+
+        // Only the last part has a checksum. It fails if parts are missing, or come from different
+        // leaders.
         let Some(checksum) = part.checksum else {
             return Some(Outcome::Done);
         };

@@ -1,6 +1,7 @@
-//! The keys and their values: one section in an unsharded map, and one for each slot in a shard.
+//! The keys and their values, in sections: one for an unsharded map, and one per slot in a shard.
 //!
-//! So a slot is counted, copied, removed or installed in constant time, however many keys it has.
+//! A slot can therefore be counted, copied, removed or installed in constant time, however many
+//! keys it has.
 
 use std::thread;
 
@@ -10,9 +11,10 @@ use super::parts::{PARTS, Parts, SLOT_PARTS};
 use super::section::Section;
 use super::slot::{ALL_SLOTS, slot_of};
 
-/// Frees memory on another thread: a million keys take longer than a leader may be silent.
+/// Drops a value on another thread. Freeing a million keys takes longer than a leader may go
+/// without sending heartbeats.
 pub(crate) fn discard<T: Send + 'static>(value: T) {
-    // Without a thread it is freed here all the same.
+    // If no thread can be spawned, the closure is dropped, which frees the value here.
     let _ = thread::Builder::new()
         .name("free".into())
         .spawn(move || drop(value));
@@ -21,13 +23,14 @@ pub(crate) fn discard<T: Send + 'static>(value: T) {
 /// The most entries that one step of a merge moves.
 const MERGED_MAX: usize = 1024;
 
-/// A clone shares the entries, and does not see later changes.
+/// All entries of a store. A clone shares their memory, and does not see later changes.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
+    /// Indexed by slot in a shard, where an unused slot may have no section.
     sections: Vec<Option<Section>>,
     /// The sections that may have changes to merge.
     unmerged: Vec<u16>,
-    /// While a shard applies a change, the slot of all its keys, which is then computed only once.
+    /// While a shard applies a change, the slot of all its keys, to avoid hashing them again.
     pub(super) focus: Option<u16>,
     len: usize,
     bytes: usize,
@@ -84,15 +87,18 @@ impl Table {
         self.sections.get(usize::from(number))?.as_ref()
     }
 
-    /// Exchanges a whole section.
+    /// Replaces a whole section, and returns the previous one.
     pub(super) fn replace(&mut self, number: u16, new: Option<Section>) -> Option<Section> {
-        let place = self.sections.get_mut(usize::from(number))?;
+        let section = self.sections.get_mut(usize::from(number))?;
         if let Some(new) = &new {
-            (self.len, self.bytes) = (self.len + new.len, self.bytes + new.bytes);
+            self.len += new.len;
+            self.bytes += new.bytes;
             self.unmerged.extend((!new.is_merged()).then_some(number));
         }
-        let old = core::mem::replace(place, new)?;
-        (self.len, self.bytes) = (self.len - old.len, self.bytes - old.bytes);
+
+        let old = core::mem::replace(section, new)?;
+        self.len -= old.len;
+        self.bytes -= old.bytes;
         Some(old)
     }
 
@@ -100,24 +106,27 @@ impl Table {
         self.section(self.section_of(key))?.find(key)
     }
 
-    /// Looks at the entries of some keys before they are needed.
+    /// Prefetches the entries of some keys into the CPU cache.
     pub(super) fn fetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         Parts::fetch(
             keys.filter_map(|key| Some((&*self.section(self.section_of(key))?.base, key))),
         );
     }
 
-    /// A section that is about to change.
+    /// Returns a section for writing, and creates it if it is missing.
     #[inline]
     fn open(&mut self, number: u16) -> &mut Section {
         let section = self.sections[usize::from(number)].get_or_insert_default();
+
+        // The write is about to create a delta, which `thaw` has to merge later.
         if section.is_shared() && section.is_merged() {
             self.unmerged.push(number);
         }
         section
     }
 
-    /// Gives the entry of a key to `change`, if there is one; says whether there is.
+    /// Calls `change` on a key's entry, and updates the footprints. Returns whether there is an
+    /// entry.
     pub(super) fn change(&mut self, key: &[u8], change: impl FnOnce(&mut Entry)) -> bool {
         let section = self.open(self.section_of(key));
         let Some((before, after)) = section.change(key, |entry| {
@@ -127,29 +136,38 @@ impl Table {
         }) else {
             return false;
         };
+
         section.bytes = section.bytes - before + after;
         self.bytes = self.bytes - before + after;
         true
     }
 
-    /// Adds a key that is not there.
+    /// Adds an entry. Its key must not be in the table, or it is counted twice.
     pub(super) fn insert(&mut self, entry: Entry) {
-        let (section, bytes) = (self.open(self.section_of(entry.key())), entry.footprint());
+        let section = self.open(self.section_of(entry.key()));
+        let bytes = entry.footprint();
         section.insert(entry);
-        (section.len, section.bytes) = (section.len + 1, section.bytes + bytes);
-        (self.len, self.bytes) = (self.len + 1, self.bytes + bytes);
+
+        section.len += 1;
+        section.bytes += bytes;
+        self.len += 1;
+        self.bytes += bytes;
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
         let section = self.open(self.section_of(key));
         let removed = section.remove(key)?;
         let bytes = removed.footprint();
-        (section.len, section.bytes) = (section.len - 1, section.bytes - bytes);
-        (self.len, self.bytes) = (self.len - 1, self.bytes - bytes);
+
+        section.len -= 1;
+        section.bytes -= bytes;
+        self.len -= 1;
+        self.bytes -= bytes;
         Some(removed)
     }
 
-    /// Whether no key was inserted twice into a new table.
+    /// Whether no key was inserted twice into a newly built table. A duplicate is counted in the
+    /// section's `len`, but replaces the first entry in its base.
     pub(super) fn is_distinct(&self) -> bool {
         self.sections
             .iter()
@@ -166,33 +184,38 @@ impl Table {
         discard(core::mem::replace(self, empty));
     }
 
-    /// Shows what lies in some parts, from a position on, until that were `count` entries. Returns
-    /// where to go on, 0 after the last part.
+    /// Visits whole parts from the cursor `start` on, until at least `count` entries were visited.
+    /// Returns the next cursor, or 0 after the last part.
     pub(super) fn scan<'a>(
         &'a self,
         start: usize,
         count: usize,
-        mut show: impl FnMut(&'a Entry),
+        mut visit: impl FnMut(&'a Entry),
     ) -> usize {
-        // A scan that began before the table was sorted by slot starts over.
+        // A cursor is `origin + section * stride + part`. The cursors of a shard lie above those of
+        // an unsharded map, so a scan that began before the map became a shard starts over.
         let (origin, stride) = if self.is_by_slot() {
             (PARTS, SLOT_PARTS)
         } else {
             (0, PARTS)
         };
-        let (start, mut shown) = (start.saturating_sub(origin), 0);
+        let start = start.saturating_sub(origin);
+        let mut visited = 0;
+
         for (number, section) in self.sections.iter().enumerate().skip(start / stride) {
             let Some(section) = section.as_ref().filter(|section| section.len > 0) else {
                 continue;
             };
+
+            // This is 0 in all sections after the one that the cursor points into.
             let first = start
                 .saturating_sub(number * stride)
                 .min(section.width() - 1);
             for part in first..section.width() {
-                if shown >= count {
+                if visited >= count {
                     return origin + number * stride + part;
                 }
-                shown += section.part(part).map(&mut show).count();
+                visited += section.part(part).map(&mut visit).count();
             }
         }
         0
@@ -204,15 +227,19 @@ impl Table {
         start: usize,
         stride: usize,
     ) -> impl Iterator<Item = impl Iterator<Item = &Entry>> {
-        // An odd stride reaches all parts, and does not favour those behind many empty ones.
+        // An odd stride reaches every index of a power-of-two range, and does not favour the parts
+        // that follow many empty ones.
         const { assert!(PARTS.is_power_of_two() && SLOT_PARTS.is_power_of_two()) };
         let order = move |len: usize| {
-            (0..len).map(move |turn| start.wrapping_add(turn.wrapping_mul(stride | 1)) % len)
+            (0..len).map(move |step| start.wrapping_add(step.wrapping_mul(stride | 1)) % len)
         };
         order(self.sections.len()).flat_map(move |number| {
             let section = self.sections[number].as_ref();
-            order(section.map_or(1, Section::width))
-                .map(move |part| section.into_iter().flat_map(move |it| it.part(part)))
+            order(section.map_or(1, Section::width)).map(move |part| {
+                section
+                    .into_iter()
+                    .flat_map(move |section| section.part(part))
+            })
         })
     }
 
@@ -227,17 +254,20 @@ impl Table {
             .flat_map(Section::into_entries)
     }
 
-    /// A copy of what is there now. It completes a merge first.
+    /// A copy-on-write clone of the current contents. It first completes any pending merge.
     pub(super) fn freeze(&mut self) -> Self {
         while !self.thaw() {}
         self.clone()
     }
 
-    /// Merges some of the changes that were kept from copies which are gone. Says whether that was the rest.
+    /// Merges a bounded number of changes into the sections that no clone shares any more. Returns
+    /// whether those sections are now fully merged.
     pub(super) fn thaw(&mut self) -> bool {
         let mut left = MERGED_MAX;
-        for place in (0..self.unmerged.len()).rev() {
-            if let Some(section) = &mut self.sections[usize::from(self.unmerged[place])] {
+
+        // Backwards, so that `swap_remove` moves only sections that were already visited.
+        for index in (0..self.unmerged.len()).rev() {
+            if let Some(section) = &mut self.sections[usize::from(self.unmerged[index])] {
                 if section.is_shared() {
                     continue;
                 }
@@ -246,7 +276,7 @@ impl Table {
                     return false;
                 }
             }
-            self.unmerged.swap_remove(place);
+            self.unmerged.swap_remove(index);
         }
         true
     }
@@ -271,11 +301,13 @@ mod tests {
 
     #[test]
     fn a_thaw_merges_in_bounded_steps_while_the_table_changes() {
-        let (mut table, mut model) = (Table::default(), Table::default());
+        let mut table = Table::default();
+        let mut model = Table::default();
         let keys = 3 * MERGED_MAX;
         let mut change = |table: &mut Table, stride: usize| {
             for number in (0..keys).step_by(stride) {
-                let (key, value) = (number.to_le_bytes(), stride.to_le_bytes());
+                let key = number.to_le_bytes();
+                let value = stride.to_le_bytes();
                 for table in [&mut *table, &mut model] {
                     if (number / stride + stride).is_multiple_of(3) {
                         table.remove(&key);
@@ -286,10 +318,12 @@ mod tests {
             }
             assert!(*table == model && table.iter().count() == model.len());
         };
+
         change(&mut table, 2);
         let frozen = table.freeze();
         change(&mut table, 1);
         drop(frozen);
+
         let mut steps = 0;
         while !table.thaw() {
             steps += 1;
@@ -302,15 +336,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_discarded_is_freed_elsewhere() {
-        struct Noted(Sender<thread::ThreadId>);
-        impl Drop for Noted {
+    fn discard_drops_on_another_thread() {
+        struct ReportsDrop(Sender<thread::ThreadId>);
+        impl Drop for ReportsDrop {
             fn drop(&mut self) {
                 self.0.send(thread::current().id()).unwrap();
             }
         }
+
         let (sender, freed) = channel();
-        discard(Noted(sender));
+        discard(ReportsDrop(sender));
         assert_ne!(freed.recv().unwrap(), thread::current().id());
     }
 }

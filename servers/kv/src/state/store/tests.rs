@@ -1,3 +1,5 @@
+//! Tests of the store: changes of strings, expiry, transactions and the snapshot format.
+
 mod parts;
 
 use super::*;
@@ -69,7 +71,7 @@ fn set_obeys_its_condition() {
 }
 
 #[test]
-fn comparisons_are_with_what_the_key_holds() {
+fn conditions_compare_with_the_current_value() {
     let set_if = |comparison| at(11, set_if(Condition::If(comparison), Answer::Status));
     let delete_if = |comparison| {
         at(
@@ -90,7 +92,7 @@ fn comparisons_are_with_what_the_key_holds() {
         (delete_if(Comparison::Equal(old)), Outcome::Integer(0)),
         (delete_if(Comparison::Different(new)), Outcome::Integer(0)),
         (delete_if(Comparison::Equal(new)), Outcome::Integer(1)),
-        // There is nothing now.
+        // The key is gone from here on.
         (delete_if(Comparison::Different(new)), Outcome::Integer(0)),
         (set_if(Comparison::Equal(old)), Outcome::Refused),
         (set_if(Comparison::Different(old)), Outcome::Done),
@@ -149,7 +151,7 @@ fn reads_hide_what_expired_and_change_nothing() {
 }
 
 #[test]
-fn a_clock_that_runs_back_brings_nothing_back() {
+fn an_earlier_stamp_does_not_revive_an_expired_key() {
     let mut store = store_with(Expiry::At(Timestamp(50)));
     store.apply(&at(60, Change::Persist { key: b"other" }));
     assert_eq!(store.value(KEY, Timestamp(20)), None);
@@ -222,10 +224,11 @@ fn persist_makes_a_key_stay() {
 }
 
 #[test]
-fn a_transaction_takes_place_if_its_keys_hold_what_they_should() {
+fn a_transaction_applies_only_if_its_watched_keys_are_unchanged() {
     let mut store = store_with(Expiry::At(Timestamp(50)));
     let before = store.clone();
     let held = |key: &[u8]| before.fingerprint(key, Timestamp(20));
+
     let mut draft = Draft::default();
     draft.require(KEY, held(KEY));
     draft.require(b"n", held(b"n"));
@@ -264,7 +267,8 @@ fn a_mark_is_set_by_changes_of_its_keys_alone_and_when_the_map_is_replaced() {
 #[test]
 fn addresses_are_kept_forgotten_and_split() {
     let mut store = Store::default();
-    let (peer, client) = ("127.0.0.1:7", "[::1]:8");
+    let peer = "127.0.0.1:7";
+    let client = "[::1]:8";
     store.apply(&at(
         1,
         Change::Address {
@@ -275,11 +279,13 @@ fn addresses_are_kept_forgotten_and_split() {
     ));
     assert_eq!(store.address(9).unwrap().client_host_and_port(), ("::1", 8));
     assert_eq!(Store::load(&saved(&store)), Ok(store.clone()));
+
     let vote = |node, is_wanted| at(1, Change::Vote { node, is_wanted });
     assert_eq!(store.apply(&vote(8, false)), Outcome::Refused);
     assert_eq!(store.apply(&vote(9, false)), Outcome::Done);
     assert_eq!(Store::load(&saved(&store)), Ok(store.clone()));
-    // Said again where it listens, it stays a learner.
+
+    // A learner stays a learner when its address is recorded again.
     let again = Change::Address {
         node: 9,
         peer,
@@ -300,7 +306,8 @@ fn golden_snapshot() {
     let mut store = Store::default();
     store.apply(&at(2, set(b"b", b"xyz", Expiry::Never)));
     store.apply(&at(1, set(b"a", b"", Expiry::At(Timestamp(3)))));
-    let (peer, client) = ("p", "cl");
+    let peer = "p";
+    let client = "cl";
     store.apply(&at(
         1,
         Change::Address {
@@ -309,6 +316,7 @@ fn golden_snapshot() {
             client,
         },
     ));
+
     let expected = b"kv-map\n\x02\x02\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\0\0\0\
         \x01\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0a\
         \x01\0\0\0\x03\0\0\0\0\0\0\0\0\0\0\0bxyz\
@@ -324,7 +332,7 @@ fn golden_snapshot() {
 }
 
 #[test]
-fn a_map_says_which_operations_led_to_it_once_there_are_later_ones() {
+fn a_snapshot_records_any_operation_version_after_the_first() {
     let mut store = store_with(Expiry::Never);
     let first = saved(&store);
     assert_eq!(first[7], 2, "what the first release reads");
@@ -353,7 +361,8 @@ fn damaged_snapshots_are_refused() {
         assert!(Store::load(&damaged).is_err(), "flip in byte {index}");
     }
     assert_eq!(Store::load(b"something else"), Err(LoadError::Foreign));
-    // Whole maps of other versions.
+
+    // An unsupported format version is reported before the checksum is checked.
     for version in [1, 6] {
         let mut other = bytes.clone();
         other[7] = version;
@@ -390,7 +399,7 @@ fn forged_snapshots_are_refused_without_believing_their_lengths() {
     assert_eq!(forge(&trailing), Err(LoadError::Malformed));
 }
 
-/// The same rules, written down the slow way.
+/// A reference model of the store, which removes all expired keys before each operation.
 #[derive(Default)]
 struct Naive {
     entries: BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>,
@@ -449,7 +458,8 @@ proptest! {
         steps in proptest::collection::vec((0u64..40, 0usize..6, 0u8..5, 0u8..3, 0u64..60), 1..80),
         checkpoint in 0usize..80,
     ) {
-        let (mut store, mut naive) = (Store::default(), Naive::default());
+        let mut store = Store::default();
+        let mut naive = Naive::default();
         for (index, (stamp, kind, key, condition, when)) in steps.into_iter().enumerate() {
             let key = &[key][..];
             let keys = [key];

@@ -1,6 +1,6 @@
 //! Frees, in bounded steps, the members that were deleted from sorted sets by range.
 //!
-//! How far that is differs between replicas, and no result depends on it.
+//! The progress of this cleanup differs between replicas, and no result depends on it.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +8,14 @@ use super::Store;
 use crate::state::types::Registered as _;
 use crate::state::types::zset::SortedSet;
 
-/// The most items that one deletion pays for, and that one step frees.
+/// The most items that one deletion is charged for, and that one step frees.
 pub(crate) const DELETED_MAX: usize = 1024;
 
 /// The keys that may have members to free.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Untidy(pub(super) BTreeSet<Box<[u8]>>);
 
-/// Maps are equal whatever they have yet to free.
+/// Pending cleanup does not count when stores are compared.
 impl PartialEq for Untidy {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -33,7 +33,7 @@ impl Store {
         }
     }
 
-    /// Takes one step, and says whether nothing is left to free.
+    /// Frees some deleted members of one key. Returns whether nothing is left to free.
     pub fn tidy(&mut self) -> bool {
         if let Some(key) = self.untidy.0.pop_first() {
             self.change_entry(&key, |entry| {
@@ -41,6 +41,8 @@ impl Store {
                     set.tidy(DELETED_MAX);
                 }
             });
+
+            // Queue the key again if one step was not enough.
             self.note_untidy(&key);
         }
         self.untidy.0.is_empty()

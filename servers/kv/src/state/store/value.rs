@@ -6,20 +6,21 @@ use super::{Outcome, Store};
 use crate::base::timestamp::Timestamp;
 use crate::state::types::{Registered, Value};
 
-/// The key holds another type than a command is for.
+/// The key's value is not of the type that the command works on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrongType;
 
-/// What a change did to a collection.
+/// The effect of a change on a collection, which decides about notifications and the key's removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Nothing.
+    /// Nothing changed.
     None,
-    /// It changed what a group has handed out. That does not count for clients that watch the key or subscribe to it.
+    /// Only a consumer group's record of deliveries changed. Watchers and subscribers are not
+    /// notified.
     Quiet,
-    /// It changed something else.
+    /// The collection changed, and watchers and subscribers are notified.
     Changed,
-    /// Nothing is left, and the key goes away.
+    /// The collection became empty, so the key is removed.
     Emptied,
 }
 
@@ -34,7 +35,7 @@ impl<'a> Value<'a> {
 }
 
 impl Effect {
-    /// That of removing some items, after which `left` remain.
+    /// The effect of removing `removed` items, after which `left` remain.
     pub(crate) fn of_removal(removed: usize, left: usize) -> Self {
         match (removed, left) {
             (0, _) => Self::None,
@@ -44,15 +45,16 @@ impl Effect {
     }
 
     pub(crate) fn changed_if(is_changed: bool) -> Self {
-        match is_changed {
-            true => Self::Changed,
-            false => Self::None,
+        if is_changed {
+            Self::Changed
+        } else {
+            Self::None
         }
     }
 }
 
 impl Store {
-    /// What a key holds at `now`, or at the latest stamp applied if that is later.
+    /// A key's value at `now`, or at the store's clock if that is later.
     pub fn held(&self, key: &[u8], now: Timestamp) -> Option<Value<'_>> {
         self.live(key, now).map(Entry::value)
     }
@@ -60,7 +62,7 @@ impl Store {
     /// The string that a key holds at `now`.
     ///
     /// # Errors
-    /// It holds something else.
+    /// The key holds another type.
     pub fn string(&self, key: &[u8], now: Timestamp) -> Result<Option<&[u8]>, WrongType> {
         let held = self.held(key, now);
         held.map(|held| held.string().ok_or(WrongType)).transpose()
@@ -76,7 +78,7 @@ impl Store {
         held.map(|held| T::of(held).ok_or(WrongType)).transpose()
     }
 
-    /// Replaces whatever a key holds, and its expiry. `None` removes the key.
+    /// Replaces a key's value of any type, and clears its expiry. `None` removes the key.
     pub(crate) fn put_collection<T: Registered>(&mut self, key: &[u8], value: Option<T>) {
         match value {
             Some(value) => self.put_entry(key, Entry::with(key, value.into_collection(), None)),
@@ -91,26 +93,31 @@ impl Store {
         key: &[u8],
         change: impl FnOnce(&mut T) -> (Outcome, Effect),
     ) -> Outcome {
-        let (mut change, clock) = (Some(change), self.clock);
-        let mut done = (Outcome::WrongType, Effect::None);
+        // Any live entry consumes `change`. If it has another type, the result stays `WrongType`.
+        let mut change = Some(change);
+        let clock = self.clock;
+        let mut result = (Outcome::WrongType, Effect::None);
         self.change_entry(key, |entry| {
             if let Some(change) = change.take_if(|_| entry.is_live(clock))
                 && let Some(held) = entry.collection_mut().and_then(T::of_mut)
             {
-                done = change(held);
+                result = change(held);
             }
         });
+
+        // `change` is still here, so the key is missing or has expired.
         if let Some(change) = change {
             let mut new = T::default();
-            done = change(&mut new);
-            if done.1 != Effect::Changed {
-                return done.0;
+            result = change(&mut new);
+            if result.1 != Effect::Changed {
+                return result.0;
             }
-            // An entry that has expired may still be there.
+            // An expired entry may not have been swept yet.
             self.remove(key);
             self.insert_entry(Entry::with(key, new.into_collection(), None));
         }
-        let (outcome, effect) = done;
+
+        let (outcome, effect) = result;
         match effect {
             Effect::None | Effect::Quiet => {}
             Effect::Changed => self.touch(key),

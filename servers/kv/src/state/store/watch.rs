@@ -1,18 +1,19 @@
 //! The keys that clients watch, and whether they have been modified.
 //!
 //! This state is local to the node: it is not saved or replicated, and depends on nothing that is.
-//! A key is dropped at its first modification, and replacing the map counts as modifying all keys.
+//! Each watching client holds a `Mark`, which is set when one of its keys is modified. A key's
+//! watches end at its first modification, and replacing the map counts as modifying all keys.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
-/// Keys are looked through for those that nobody watches any more when there are twice as many as after the last time,
-/// and more than this.
-const KEPT_MIN: usize = 64;
+/// Keys that no client watches any more are purged once the number of keys has doubled since the
+/// last purge, and exceeds this.
+const PURGE_LEN_MIN: usize = 64;
 
-/// Whether any of the keys that one client watches was touched.
+/// A flag that is set when any of the keys that one client watches is modified.
 #[derive(Clone, Debug, Default)]
 pub struct Mark(Arc<Flag>);
 
@@ -31,7 +32,7 @@ impl Mark {
         }))
     }
 
-    /// Whether one was.
+    /// Whether a watched key has been modified.
     pub fn is_touched(&self) -> bool {
         self.0.is_touched.load(Ordering::Relaxed)
     }
@@ -39,19 +40,23 @@ impl Mark {
 
 #[derive(Debug, Default)]
 pub(super) struct Watches {
+    /// The marks of each key. They are weak, so a client stops watching by dropping its `Mark`.
     keys: HashMap<Box<[u8]>, Vec<Weak<Flag>>>,
-    kept: usize,
+    len_after_purge: usize,
 }
 
 impl Watches {
     pub(super) fn add(&mut self, key: &[u8], mark: &Mark) {
-        if self.keys.len() > KEPT_MIN.max(2 * self.kept) {
+        if self.keys.len() > PURGE_LEN_MIN.max(2 * self.len_after_purge) {
             self.keys
                 .retain(|_, marks| marks.iter().any(|mark| mark.strong_count() > 0));
-            self.kept = self.keys.len();
+            self.len_after_purge = self.keys.len();
         }
+
         let marks = self.keys.entry(key.into()).or_default();
-        // Thousands may wait for one stream, so the list is looked through only when it would have to grow.
+
+        // Thousands of clients may wait for one stream, so dropped marks are purged only when the
+        // list would have to grow. Reserving as much again keeps the purges rare.
         if marks.len() == marks.capacity() {
             marks.retain(|mark| mark.strong_count() > 0);
             marks.reserve(marks.len());
@@ -64,43 +69,44 @@ impl Watches {
         if !self.keys.is_empty()
             && let Some(marks) = self.keys.remove(key)
         {
-            set(&marks);
+            set_marks(&marks);
         }
     }
 
-    /// Touches all keys that are there.
-    pub(super) fn touch_if(&mut self, is_there: impl Fn(&[u8]) -> bool) {
+    /// Sets the marks of all watched keys that satisfy the predicate, and ends their watches.
+    pub(super) fn touch_if(&mut self, should_touch: impl Fn(&[u8]) -> bool) {
         self.keys.retain(|key, marks| {
-            let is_there = is_there(key);
-            if is_there {
-                set(marks);
+            let is_touched = should_touch(key);
+            if is_touched {
+                set_marks(marks);
             }
-            !is_there
+            !is_touched
         });
     }
 }
 
-fn set(marks: &[Weak<Flag>]) {
+fn set_marks(marks: &[Weak<Flag>]) {
     for flag in marks.iter().filter_map(Weak::upgrade) {
         flag.is_touched.store(true, Ordering::Relaxed);
         flag.waker.iter().for_each(Waker::wake_by_ref);
     }
 }
 
+/// Sets all marks, because modifications can no longer be tracked.
 impl Drop for Watches {
     fn drop(&mut self) {
         self.touch_if(|_| true);
     }
 }
 
-/// Nobody watches a copy.
+/// A copy of a store has no watchers.
 impl Clone for Watches {
     fn clone(&self) -> Self {
         Self::default()
     }
 }
 
-/// Maps are equal whether or not their keys are watched.
+/// Watches do not count when stores are compared.
 impl PartialEq for Watches {
     fn eq(&self, _: &Self) -> bool {
         true

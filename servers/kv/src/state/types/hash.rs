@@ -28,7 +28,8 @@ use crate::state::store::{
 pub use command::{HashRead, Shown};
 pub use operation::HashChange;
 
-/// A hash is large from the moment at which its fields take more bytes. This never changes, as all replicas have to agree on it.
+/// A hash becomes large once its packed fields take more bytes, and then stays large. The limit
+/// never changes, as all replicas have to agree on it.
 const SMALL_BYTES_MAX: usize = 2048;
 
 /// Fields with values.
@@ -37,7 +38,7 @@ pub struct Hash(Form);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
-    /// Field, value, field, value, each behind its length.
+    /// Alternating fields and values, each prefixed with its length.
     Small(Box<[u8]>),
     Large(Box<Large>),
 }
@@ -46,9 +47,11 @@ type Bytes = Arc<[u8]>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Large {
+    /// The sequence number of each field.
     numbers: Sorted<Bytes, u64>,
+    /// The fields and their values, by sequence number.
     pairs: Sorted<u64, (Bytes, Bytes)>,
-    /// The number of the field that was added last. The first one has 1.
+    /// The number of the field that was added last. Numbers start at 1.
     last: u64,
     /// The sum of the digests of all fields.
     digest: u64,
@@ -79,7 +82,7 @@ impl Hash {
         }
     }
 
-    /// How many fields there are.
+    /// The number of fields. For a small hash this takes linear time.
     pub fn len(&self) -> usize {
         match &self.0 {
             Form::Small(bytes) => unpack(bytes).count(),
@@ -87,7 +90,7 @@ impl Hash {
         }
     }
 
-    /// Whether there are none.
+    /// Whether the hash has no fields.
     pub fn is_empty(&self) -> bool {
         self.nth(0).is_none()
     }
@@ -115,8 +118,10 @@ impl Hash {
         self.numbered(0).map(|(_, field, value)| (field, value))
     }
 
-    /// The fields from a number on, with their numbers and values. Those of a small hash all have the number 0.
+    /// The sequence number, field and value of each field from number `start` on. A small hash
+    /// yields all its fields, with the number 0.
     pub fn numbered(&self, start: u64) -> impl Iterator<Item = (u64, &[u8], &[u8])> {
+        // One of the two is empty. Chaining them gives both forms the same iterator type.
         let (small, large) = match &self.0 {
             Form::Small(bytes) => (&**bytes, None),
             Form::Large(large) => (&[][..], Some(large.pairs.up_from(start))),
@@ -127,31 +132,35 @@ impl Hash {
         small.chain(large)
     }
 
-    /// Whether commands could have led to it. Loading does not check that.
+    /// Whether commands could have produced this hash. Loading does not check that, so `RESTORE`
+    /// does.
     pub(crate) fn is_valid(&self) -> bool {
-        let has_form = match &self.0 {
+        let is_well_formed = match &self.0 {
             Form::Small(bytes) => bytes.len() <= SMALL_BYTES_MAX,
             Form::Large(large) => {
-                let is_given = |(number, _): &(u64, _)| (1..=large.last).contains(number);
-                large.last < u64::MAX / 2 && large.pairs.iter().all(is_given)
+                let is_assigned = |(number, _): &(u64, _)| (1..=large.last).contains(number);
+                large.last < u64::MAX / 2 && large.pairs.iter().all(is_assigned)
             }
         };
         let fields = BTreeSet::from_iter(self.iter().map(|(field, _)| field));
-        has_form && !fields.is_empty() && fields.len() == self.len()
+        is_well_formed && !fields.is_empty() && fields.len() == self.len()
     }
 
-    /// Says whether the field is new.
+    /// Sets a field, and returns whether it is new.
     fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
         let bytes = match &mut self.0 {
             Form::Small(bytes) => bytes,
             Form::Large(large) => return large.insert(field, value),
         };
-        let (before, behind) = around(bytes, field).unwrap_or((bytes, &[]));
+
+        // An existing field keeps its position, and a new one goes to the end.
+        let (before, after) = split_around(bytes, field).unwrap_or((bytes, &[]));
         let is_new = before.len() == bytes.len();
         let mut pair = Vec::with_capacity(field.len() + value.len() + 2);
         field.put(&mut pair);
         value.put(&mut pair);
-        *bytes = [before, &pair, behind].concat().into();
+        *bytes = [before, &pair, after].concat().into();
+
         if bytes.len() > SMALL_BYTES_MAX {
             let mut large = Box::<Large>::default();
             for (field, value) in unpack(bytes) {
@@ -162,11 +171,12 @@ impl Hash {
         is_new
     }
 
-    /// Says whether the field was there.
+    /// Removes a field, and returns whether it existed.
     fn remove(&mut self, field: &[u8]) -> bool {
         match &mut self.0 {
             Form::Small(bytes) => {
-                let rest = around(bytes, field).map(|(before, behind)| [before, behind].concat());
+                let rest =
+                    split_around(bytes, field).map(|(before, after)| [before, after].concat());
                 rest.map(|rest| *bytes = rest.into()).is_some()
             }
             Form::Large(large) => large.remove(field).is_some(),
@@ -193,9 +203,10 @@ impl Hash {
             }
             HashChange::Delete { fields } => {
                 let removed = fields.iter().filter(|field| self.remove(field)).count();
-                match removed > 0 && self.is_empty() {
-                    true => (count(removed), Effect::Emptied),
-                    false => (count(removed), Effect::changed_if(removed > 0)),
+                if removed > 0 && self.is_empty() {
+                    (count(removed), Effect::Emptied)
+                } else {
+                    (count(removed), Effect::changed_if(removed > 0))
                 }
             }
             HashChange::Add { field, by } => {
@@ -224,6 +235,7 @@ impl Hash {
 }
 
 impl Large {
+    /// Sets a field, and returns whether it is new. An existing field keeps its number.
     fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
         let known = self.remove(field);
         self.last = self.last.saturating_add(known.is_none().into());
@@ -238,7 +250,7 @@ impl Large {
         self.pairs.insert(number, (field, value.into()));
     }
 
-    /// Returns the number that the field had.
+    /// Removes a field, and returns the number that it had.
     fn remove(&mut self, field: &[u8]) -> Option<u64> {
         let number = self.numbers.remove(field)?;
         let (_, value) = self.pairs.remove(&number)?;
@@ -317,19 +329,24 @@ impl ValueType for Hash {
     }
 
     fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {
+        // The flag says whether the hash is large.
         if !input.take::<bool>()? {
             let bytes = input.item(|rest| <&[u8]>::take(rest).map(Vec::from))?;
+
+            // Validate the pairs here, because `unpack` silently stops at a malformed one.
             let mut pairs = &bytes[..];
             while !pairs.is_empty() {
                 take_pair(&mut pairs)?;
             }
             return Ok(Self(Form::Small(bytes.into())));
         }
+
         let mut large = Box::<Large>::default();
         large.last = input.take()?;
         for _ in 0..input.take::<u64>()? {
             input.item(|rest| {
-                let (number, (field, value)) = (u64::take(rest)?, take_pair(rest)?);
+                let number = u64::take(rest)?;
+                let (field, value) = take_pair(rest)?;
                 large.add(number, field, value);
                 Ok(())
             })?;
@@ -351,12 +368,14 @@ fn take_pair<'a>(rest: &mut &'a [u8]) -> Result<(&'a [u8], &'a [u8]), DecodeErro
     Layout::take(rest)
 }
 
+/// The fields and values of a small hash.
 fn unpack(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     core::iter::from_fn(move || take_pair(&mut bytes).ok())
 }
 
-/// What stands before a field of a small hash, and what behind its value.
-fn around<'a>(bytes: &'a [u8], field: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+/// The packed bytes of a small hash before `field`, and those after its value. `None` if the field
+/// is missing.
+fn split_around<'a>(bytes: &'a [u8], field: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
     let mut rest = bytes;
     loop {
         let before = bytes.get(..bytes.len() - rest.len())?;

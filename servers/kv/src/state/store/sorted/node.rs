@@ -1,4 +1,7 @@
-//! The nodes of the tree. All leaves have the same depth, and between calls no node is empty.
+//! The nodes of the B+ tree. All leaves have the same depth, and between calls no node is empty.
+//!
+//! A change reaches each node through `Arc::make_mut`, which copies the node if another tree shares
+//! it.
 
 use core::cmp::Ordering;
 use core::ops::Range;
@@ -13,10 +16,12 @@ const WIDTH_MIN: usize = WIDTH_MAX / 4;
 /// A leaf grows by this many items at a time. Doubling would leave a third of the memory unused.
 const GROWTH_MAX: usize = 8;
 
-/// A node, and what its parent knows of it.
+/// A node, with the summary that its parent needs to choose a child without loading it.
 #[derive(Clone, Debug)]
 pub(super) struct Subtree<K, V> {
+    /// The smallest key in the subtree.
     least: K,
+    /// The number of items in the subtree.
     pub(super) len: usize,
     pub(super) footprint: usize,
     node: Arc<Node<K, V>>,
@@ -29,29 +34,32 @@ enum Node<K, V> {
 }
 
 /// The index of an item in its leaf, or else the index at which it would be.
-type Place = Result<usize, usize>;
+type Position = Result<usize, usize>;
 
-/// A way from the root to an item.
+/// Guides a descent from the root to an item, by key or by rank.
 pub(super) trait Seek<K, V> {
     /// Whether an insertion replaces the item that it finds, instead of going in front of it.
     const REPLACES: bool;
 
-    /// Chooses among children that have `len` items together.
+    /// The index of the child to descend into. The children have `len` items in total.
     fn child(&mut self, children: &[Subtree<K, V>], len: usize) -> usize;
 
-    fn place(&self, items: &[(K, V)]) -> Place;
+    /// Locates the item in the leaf where the descent has ended.
+    fn position(&self, items: &[(K, V)]) -> Position;
 }
 
+/// Seeks with a function that compares a key of the tree with the sought key.
 pub(super) struct ByKey<F>(pub(super) F);
 
 impl<K, V, F: Fn(&K) -> Ordering> Seek<K, V> for ByKey<F> {
     const REPLACES: bool = true;
 
     fn child(&mut self, children: &[Subtree<K, V>], _: usize) -> usize {
+        // The first child also covers all keys below its smallest one.
         prefix_len(&children[1..], |child| self.0(&child.least).is_le())
     }
 
-    fn place(&self, items: &[(K, V)]) -> Place {
+    fn position(&self, items: &[(K, V)]) -> Position {
         let index = prefix_len(items, |(key, _)| self.0(key).is_lt());
         match items.get(index) {
             Some((key, _)) if self.0(key).is_eq() => Ok(index),
@@ -60,39 +68,40 @@ impl<K, V, F: Fn(&K) -> Ordering> Seek<K, V> for ByKey<F> {
     }
 }
 
-/// Like `partition_point`. A binary search waits for one cache miss after the other, whereas the
-/// processor can load these strides all at once.
+/// Like `partition_point`, but with a linear search in strides. A binary search waits for one cache
+/// miss after another, whereas the CPU can load these strides all at once.
 fn prefix_len<T>(items: &[T], is_before: impl Fn(&T) -> bool) -> usize {
     const STRIDE: usize = 6;
     let strides = items.as_chunks::<STRIDE>().0.iter();
     let start = STRIDE * strides.take_while(|[.., last]| is_before(last)).count();
-    start
-        + items[start..]
-            .iter()
-            .take_while(|item| is_before(item))
-            .count()
+    let rest = items[start..].iter();
+    start + rest.take_while(|item| is_before(item)).count()
 }
 
+/// Seeks by rank. During the descent, the rank is relative to the current subtree.
 pub(super) struct ByRank(pub(super) usize);
 
 impl<K, V> Seek<K, V> for ByRank {
     const REPLACES: bool = false;
 
     fn child(&mut self, children: &[Subtree<K, V>], len: usize) -> usize {
-        // Queues work at the ends.
+        // Queues work at the ends, so try the last child before counting from the first. It also
+        // takes any rank beyond the end.
         let last = children.len() - 1;
         if let Some(rank) = self.0.checked_sub(len - children[last].len) {
             self.0 = rank;
             return last;
         }
+
         let mut index = 0;
         while let Some(rank) = self.0.checked_sub(children[index].len) {
-            (self.0, index) = (rank, index + 1);
+            self.0 = rank;
+            index += 1;
         }
         index
     }
 
-    fn place(&self, items: &[(K, V)]) -> Place {
+    fn position(&self, items: &[(K, V)]) -> Position {
         items.get(self.0).map(|_| self.0).ok_or(items.len())
     }
 }
@@ -145,9 +154,10 @@ impl<K: Item, V: Item> Subtree<K, V> {
         }
     }
 
-    pub(super) fn leaf(&self, mut seek: impl Seek<K, V>) -> (&[(K, V)], Place) {
+    /// The items of the leaf that `seek` leads to, and the position in them.
+    pub(super) fn leaf(&self, mut seek: impl Seek<K, V>) -> (&[(K, V)], Position) {
         match &*self.node {
-            Node::Leaf(items) => (items, seek.place(items)),
+            Node::Leaf(items) => (items, seek.position(items)),
             Node::Branch(children) => children[seek.child(children, self.len)].leaf(seek),
         }
     }
@@ -163,7 +173,8 @@ impl<K: Item, V: Item> Subtree<K, V> {
         }
     }
 
-    /// Takes the items that no copy shares off an allowance; `None` as soon as they exceed it.
+    /// Subtracts the number of items that no copy shares from `allowance`. Returns `None` as soon
+    /// as they exceed it.
     pub(super) fn spend_on_unshared(&self, allowance: usize) -> Option<usize> {
         match &*self.node {
             _ if Arc::strong_count(&self.node) > 1 => Some(allowance),
@@ -174,11 +185,12 @@ impl<K: Item, V: Item> Subtree<K, V> {
         }
     }
 
-    /// Returns the item that was replaced. The caller has to [`split`](Self::split) the node.
+    /// Inserts an item, and returns the one that it replaced. The node may become too wide, so the
+    /// caller has to [`split`](Self::split) it.
     pub(super) fn insert<S: Seek<K, V>>(&mut self, mut seek: S, item: (K, V)) -> Option<(K, V)> {
         self.footprint += item.footprint();
         let (index, replaced) = match Arc::make_mut(&mut self.node) {
-            Node::Leaf(items) => match seek.place(items) {
+            Node::Leaf(items) => match seek.position(items) {
                 Ok(index) if S::REPLACES => {
                     (index, Some(core::mem::replace(&mut items[index], item)))
                 }
@@ -197,24 +209,27 @@ impl<K: Item, V: Item> Subtree<K, V> {
                 (index, replaced)
             }
         };
+
         match &replaced {
             Some(item) => self.footprint -= item.footprint(),
             None => self.len += 1,
         }
-        self.changed_at(index);
+        self.refresh_least(index);
         replaced
     }
 
-    /// Takes the upper half off a node that is too wide.
+    /// Splits off and returns the upper half of the node, if it is too wide.
     pub(super) fn split(&mut self) -> Option<Self> {
         fn upper_half<T>(all: &mut Vec<T>) -> Vec<T> {
             let upper = all.split_off(all.len().div_ceil(2));
             all.shrink_to_fit();
             upper
         }
+
         if self.node.width() <= WIDTH_MAX {
             return None;
         }
+
         let upper = Self::new(match Arc::make_mut(&mut self.node) {
             Node::Leaf(items) => Node::Leaf(upper_half(items)),
             Node::Branch(children) => Node::Branch(upper_half(children)),
@@ -227,9 +242,9 @@ impl<K: Item, V: Item> Subtree<K, V> {
     pub(super) fn remove(&mut self, mut seek: impl Seek<K, V>) -> Option<(K, V)> {
         let (index, item) = match Arc::make_mut(&mut self.node) {
             Node::Leaf(items) => {
-                let index = seek.place(items).ok()?;
+                let index = seek.position(items).ok()?;
                 let item = items.remove(index);
-                release_room(items);
+                release_spare_capacity(items);
                 (index, item)
             }
             Node::Branch(children) => {
@@ -239,24 +254,29 @@ impl<K: Item, V: Item> Subtree<K, V> {
                 (index, item)
             }
         };
+
         self.len -= 1;
         self.footprint -= item.footprint();
-        self.changed_at(index);
+        self.refresh_least(index);
         Some(item)
     }
 
-    /// Removes at least one item. Whole subtrees go to `removed` without being looked into.
+    /// Removes a non-empty range of ranks. Subtrees that lie wholly inside it are moved to
+    /// `removed` without being visited.
     pub(super) fn remove_range(&mut self, ranks: Range<usize>, removed: &mut Vec<Self>) {
         match Arc::make_mut(&mut self.node) {
             Node::Leaf(items) => {
-                let gone = items.drain(ranks.clone());
-                self.footprint -= gone.map(|item| item.footprint()).sum::<usize>();
-                release_room(items);
+                let drained = items.drain(ranks.clone());
+                self.footprint -= drained.map(|item| item.footprint()).sum::<usize>();
+                release_spare_capacity(items);
             }
             Node::Branch(children) => {
                 let mut seek = ByRank(ranks.start);
                 let first = seek.child(children, self.len);
-                let (mut index, mut start, mut left) = (first, seek.0, ranks.len());
+                let mut index = first;
+                // The rank, within the current child, at which the removal starts.
+                let mut start = seek.0;
+                let mut left = ranks.len();
                 while left > 0 {
                     let child = &mut children[index];
                     let count = left.min(child.len - start);
@@ -268,30 +288,36 @@ impl<K: Item, V: Item> Subtree<K, V> {
                         self.footprint += child.footprint;
                         index += 1;
                     }
-                    (start, left) = (0, left - count);
+                    start = 0;
+                    left -= count;
                 }
-                (first..index)
-                    .rev()
-                    .for_each(|cut| rebalance(children, cut));
+
+                // At most two children were cut. Go backwards, because a merge shifts later ones.
+                for cut in (first..index).rev() {
+                    rebalance(children, cut);
+                }
             }
         }
+
         self.len -= ranks.len();
-        self.changed_at(ranks.start);
+        self.refresh_least(ranks.start);
     }
 
-    /// Removes the items with these ranks, where its first item has the rank `start`.
-    pub(super) fn remove_each(&mut self, ranks: &[usize], start: usize) {
+    /// Removes the items with these ascending ranks. `start` is the rank of this subtree's first
+    /// item.
+    pub(super) fn remove_each(&mut self, ranks: &[usize], mut start: usize) {
         match Arc::make_mut(&mut self.node) {
             Node::Leaf(items) => {
-                let (mut wanted, mut rank) = (ranks.iter().copied().peekable(), start..);
-                let gone = items.extract_if(.., |_| {
-                    wanted.next_if(|it| Some(*it) == rank.next()).is_some()
+                let mut wanted = ranks.iter().copied().peekable();
+                let mut rank = start..;
+                let drained = items.extract_if(.., |_| {
+                    wanted.next_if(|next| Some(*next) == rank.next()).is_some()
                 });
-                self.footprint -= gone.map(|item| item.footprint()).sum::<usize>();
-                release_room(items);
+                self.footprint -= drained.map(|item| item.footprint()).sum::<usize>();
+                release_spare_capacity(items);
             }
             Node::Branch(children) => {
-                let (mut rest, mut start) = (ranks, start);
+                let mut rest = ranks;
                 children.retain_mut(|child| {
                     let end = start + child.len;
                     let (own, later) = rest.split_at(rest.partition_point(|rank| *rank < end));
@@ -300,24 +326,29 @@ impl<K: Item, V: Item> Subtree<K, V> {
                         child.remove_each(own, start);
                         self.footprint += child.footprint;
                     }
-                    (start, rest) = (end, later);
+                    start = end;
+                    rest = later;
                     child.len > 0
                 });
-                (0..children.len())
-                    .rev()
-                    .for_each(|index| rebalance(children, index));
+
+                for index in (0..children.len()).rev() {
+                    rebalance(children, index);
+                }
             }
         }
+
         self.len -= ranks.len();
-        self.changed_at(0);
+        self.refresh_least(0);
     }
 
-    fn changed_at(&mut self, index: usize) {
+    /// Updates the smallest key after a change at `index`. Only a change at 0 can affect it.
+    fn refresh_least(&mut self, index: usize) {
         if index == 0 && self.len > 0 {
             self.least = self.node.least().clone();
         }
     }
 
+    /// Merges the next sibling into this node, which may become too wide.
     fn append(&mut self, upper: Self) {
         self.len += upper.len;
         self.footprint += upper.footprint;
@@ -335,7 +366,7 @@ impl<K: Item, V: Item> Subtree<K, V> {
     }
 }
 
-fn release_room<T>(items: &mut Vec<T>) {
+fn release_spare_capacity<T>(items: &mut Vec<T>) {
     if items.capacity() - items.len() > 2 * GROWTH_MAX {
         items.shrink_to_fit();
     }
@@ -347,7 +378,8 @@ fn split_child<K: Item, V: Item>(children: &mut Vec<Subtree<K, V>>, index: usize
     }
 }
 
-/// Drops or merges a child that has become too narrow.
+/// Drops an empty child, or merges a narrow one with a neighbour. If the result is too wide, it is
+/// split evenly.
 fn rebalance<K: Item, V: Item>(children: &mut Vec<Subtree<K, V>>, index: usize) {
     if children[index].len == 0 {
         children.remove(index);

@@ -1,3 +1,5 @@
+//! Tests of the B+ tree: its sharing, its depth, and its agreement with standard collections.
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
@@ -7,6 +9,7 @@ use proptest::prelude::*;
 use super::node::WIDTH_MAX;
 use super::*;
 
+/// An item in the form that `BTreeMap` yields.
 fn pair((key, value): &(u64, u64)) -> (&u64, &u64) {
     (key, value)
 }
@@ -27,10 +30,12 @@ fn a_change_copies_only_the_leaf_that_it_touches() {
             .spend_on_unshared(WIDTH_MAX)
             .is_some()
     };
+
     let copy = map.clone();
     map.insert(500, 1);
     assert_eq!((map.get(&500), copy.get(&500)), (Some(&1), Some(&0)));
     assert!(is_shared(&map));
+
     drop(copy);
     assert!(!is_shared(&map));
 }
@@ -58,7 +63,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
     fn it_agrees_with_the_standard_map(steps in vec((0u8..8, 0u64..900, 1u64..200), 1..30)) {
-        let (mut map, mut model) = (Sorted::default(), BTreeMap::new());
+        let mut map = Sorted::default();
+        let mut model = BTreeMap::new();
         for (kind, key, count) in steps {
             let keys = (key..).step_by(usize::from(kind % 2) + 1).take(count as usize);
             match kind {
@@ -70,6 +76,7 @@ proptest! {
                     model.retain(|other, _| !(key..key + count).contains(other));
                 }
             }
+
             let key = key + count / 2;
             prop_assert_eq!((map.len(), map.get(&key)), (model.len(), model.get(&key)));
             prop_assert!(map.up_from(key).map(pair).eq(model.range(key..)));
@@ -83,9 +90,14 @@ proptest! {
 
     #[test]
     fn a_sequence_and_its_copies_agree_with_vectors(steps in vec((0u8..9, 0usize..900, 1usize..200), 1..40)) {
-        let (mut list, mut model, mut values) = (Sorted::default(), Vec::new(), 0u64..);
+        let mut list = Sorted::default();
+        let mut model = Vec::new();
+        let mut values = 0u64..;
         for (kind, rank, count) in steps {
-            let (copy, before) = (list.clone(), model.clone());
+            // The copy must not see the change that follows.
+            let copy = list.clone();
+            let before = model.clone();
+
             let rank = if kind % 3 == 0 { 0 } else { rank % (model.len() + 1) };
             let ranks = rank..model.len().min(rank + count);
             match kind {

@@ -1,4 +1,4 @@
-//! The map while it is frozen, merged again, and looked through in parts.
+//! Tests of scans and snapshots while the map is changed, frozen and thawed.
 
 use std::collections::BTreeSet;
 
@@ -11,19 +11,22 @@ proptest! {
         count in 1usize..9,
     ) {
         let mut store = Store::default();
-        // The keys from 100 on stay.
+
+        // The steps change only keys below 60, so those from 100 on exist throughout.
         let keys = || (0..160u8).map(|number| number.wrapping_mul(101));
         for key in keys() {
             store.apply(&at(1, set(&[key], b"", Expiry::Never)));
         }
-        let stays: BTreeSet<u8> = keys().filter(|key| *key >= 100).collect();
-        let (mut seen, mut place) = (Vec::new(), 0);
+        let stable_keys: BTreeSet<u8> = keys().filter(|key| *key >= 100).collect();
+
+        let mut seen = Vec::new();
+        let mut cursor = 0;
         let mut steps = steps.into_iter().cycle();
         loop {
-            place = store.scan(place, count, Timestamp(1), |key| {
+            cursor = store.scan(cursor, count, Timestamp(1), |key| {
                 seen.push(key[0]);
             });
-            if place == 0 {
+            if cursor == 0 {
                 break;
             }
             let (kind, key) = steps.next().unwrap();
@@ -36,26 +39,31 @@ proptest! {
                 _ => drop(store.apply(&at(1, set(&key, b"", Expiry::Never)))),
             }
         }
-        seen.retain(|key| stays.contains(key));
-        prop_assert_eq!(seen.len(), stays.len());
-        prop_assert_eq!(seen.into_iter().collect::<BTreeSet<u8>>(), stays);
+
+        seen.retain(|key| stable_keys.contains(key));
+        prop_assert_eq!(seen.len(), stable_keys.len());
+        prop_assert_eq!(seen.into_iter().collect::<BTreeSet<u8>>(), stable_keys);
     }
 }
 
 #[test]
-fn keys_that_begin_alike_are_saved_in_their_order() {
+fn keys_with_common_prefixes_are_saved_in_order() {
     let mut store = Store::default();
     let long = "0123456789abcdef";
-    let ends = ["", "\0", "\0\0", "\0a", "a", "b", "\u{7f}"];
-    for end in ends {
-        for begin in ["", "k", long] {
-            let key = [begin, end].concat();
-            store.apply(&at(1, set(key.as_bytes(), end.as_bytes(), Expiry::Never)));
+    let suffixes = ["", "\0", "\0\0", "\0a", "a", "b", "\u{7f}"];
+    for suffix in suffixes {
+        for prefix in ["", "k", long] {
+            let key = [prefix, suffix].concat();
+            store.apply(&at(
+                1,
+                set(key.as_bytes(), suffix.as_bytes(), Expiry::Never),
+            ));
         }
     }
     let mut bytes = Vec::new();
     store.save(&mut bytes).unwrap();
-    // Others are refused.
+
+    // Loading refuses keys that are out of order.
     assert_eq!(Store::load(&bytes), Ok(store));
 }
 
@@ -85,32 +93,38 @@ fn a_frozen_map_is_saved_as_it_was_while_the_map_goes_on() {
             change,
         })
     };
-    // The same operations on a map that is frozen on the way and on one that is not.
+
+    // Apply the same operations to two maps, of which one is frozen part of the way.
     for clear_at in [None, Some(150)] {
-        let (mut plain, mut split) = (Store::default(), Store::default());
+        let mut plain = Store::default();
+        let mut with_freeze = Store::default();
         for number in 0..100 {
             apply(&mut plain, number, 1);
-            apply(&mut split, number, 1);
+            apply(&mut with_freeze, number, 1);
         }
+
         let before = saved(&plain);
-        let frozen = split.freeze();
+        let frozen = with_freeze.freeze();
         for number in 0..300 {
-            let kind = match Some(number) == clear_at {
-                true => 2,
-                false => [0, 1, 3, 1][usize::try_from(number % 4).unwrap()],
+            let kind = if Some(number) == clear_at {
+                2
+            } else {
+                [0, 1, 3, 1][usize::try_from(number % 4).unwrap()]
             };
             let outcome = apply(&mut plain, number % 130, kind);
-            assert_eq!(apply(&mut split, number % 130, kind), outcome);
-            assert_eq!(split.len(), plain.len());
+            assert_eq!(apply(&mut with_freeze, number % 130, kind), outcome);
+            assert_eq!(with_freeze.len(), plain.len());
         }
+
         let mut bytes = Vec::new();
         frozen.save(&mut bytes).unwrap();
         assert_eq!(bytes, before);
-        assert_eq!(saved(&split), saved(&plain));
-        assert_eq!(split, plain);
+        assert_eq!(saved(&with_freeze), saved(&plain));
+        assert_eq!(with_freeze, plain);
+
         drop(frozen);
-        split.thaw();
-        assert_eq!(split, plain);
-        assert_eq!(saved(&split), saved(&plain));
+        with_freeze.thaw();
+        assert_eq!(with_freeze, plain);
+        assert_eq!(saved(&with_freeze), saved(&plain));
     }
 }

@@ -1,4 +1,4 @@
-//! Replies about hashes.
+//! Writes the replies to the commands that read a hash.
 
 use super::{Hash, HashRead, Shown};
 use crate::base::budget::VISIT;
@@ -9,6 +9,7 @@ use resp::encode::Encoder;
 
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
+/// Charges a read to the encoder's budget, and writes its reply if it fits.
 pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) {
     let steps = match *read {
         HashRead::GetMany(fields) => fields.len() * hash.search_steps(),
@@ -19,6 +20,7 @@ pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) 
     if !encoder.spend(steps) {
         return;
     }
+
     match *read {
         HashRead::Get(field) => encoder.bulk_or_null(hash.get(field)),
         HashRead::GetMany(fields) => {
@@ -36,7 +38,8 @@ pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) 
                 Shown::Both => encoder.map(hash.len()),
                 Shown::Field | Shown::Value => encoder.array(hash.len()),
             }
-            hash.iter().for_each(|pair| show(pair, shown, encoder));
+            hash.iter()
+                .for_each(|pair| write_pair(pair, shown, encoder));
         }
         HashRead::Any => encoder.bulk_or_null(draw(hash, 1).first().map(|(field, _)| *field)),
         HashRead::Sample(count, shown) => sample(hash, count, shown, encoder),
@@ -47,7 +50,8 @@ pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) 
             shown,
         } => {
             let mut fields = hash.numbered(cursor).enumerate().peekable();
-            // A small hash has no numbers to go on from, and is shown whole.
+
+            // A small hash has no sequence numbers to resume from, so it is returned whole.
             let is_next = |(seen, (number, ..)): &(usize, (u64, _, _))| {
                 *number == 0 || *seen < limited(count, SCAN_MAX)
             };
@@ -56,15 +60,18 @@ pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) 
             let is_wanted =
                 |(field, _): &Pair<'_>| matches(pattern.unwrap_or(b"*"), field, encoder);
             let pairs: Vec<_> = pairs.filter(is_wanted).collect();
+
+            // The cursor is the number of the first field that was not visited, or 0 at the end.
             let next = fields.next().map_or(0, |(_, (number, ..))| number);
             encoder.array(2);
             encoder.bulk(next.to_string().as_bytes());
-            list(&pairs, shown, encoder);
+            write_pairs(&pairs, shown, encoder);
         }
     }
 }
 
-fn show((field, value): Pair<'_>, shown: Shown, encoder: &mut Encoder<'_>) {
+/// Writes the field, the value or both, as `shown` selects.
+fn write_pair((field, value): Pair<'_>, shown: Shown, encoder: &mut Encoder<'_>) {
     if shown != Shown::Value {
         encoder.bulk(field);
     }
@@ -73,11 +80,15 @@ fn show((field, value): Pair<'_>, shown: Shown, encoder: &mut Encoder<'_>) {
     }
 }
 
-fn list(pairs: &[Pair<'_>], shown: Shown, encoder: &mut Encoder<'_>) {
+/// Writes the pairs as one flat array.
+fn write_pairs(pairs: &[Pair<'_>], shown: Shown, encoder: &mut Encoder<'_>) {
     encoder.array(pairs.len() * if shown == Shown::Both { 2 } else { 1 });
-    pairs.iter().for_each(|pair| show(*pair, shown, encoder));
+    pairs
+        .iter()
+        .for_each(|pair| write_pair(*pair, shown, encoder));
 }
 
+/// Answers `HRANDFIELD` with a count. A negative count allows a field to be drawn repeatedly.
 fn sample(hash: &Hash, count: i64, shown: Shown, encoder: &mut Encoder<'_>) {
     let len = hash.len() as u64;
     let drawn = if count < 0 {
@@ -93,20 +104,25 @@ fn sample(hash: &Hash, count: i64, shown: Shown, encoder: &mut Encoder<'_>) {
     if !encoder.spend(limited(drawn, SCAN_MAX).saturating_mul(draw_steps(hash))) {
         return;
     }
+
     let pairs = draw(hash, count);
     if shown == Shown::Field || encoder.protocol() == Protocol::Resp2 {
-        return list(&pairs, shown, encoder);
+        return write_pairs(&pairs, shown, encoder);
     }
+
+    // With values, RESP3 nests each pair in an array of its own.
     encoder.array(pairs.len());
-    pairs.iter().for_each(|pair| list(&[*pair], shown, encoder));
+    pairs
+        .iter()
+        .for_each(|pair| write_pairs(&[*pair], shown, encoder));
 }
 
-/// The steps for drawing one field, which is found by a walk over the pieces of the hash.
+/// The steps that are charged for drawing one field. They grow with the size of the hash.
 fn draw_steps(hash: &Hash) -> usize {
     hash.search_steps() + hash.len() / 256
 }
 
-/// Fields by chance, each at most once unless the count is negative.
+/// Random fields, each at most once unless `count` is negative.
 fn draw(hash: &Hash, count: i64) -> Vec<Pair<'_>> {
     let ranks = ranks(hash.len(), count).into_iter();
     ranks.filter_map(|rank| hash.nth(rank)).collect()
