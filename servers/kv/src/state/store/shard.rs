@@ -1,7 +1,12 @@
-//! A group's part in a cluster: which slots it owns, which are moving, and who the other shards are.
+//! A group's role in a sharded cluster: the slots that it owns, those that are moving, and the
+//! other shards.
 //!
-//! All of it is replicated and saved with the map. [`hashring::handoff`] decides about ownership;
-//! the modules here move the keys accordingly.
+//! All of this state is replicated, and saved with the map. [`hashring::handoff`] decides about
+//! ownership, and the modules here move the keys accordingly.
+//!
+//! A move is a two-phase commit. The source freezes the slots, and sends their keys (the cargo) to
+//! the target in pieces. It then commits the move with `Give`, or aborts it with `Thaw`. The target
+//! follows with `Take` or `Drop`. Shards learn of each other's slots by exchanging views.
 
 mod cargo;
 mod changes;
@@ -37,34 +42,38 @@ pub use view::{Peer, View};
 /// The most shards of a cluster.
 pub const SHARDS_MAX: usize = 64;
 
+/// The state machine of slot ownership, sized for a whole cluster.
 type Machine = Handoff<{ ALL_SLOTS.count() }, SHARDS_MAX>;
 
 /// The replicated state of a shard, apart from its keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shard {
     cluster: u64,
-    /// What the others are told of this shard. Its members are the addresses of the map.
+    /// This shard's record as the others get it. Its members come from the map's addresses.
     own: Peer,
     handoff: Box<Machine>,
     /// The other shards, including removed ones.
     peers: BTreeMap<u16, Peer>,
     plans: Plans,
-    /// When the outgoing move was frozen, or given if it is.
+    /// When the outgoing move was frozen or, once it is given, when it was given.
     moved_at: Timestamp,
-    /// At most one for each target.
+    /// Decided moves that their targets have not confirmed yet, at most one for each target.
     parked: Vec<Parked>,
     /// The pieces of each source's open transfer.
     pieces: BTreeMap<u16, Pieces>,
-    /// During a recovery, the shards that have answered since they fenced this one's old moves.
-    heard: Option<Vec<u16>>,
+    /// During a recovery, the shards that have answered since they fenced this shard's old moves.
+    /// `None` at other times.
+    answered_by: Option<Vec<u16>>,
+    /// Whether this shard was ever recovered, and so may have lost pieces with its log.
     has_recovered: bool,
-    /// Another group was recovered in the place of this one.
+    /// Whether another group was recovered in place of this one.
     is_replaced: bool,
     changes: u64,
     pub(super) relays: Relays,
 }
 
-/// Whether `KV_PLANTED_BUG` asks for this bug, to show that tests find it.
+/// Whether `KV_PLANTED_BUG` names this deliberate bug, which shows that the tests find it. Always
+/// `false` without the `trial` feature.
 fn is_planted(bug: &str) -> bool {
     thread_local! {
         static PLANTED: Option<String> = std::env::var("KV_PLANTED_BUG").ok();
@@ -88,7 +97,7 @@ impl Shard {
             moved_at: Timestamp::default(),
             parked: Vec::new(),
             pieces: BTreeMap::new(),
-            heard: None,
+            answered_by: None,
             has_recovered: false,
             is_replaced: false,
             changes: 0,
@@ -106,7 +115,8 @@ impl Shard {
         self.own.id
     }
 
-    /// The group whose log led here. Any other group must apply `Recover` before it serves.
+    /// The group whose log produced this state. Any other group must apply `Recover` before it
+    /// serves requests.
     pub fn group(&self) -> u64 {
         self.own.group
     }
@@ -141,7 +151,7 @@ impl Shard {
         self.peers.get(&id).filter(|peer| !peer.is_removed)
     }
 
-    /// The moves whose pieces it has in full, and whose decision it waits for.
+    /// The incoming moves whose pieces have all arrived, and that wait for the source's decision.
     pub fn undecided(&self) -> impl Iterator<Item = Move> {
         self.handoff
             .transfers()
@@ -164,9 +174,9 @@ impl Shard {
         self.handoff.outgoing()
     }
 
-    /// Whether it may have forgotten moves, and has not heard all other shards since.
+    /// Whether it may have forgotten moves, and still waits for an answer from another shard.
     pub fn is_recovering(&self) -> bool {
-        self.heard.is_some()
+        self.answered_by.is_some()
     }
 
     /// Whether it has left its cluster, or another group has taken its place.
@@ -174,7 +184,7 @@ impl Shard {
         self.own.is_removed || self.is_replaced
     }
 
-    /// Whether `FLUSHALL` can take place: it is a write to every slot.
+    /// Whether `FLUSHALL` can be applied. It counts as a write to every slot.
     pub fn can_clear(&self) -> bool {
         !(self.is_recovering()
             || self.is_removed()
@@ -187,7 +197,7 @@ impl Shard {
     pub fn route(&self, slot: u16, access: Access) -> Route {
         match self.handoff.route(slot, access) {
             _ if self.is_recovering() => Route::Down,
-            // The others have given this shard up, and may adopt its slots.
+            // The other shards no longer count on this one, and may adopt its slots.
             Route::Here if self.is_removed() => Route::Down,
             Route::Wait if is_planted("write-while-frozen") && self.holds(slot) => Route::Here,
             Route::Elsewhere(owner) if self.peer(owner).is_none() => Route::Down,
@@ -197,7 +207,7 @@ impl Shard {
 }
 
 impl Store {
-    /// This group's part in a cluster, if it has one.
+    /// This group's state as a shard, or `None` if it is not in a sharded cluster.
     pub fn shard(&self) -> Option<&Shard> {
         self.shard.as_deref()
     }
@@ -211,7 +221,7 @@ impl Store {
         self.slot(slot).map_or(0, |section| section.len)
     }
 
-    /// How much memory they take.
+    /// The memory that the keys of a slot take in a shard.
     pub fn slot_bytes(&self, slot: u16) -> usize {
         self.slot(slot).map_or(0, |section| section.bytes)
     }
@@ -224,35 +234,43 @@ impl Store {
             .map(Entry::key)
     }
 
-    /// Makes the backup of a shard a shard of a new cluster, without hints, moves, plans or the addresses of the others.
+    /// Turns the backup of a shard into a shard of a new cluster. It drops the hints about other
+    /// owners, the moves, the plans, and the addresses of the other shards.
     pub fn reshard(&mut self, cluster: u64) {
         let Some(shard) = &mut self.shard else {
             return;
         };
-        (shard.cluster, shard.plans) = (cluster, Plans::default());
+
+        shard.cluster = cluster;
+        shard.plans = Plans::default();
         shard.pieces.clear();
         shard.parked.clear();
-        // The files are of different moments, so a hint in one could overrule the owner in another.
+
+        // The shards' backups were taken at different times, so a hint in one could overrule the
+        // owner in another. Keep only the slots that this shard holds.
         let held = Vec::from_iter(shard.handoff.runs().filter(|run| run.is_held));
         if let Ok(handoff) =
             Machine::restore(shard.id(), shard.handoff.next_number(), None, &held, &[])
         {
             *shard.handoff = handoff;
         }
+
         for peer in shard.peers.values_mut() {
-            (peer.members, peer.leader) = (Vec::new(), None);
+            peer.members = Vec::new();
+            peer.leader = None;
         }
     }
 
-    /// Makes the backup of a shard an unsharded map with the same keys.
+    /// Turns the backup of a shard into an unsharded map with the same keys.
     pub fn unshard(&mut self) {
         if self.shard.take().is_some() {
-            self.sort_into(Table::default());
+            self.move_keys_into(Table::default());
         }
     }
 
     /// Moves all keys into another table. Takes time in proportion to their number.
-    fn sort_into(&mut self, table: Table) {
+    fn move_keys_into(&mut self, table: Table) {
+        // The expiry index is divided by section, so the insertions rebuild it.
         self.expiring = Default::default();
         for entry in core::mem::replace(&mut self.entries, table).into_entries() {
             self.insert_entry(entry);

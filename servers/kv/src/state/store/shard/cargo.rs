@@ -1,8 +1,8 @@
-//! The keys of a slot move in transit, encoded as a snapshot so that every value type can move.
+//! The cargo of a slot move: its keys, encoded as a snapshot so that every value type can move.
 //!
-//! The snapshot's clock is the source's at `Freeze`. The target shifts each time in it by the
-//! offset to its own clock at the first chunk. That chunk is the later event, so whatever the clock
-//! skew, a key may expire slightly late but never early.
+//! The snapshot's clock is the source's clock at `Freeze`. The target shifts each timestamp by the
+//! difference between that and its own clock at the first piece. That piece is the later event, so
+//! whatever the clock skew, a key may expire slightly late but never early.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -18,7 +18,7 @@ use crate::state::store::section::Section;
 use crate::state::store::table::Table;
 use crate::state::store::{ALL_SLOTS, Item, Store, VALUE_BYTES_MAX, discard, slot_of, snapshot};
 
-/// The most bytes of one piece.
+/// The most bytes of one piece. A cargo is sent in pieces, each of which is one log entry.
 pub const PIECE_BYTES_MAX: usize = 512 * 1024;
 
 #[cfg(not(feature = "trial"))]
@@ -37,7 +37,8 @@ pub struct Cargo {
 }
 
 impl Cargo {
-    /// The cargo that became these keys, when `shift` was added to its times.
+    /// Rebuilds the cargo that the target decoded into `keys`. `shift` was added to its timestamps
+    /// then, and encoding subtracts it again.
     pub(super) fn arrived(keys: &Table, clock: Timestamp, shift: i64) -> Self {
         let sections = ALL_SLOTS.iter().filter_map(|slot| keys.section(slot));
         Self {
@@ -56,17 +57,19 @@ impl Cargo {
         self.sections.iter().map(|section| section.bytes).sum()
     }
 
-    /// The earliest version that can hold the keys, whatever the source's is. It looks at each key.
+    /// The earliest version that can hold the keys, regardless of the source's version. This
+    /// inspects every key.
     pub fn version(&self) -> Version {
         let live = self.entries().filter(|entry| entry.is_live(self.clock));
         let mut strings = live.filter_map(|entry| entry.value().string());
-        match strings.any(|string| string.len() > VALUE_BYTES_MAX) {
-            true => Version::SEVENTH,
-            false => Version::SIXTH,
+        if strings.any(|string| string.len() > VALUE_BYTES_MAX) {
+            Version::SEVENTH
+        } else {
+            Version::SIXTH
         }
     }
 
-    /// The bytes of all pieces. It takes as long as encoding them.
+    /// The total length of all pieces. This takes as long as encoding them.
     ///
     /// # Errors
     /// A value is too long to be saved.
@@ -79,26 +82,30 @@ impl Cargo {
         Ok(len)
     }
 
-    /// Hands each piece to `emit`. Another cargo of the same slots may lack keys that have expired
-    /// since, so all pieces of a move must come from one.
+    /// Passes each piece to `emit`. Another cargo of the same slots may lack keys that have expired
+    /// since, so all pieces of a move must come from the same cargo.
     ///
     /// # Errors
     /// A value is too long to be saved, or `emit` fails.
     pub fn encode(&self, emit: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let (state, piece) = ((self.version(), self.clock), Vec::new());
-        let (addresses, out) = (&BTreeMap::new(), &mut Cutter { piece, emit });
+        let state = (self.version(), self.clock);
+        let addresses = &BTreeMap::new();
+        let out = &mut PieceWriter {
+            piece: Vec::new(),
+            emit,
+        };
         snapshot::save(self.entries(), state, self.shift, addresses, None, &[], out)?;
         out.flush()
     }
 }
 
-/// Cuts what is written into pieces, of which only the last is short.
-struct Cutter<'a> {
+/// Cuts its input into pieces of `PIECE_BYTES_MAX` bytes. Only the last one may be shorter.
+struct PieceWriter<'a> {
     piece: Vec<u8>,
     emit: &'a mut dyn FnMut(&[u8]) -> io::Result<()>,
 }
 
-impl Write for Cutter<'_> {
+impl Write for PieceWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.piece.len() == PIECE_BYTES_MAX {
             self.flush()?;
@@ -115,7 +122,7 @@ impl Write for Cutter<'_> {
 }
 
 impl Store {
-    /// The keys of the frozen slots, if there are such slots.
+    /// The cargo of the outgoing move, while that move is frozen.
     pub fn cargo(&self) -> Option<Cargo> {
         let shard = self.shard()?;
         let (of, _) = shard
@@ -127,7 +134,7 @@ impl Store {
         })
     }
 
-    /// The keys that some slots have now.
+    /// A cargo of the current keys of some slots.
     pub fn cargo_of(&self, slots: Slots) -> Cargo {
         let sections = slots.iter().filter_map(|slot| self.slot(slot));
         Cargo {
@@ -142,6 +149,7 @@ impl Store {
         if lost.is_empty() {
             return;
         }
+
         let mut freed = Vec::new();
         for slots in lost {
             shard.plans.remove(*slots);
@@ -154,11 +162,14 @@ impl Store {
             }
         }
         discard(freed);
-        // Absent keys too: the slot may be back before `EXEC`.
+
+        // This includes watched keys that do not exist. Another shard may write them, and the slot
+        // may be back before `EXEC`.
         self.watches.touch_if(|key| !shard.holds(slot_of(key)));
     }
 
-    /// Installs the keys of the slots that the shard has just taken.
+    /// Installs the decoded keys of the slots that the shard has just taken. `shift` converts the
+    /// source's times, such as `given_at`, to this shard's clock.
     pub(super) fn install(
         &mut self,
         shard: &Shard,
@@ -166,12 +177,15 @@ impl Store {
         (mut keys, shift): (Self, i64),
         given_at: Timestamp,
     ) {
-        // Readers at the source may have seen these expire.
+        // The source served reads until it gave the slots. Its readers may have seen these keys
+        // expire, so they must not reappear here.
         while !is_planted("take-expired")
             && let Some(key) = keys.expiring.pop(given_at.saturating_add(shift))
         {
             keys.remove_entry(&key);
         }
+
+        // Skip the slots that have got a later claim than the move's.
         let taken = of
             .slots
             .iter()
@@ -181,7 +195,7 @@ impl Store {
                 && let Some(entry) = keys
                     .entries
                     .section(slot)
-                    .and_then(|it| it.iter().next().cloned())
+                    .and_then(|section| section.iter().next().cloned())
             {
                 keys.remove_entry(entry.key());
             }
@@ -190,9 +204,10 @@ impl Store {
                 *queue = keys.expiring.edit(slot, core::mem::take)
             });
         }
-        ranges(taken)
-            .into_iter()
-            .for_each(|slots| self.news.add(Item::Arrived(slots)));
+
+        for slots in ranges(taken) {
+            self.news.add(Item::Arrived(slots));
+        }
         self.watches.touch_if(|key| of.slots.contains(slot_of(key)));
     }
 }

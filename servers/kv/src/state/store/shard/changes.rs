@@ -1,4 +1,7 @@
-//! What each operation of sharding does.
+//! Applies the operations of sharding, the variants of `ShardChange`.
+//!
+//! Each may be retried, and may arrive late. So its preconditions are checked here, when it is
+//! applied, and all replicas accept or refuse it alike.
 
 use hashring::handoff::{Applied, Move, StepError};
 
@@ -14,10 +17,11 @@ const FOREIGN: &str = "ERR this shard belongs to another cluster";
 const UNKNOWN: &str = "TRYAGAIN this shard has not heard of that shard yet";
 const TAKEN: &str = "ERR another group has that shard number";
 const REMOVED: &str = "ERR the shard was removed from the cluster";
-/// More moves, or changes of members, than a shard can have forgotten.
-const RECOVERY_LEAP: u64 = 1 << 32;
+/// How far a recovery advances the move number and the revision. This exceeds the number of moves,
+/// or of membership changes, that a shard can have forgotten.
+const RECOVERY_GAP: u64 = 1 << 32;
 
-/// The error for the client.
+/// Why an operation is refused, as the error text for the client.
 struct Refusal(Box<str>);
 
 impl From<&str> for Refusal {
@@ -44,11 +48,12 @@ fn require(condition: bool, otherwise: &str) -> Result<(), Refusal> {
 
 impl Store {
     pub(in crate::state::store) fn change_shard(&mut self, change: &ShardChange<'_>) -> Outcome {
+        // The shard is taken out of the store, so that both can be borrowed mutably.
         let result = match self.shard.take() {
             None => self.become_shard(change),
             Some(mut shard) => {
-                let result = self.step(&mut shard, change);
-                shard.tidy();
+                let result = self.apply_to_shard(&mut shard, change);
+                shard.finish_change();
                 self.shard = Some(shard);
                 result
             }
@@ -56,13 +61,14 @@ impl Store {
         result.map_or_else(|Refusal(text)| Outcome::Failed(text), |()| Outcome::Done)
     }
 
+    /// Applies an operation to a group that is not a shard yet. Only `Create` and `Join` succeed.
     fn become_shard(&mut self, change: &ShardChange<'_>) -> Result<(), Refusal> {
         let shard =
             match *change {
                 ShardChange::Create { cluster, group } => {
                     let mut shard = Shard::new(cluster, 1, group);
                     shard.handoff.adopt(ALL_SLOTS)?;
-                    self.sort_into(Table::by_slot());
+                    self.move_keys_into(Table::by_slot());
                     shard
                 }
                 ShardChange::Join {
@@ -71,7 +77,7 @@ impl Store {
                     view,
                 } => {
                     let view = View::from_bytes(view)?;
-                    // Replicas differ in which expired keys they still have in memory.
+                    // Only live keys count: replicas differ in which expired keys they still hold.
                     require(
                         self.entries().next().is_none(),
                         "ERR only an empty group can join a cluster",
@@ -83,10 +89,13 @@ impl Store {
                                 .all(|peer| peer.id != id || peer.group == group),
                         TAKEN,
                     )?;
+
                     let mut shard = Shard::new(view.cluster, id, group);
                     shard.learn_hints(&view);
                     shard.learn_shards(&view);
-                    self.sort_into(Table::by_slot());
+                    self.move_keys_into(Table::by_slot());
+
+                    // A new shard owns no slots. This also drops the expired keys.
                     self.release(&mut shard, &[ALL_SLOTS]);
                     shard
                 }
@@ -99,8 +108,13 @@ impl Store {
         Ok(())
     }
 
-    fn step(&mut self, shard: &mut Shard, change: &ShardChange<'_>) -> Result<(), Refusal> {
+    fn apply_to_shard(
+        &mut self,
+        shard: &mut Shard,
+        change: &ShardChange<'_>,
+    ) -> Result<(), Refusal> {
         match *change {
+            // On a shard, `Create` and `Join` succeed only as retries, and change nothing.
             ShardChange::Create { cluster, .. } => require(cluster == shard.cluster, FOREIGN)?,
             ShardChange::Join {
                 shard: id, view, ..
@@ -119,10 +133,13 @@ impl Store {
             }
             ShardChange::Learn { view } => self.learn(shard, &View::from_bytes(view)?)?,
             ShardChange::Remove { shard: id } => {
-                match id == shard.id() {
-                    true => require(shard.is_vacant(), "ERR this shard still has slots or moves")?,
-                    false => require(shard.peers.contains_key(&id), "ERR there is no such shard")?,
+                if id == shard.id() {
+                    require(shard.is_vacant(), "ERR this shard still has slots or moves")?;
+                } else {
+                    require(shard.peers.contains_key(&id), "ERR there is no such shard")?;
                 }
+
+                // Salvage first, because `remove` ends all moves from that shard.
                 self.salvage(shard, |source| source == id);
                 shard.remove(id);
             }
@@ -153,6 +170,8 @@ impl Store {
                     plan.is_some_and(|plan| plan.target == target) && !shard.is_parked(target),
                     "TRYAGAIN the plan has changed",
                 )?;
+
+                // A repeated `Freeze` must keep the time, which is the cargo's clock.
                 if shard.outgoing().is_none() {
                     shard.moved_at = self.clock;
                 }
@@ -165,12 +184,14 @@ impl Store {
                 total,
                 bytes,
             } => {
-                shard.check_address(cluster, &of)?;
+                shard.check_recipient(cluster, &of)?;
                 shard.check_partner(of.source)?;
                 shard.check_serving()?;
                 require(bytes.len() <= PIECE_BYTES_MAX, "ERR the piece is too long")?;
+
                 let end = offset.saturating_add(bytes.len() as u64);
                 if shard.handoff.piece(&of, offset..end, total)? == Applied::Now {
+                    // The first piece of a move replaces those of the source's earlier move.
                     let earlier = shard.pieces.remove(&of.source).filter(|_| offset > 0);
                     let mut pieces = earlier.unwrap_or_else(|| Pieces::new(self.clock));
                     pieces.push(bytes, total);
@@ -185,11 +206,11 @@ impl Store {
                 of,
                 given_at,
             } => {
-                shard.check_address(cluster, &of)?;
+                shard.check_recipient(cluster, &of)?;
                 self.take(shard, &of, given_at)?;
             }
             ShardChange::Drop { cluster, of } => {
-                shard.check_address(cluster, &of)?;
+                shard.check_recipient(cluster, &of)?;
                 shard.handoff.close(of.source, of.number)?;
             }
             ShardChange::Done { number } => {
@@ -223,38 +244,49 @@ impl Store {
         Ok(())
     }
 
+    /// Merges another shard's view, and deletes the keys of the slots that this shard loses by it.
     fn learn(&mut self, shard: &mut Shard, view: &View) -> Result<(), Refusal> {
         require(view.cluster == shard.cluster, FOREIGN)?;
         require(shard.trusts(view), TAKEN)?;
+
         let held: Vec<u16> = ALL_SLOTS.iter().filter(|slot| shard.holds(*slot)).collect();
         shard.learn_hints(view);
         let lost = ranges(held.into_iter().filter(|slot| !shard.holds(*slot)));
         self.release(shard, &lost);
+
+        // Salvage before `learn_shards`, which may close the moves of removed or recovered shards.
         self.salvage(shard, |id| {
-            view.shards().any(|told| told.id == id && told.is_removed)
+            view.shards()
+                .any(|reported| reported.id == id && reported.is_removed)
         });
         shard.learn_shards(view);
         Ok(())
     }
 
-    /// Takes complete pieces that are the last copy of their slots, and for which no `Take` will come:
-    /// this shard has forgotten it, or the source is lost.
+    /// Takes the complete transfers that are the last copy of their slots, and for which no `Take`
+    /// will come: this shard has forgotten it in a recovery, or the source is lost.
     fn salvage(&mut self, shard: &mut Shard, is_lost: impl Fn(u16) -> bool) {
         let complete = shard.handoff.transfers().filter(|open| open.is_complete());
         for of in Vec::from_iter(complete.map(|open| open.of)) {
             let is_orphaned = is_lost(of.source) && !shard.is_recovering();
+
+            // Each slot must have the move's claim or a later one, or belong to the lost source.
             let mut claims = of.slots.iter().map(|slot| shard.claim(slot));
             if claims.all(|claim| claim >= of.claim() || (is_orphaned && claim.owner == of.source))
             {
-                // Damaged pieces are no copy.
+                // This fails if the pieces are damaged, and then there is nothing to salvage.
                 let _ = self.take(shard, &of, Timestamp::default());
             }
         }
     }
 
+    /// Commits the outgoing move, and deletes its keys. `leader` is the client address of the
+    /// target's leader.
     fn give(&mut self, shard: &mut Shard, number: u64, leader: &[u8]) -> Result<(), Refusal> {
         if let (Applied::Now, Some((of, _))) = (shard.handoff.give(number)?, shard.outgoing()) {
             shard.moved_at = self.clock;
+
+            // Remember the target's leader, so that `MOVED` sends clients straight to it.
             if let Some(peer) = shard.peers.get_mut(&of.target) {
                 let member = peer
                     .members
@@ -262,16 +294,22 @@ impl Store {
                     .find(|(_, address)| address.client.as_bytes() == leader);
                 peer.leader = member.map(|(node, _)| *node).or(peer.leader);
             }
+
             self.release(shard, &[of.slots]);
         }
         Ok(())
     }
 
+    /// Takes ownership of the slots of a given move, and installs their keys.
     fn take(&mut self, shard: &mut Shard, of: &Move, given_at: Timestamp) -> Result<(), Refusal> {
+        // Decode first, so that damaged pieces leave the ownership unchanged.
         let decoded = shard
             .complete_pieces(of)
             .map(|pieces| pieces.finish().ok_or("ERR the pieces are damaged"));
-        let keys = decoded.transpose()?.map(|it| (it.keys(), it.shift));
+        let keys = decoded
+            .transpose()?
+            .map(|decoded| (decoded.keys(), decoded.shift));
+
         match (keys, shard.handoff.take(of)) {
             (Some(keys), Ok(Applied::Now)) => self.install(shard, of, keys, given_at),
             (_, Ok(_)) => {}
@@ -286,7 +324,8 @@ impl Store {
 }
 
 impl Shard {
-    fn check_address(&self, cluster: u64, of: &Move) -> Result<(), Refusal> {
+    /// Checks that a step of a move was meant for this cluster and this shard.
+    fn check_recipient(&self, cluster: u64, of: &Move) -> Result<(), Refusal> {
         require(cluster == self.cluster, FOREIGN)?;
         require(
             of.target == self.id(),
@@ -294,10 +333,13 @@ impl Shard {
         )
     }
 
+    /// Checks that slots can move between this shard and shard `id`.
     fn check_partner(&self, id: u16) -> Result<(), Refusal> {
         require(id != self.id(), "ERR a shard cannot move slots to itself")?;
         let peer = self.peers.get(&id).ok_or(UNKNOWN)?;
         require(!peer.is_removed && !self.is_removed(), REMOVED)?;
+
+        // A shard with revision 0 was admitted, but is not known to have joined.
         require(peer.revision > 0, UNKNOWN)
     }
 
@@ -306,6 +348,7 @@ impl Shard {
         require(!self.is_recovering(), "TRYAGAIN the shard is recovering")
     }
 
+    /// Whether this shard has no slots and takes part in no move, so that it can leave the cluster.
     fn is_vacant(&self) -> bool {
         self.outgoing().is_none()
             && self.parked.is_empty()
@@ -313,6 +356,7 @@ impl Shard {
             && !self.handoff.runs().any(|run| run.is_held)
     }
 
+    /// Reserves the shard id `id` for `group`. A retry for the same group succeeds.
     fn admit(&mut self, id: u16, group: u64) -> Result<(), Refusal> {
         self.check_serving()?;
         require(id > 0 && id != self.id(), TAKEN)?;
@@ -336,42 +380,54 @@ impl Shard {
 
     fn thaw(&mut self, number: u64) -> Result<(), Refusal> {
         if let (Applied::Now, Some((of, _))) = (self.handoff.thaw(number)?, self.outgoing()) {
-            // A target that is full does not hold up the others.
+            // Move this target's plans to the end, so that a full target does not block the others.
             self.plans.list.sort_by_key(|plan| plan.target == of.target);
         }
         Ok(())
     }
 
+    /// Continues this shard as `group`, from a state that may lack the end of the old group's log.
     fn recover(&mut self, group: u64, now: Timestamp) {
+        // The state already belongs to this group, so there is nothing to recover.
         if group == self.own.group {
             return;
         }
-        // The time tells apart two recoveries from the same state.
-        let leap = |count: u64| {
+
+        // Skip all numbers that the old group may have used. The time distinguishes two recoveries
+        // from the same state.
+        let skip_ahead = |count: u64| {
             count
-                .saturating_add(RECOVERY_LEAP)
+                .saturating_add(RECOVERY_GAP)
                 .max(now.0.saturating_mul(1 << 16))
         };
-        self.handoff.recover(leap(self.handoff.next_number()));
-        (self.own.group, self.own.revision) = (group, leap(self.own.revision));
-        (self.heard, self.has_recovered) = (Some(Vec::new()), true);
+        self.handoff.recover(skip_ahead(self.handoff.next_number()));
+        self.own.group = group;
+        self.own.revision = skip_ahead(self.own.revision);
+
+        self.answered_by = Some(Vec::new());
+        self.has_recovered = true;
         self.is_replaced = false;
-        // They may have been stopped or replaced.
+
+        // The lost part of the log may have stopped or replaced the plans.
         self.plans.list.clear();
     }
 
-    /// After any change: frees the pieces of closed moves, and ends a recovery that has all its answers.
-    fn tidy(&mut self) {
+    /// Runs after every operation, even a refused one. Frees the pieces of closed moves, and ends a
+    /// recovery once all other shards have answered.
+    fn finish_change(&mut self) {
         self.changes = self.changes.wrapping_add(1);
+
         let is_closed = |source: &u16, _: &mut Pieces| {
             self.handoff
                 .transfers()
                 .all(|open| open.of.source != *source)
         };
         self.pieces.extract_if(.., is_closed).for_each(discard);
-        let has_all = |heard: &Vec<u16>| self.peers().all(|peer| heard.contains(&peer.id));
-        if self.heard.as_ref().is_some_and(has_all) {
-            self.heard = None;
+
+        let has_all =
+            |answered_by: &Vec<u16>| self.peers().all(|peer| answered_by.contains(&peer.id));
+        if self.answered_by.as_ref().is_some_and(has_all) {
+            self.answered_by = None;
         }
     }
 }

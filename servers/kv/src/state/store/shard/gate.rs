@@ -7,7 +7,7 @@ use super::{Peer, Shard};
 use crate::state::operation::Change;
 use crate::state::store::slot_of;
 
-/// The words of Redis, by which client libraries know the error.
+/// The exact text that Redis uses, because client libraries recognise the error by it.
 pub const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 const MOVING: &str = "TRYAGAIN the slot is moving to another shard";
 const RECOVERING: &str =
@@ -33,6 +33,7 @@ impl Shard {
         }
     }
 
+    /// The `MOVED` error that points to a slot's owner, or `CLUSTERDOWN` if its address is unknown.
     #[cold]
     fn redirection(&self, slot: u16, owner: u16) -> String {
         let Some(address) = self.peer(owner).and_then(Peer::address) else {
@@ -42,24 +43,29 @@ impl Shard {
         format!("MOVED {slot} {host}:{port}")
     }
 
-    /// The same for a request with the keys that `keys` shows.
+    /// The error for a request with any number of keys, which `keys` passes to its callback. All
+    /// must be in one slot. A request without keys is always served.
     pub fn refusal_of(
         &self,
         access: Access,
         keys: impl FnOnce(&mut dyn FnMut(&[u8])),
     ) -> Option<String> {
-        let (mut first, mut is_crossed) = (None, false);
+        let mut first = None;
+        let mut is_cross_slot = false;
         keys(&mut |key| {
             let slot = slot_of(key);
-            is_crossed |= *first.get_or_insert(slot) != slot;
+            is_cross_slot |= *first.get_or_insert(slot) != slot;
         });
-        match is_crossed {
-            true => Some(CROSSSLOT.into()),
-            false => self.refusal(first?, access),
+
+        if is_cross_slot {
+            Some(CROSSSLOT.into())
+        } else {
+            self.refusal(first?, access)
         }
     }
 
-    /// The same for an entry of the log. If that is served and is a `Set`, returns its slot.
+    /// Checks that this shard serves a log entry, or returns the error for the client. For a `Set`
+    /// it returns the slot, so that the table need not compute it again.
     #[inline]
     pub(in crate::state::store) fn admit_entry(
         &self,
@@ -71,10 +77,11 @@ impl Shard {
         {
             return Ok(Some(slot));
         }
-        self.objection(change).map_or(Ok(None), Err)
+        self.refusal_of_change(change).map_or(Ok(None), Err)
     }
 
-    fn objection(&self, change: &Change<'_>) -> Option<String> {
+    fn refusal_of_change(&self, change: &Change<'_>) -> Option<String> {
+        // These changes have no keys, but still depend on the state of slots.
         let keyless = |change: Change<'_>| match change {
             Change::Clear if self.is_recovering() => Some(RECOVERING.into()),
             Change::Clear if self.is_removed() => Some(UNSERVED.into()),
@@ -86,6 +93,7 @@ impl Shard {
             } => self.refusal(slot_of(channel), Access::Read),
             _ => None,
         };
+
         let refusal = self.refusal_of(Access::Write, |show| change.keys(&mut |key| show(key)));
         refusal.or_else(|| match change {
             Change::Transaction(transaction) => transaction.changes().find_map(keyless),

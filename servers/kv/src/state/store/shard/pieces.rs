@@ -1,8 +1,10 @@
-//! What the target holds of a move: the [cargo](super::cargo)'s bytes, and then its keys.
+//! The data of an incoming move at its target: first the [cargo](super::cargo)'s bytes, and then
+//! the decoded keys.
 //!
-//! It never holds both. The bytes gather in blocks, and the decoder frees each block as it goes, so
-//! a move takes the size of its keys and a few blocks. A snapshot that is saved after the last
-//! piece encodes the keys again, and so it does not show how far this node's decoder was.
+//! The target never holds both in full. The bytes are collected in blocks, and the decoder frees
+//! each block once it has read it, so a move takes the memory of its keys plus a few blocks. A
+//! snapshot that is saved after the last piece encodes the keys again, so it does not depend on the
+//! progress of this node's decoder.
 //!
 //! An earlier snapshot does not keep the blocks in memory, and the decoder does not wait for it. If
 //! a block is freed before it is written, that snapshot is abandoned and the node begins another.
@@ -25,45 +27,50 @@ use crate::state::store::table::Table;
 /// Large enough that the [allocator](crate::base::allocator) returns a freed block to the system.
 const BLOCK_BYTES: usize = 8 * PIECE_BYTES_MAX;
 /// A larger cargo is decoded on a thread of its own.
-const DECODED_HERE_MAX: usize = 1024 * 1024;
+const INLINE_DECODE_BYTES_MAX: usize = 1024 * 1024;
 
 type Block = Arc<Vec<u8>>;
 
-/// Whether the source may give the slots of a move.
+/// Whether the target can take the slots of a move, so that the source may give them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
     /// Not yet: the pieces are being decoded.
     Pending,
-    /// Yes.
+    /// Yes: all pieces have arrived and are decoded.
     Ready,
     /// No: the move is closed, or pieces are missing or damaged.
     Failed,
 }
 
-/// A clone shares the memory.
+/// The pieces of one incoming move. A clone shares their memory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pieces {
+    /// This shard's clock at the first piece.
     first_at: Timestamp,
+    /// The number of bytes received.
     len: usize,
     /// In a [snapshot's copy](Shard::for_snapshot), the full blocks that precede `blocks`.
-    lent: Vec<Weak<Vec<u8>>>,
+    weak_blocks: Vec<Weak<Vec<u8>>>,
     blocks: Vec<Block>,
-    /// It has the blocks once all are there.
+    /// Takes over the blocks once all pieces have arrived.
     decoder: Option<Arc<Decoder>>,
 }
 
-/// Only this node knows how far it is. All replicas come to the same result.
+/// Decodes a complete cargo once. Its progress is local to this node, but all replicas get the same
+/// result.
 #[derive(Debug)]
 struct Decoder {
     first_at: Timestamp,
     blocks: Mutex<Vec<Block>>,
+    /// Unset while decoding, and `None` if the pieces are damaged.
     result: OnceLock<Option<Decoded>>,
 }
 
+/// The keys of a cargo, with their times shifted to this shard's clock.
 #[derive(Debug)]
 pub(super) struct Decoded {
     entries: Table,
-    /// It is handed over once, because it cannot be shared.
+    /// The expiry index. It cannot be shared, so the first call of `keys` takes it.
     expiring: Mutex<Option<Expiring>>,
     /// The milliseconds that were added to the source's times.
     pub(super) shift: i64,
@@ -77,71 +84,89 @@ impl Pieces {
         }
     }
 
-    /// Appends some of the `total` bytes.
+    /// Appends a piece of a cargo that has `total` bytes.
     pub(super) fn push(&mut self, mut bytes: &[u8], total: u64) {
         let blocks = &mut self.blocks;
         while !bytes.is_empty() {
-            let (index, used) = (self.len / BLOCK_BYTES, self.len % BLOCK_BYTES);
+            let index = self.len / BLOCK_BYTES;
+            let used = self.len % BLOCK_BYTES;
             blocks.resize_with(index + 1, Block::default);
-            let (block, room) = (Arc::make_mut(&mut blocks[index]), BLOCK_BYTES - used);
+            let block = Arc::make_mut(&mut blocks[index]);
+            let room = BLOCK_BYTES - used;
+
+            // Allocate the block once, and no larger than the rest of the cargo needs.
             let expected = usize::try_from(total).unwrap_or(usize::MAX);
             block.reserve_exact(room.min(expected.saturating_sub(self.len)));
+
             let (head, rest) = bytes.split_at(room.min(bytes.len()));
             block.extend_from_slice(head);
-            (self.len, bytes) = (self.len + head.len(), rest);
+            self.len += head.len();
+            bytes = rest;
         }
     }
 
-    /// Begins to decode the complete pieces, and does not wait for that if they are large.
-    fn begin(&mut self) {
+    /// Starts to decode the complete cargo: at once if it is small, and otherwise on another
+    /// thread.
+    fn start_decoding(&mut self) {
         if self.decoder.is_some() {
             return;
         }
+
         let decoder = self.decoder.insert(Arc::new(Decoder {
             first_at: self.first_at,
             blocks: Mutex::new(core::mem::take(&mut self.blocks)),
             result: OnceLock::new(),
         }));
+
+        // The thread gives up once it holds the last reference, because the move has then ended.
         let shared = Arc::clone(decoder);
         let work = move || _ = shared.run(&|| Arc::strong_count(&shared) > 1);
         let thread = thread::Builder::new().name("decode".into());
-        if self.len <= DECODED_HERE_MAX || thread.spawn(work).is_err() {
+        if self.len <= INLINE_DECODE_BYTES_MAX || thread.spawn(work).is_err() {
             self.finish();
         }
     }
 
-    /// The keys. A replica that decodes more slowly than its leader waits here for the rest.
+    /// The decoded keys, or `None` if the pieces are incomplete or damaged. A replica that decodes
+    /// more slowly than its leader blocks here until it is done.
     pub(super) fn finish(&self) -> Option<&Decoded> {
         self.decoder.as_ref()?.run(&|| true)
     }
 
     fn memory(&self) -> usize {
-        match self.decoder.as_ref().and_then(|it| it.result.get()) {
-            Some(decoded) => decoded.as_ref().map_or(0, |it| it.entries.bytes()),
+        let decoder = self.decoder.as_ref();
+        match decoder.and_then(|decoder| decoder.result.get()) {
+            Some(result) => result.as_ref().map_or(0, |decoded| decoded.entries.bytes()),
             None => self.len,
         }
     }
 
-    /// Writes the pieces, or fails with `Interrupted` if a lent block has been freed.
+    /// Writes the time of the first piece, the number of pieces, and the pieces. Fails with
+    /// `Interrupted` if one of `weak_blocks` has been freed.
     pub(super) fn save(&self, write: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let cargo = self
             .finish()
-            .map(|it| Cargo::arrived(&it.entries, self.first_at, it.shift));
+            .map(|decoded| Cargo::arrived(&decoded.entries, self.first_at, decoded.shift));
         let len = match &cargo {
             Some(cargo) => cargo.encoded_len()?,
+            // Damaged pieces are gone. They are saved as an empty cargo, which fails to decode too.
             None if self.decoder.is_some() => 0,
             None => self.len as u64,
         };
+
         let out = &mut Vec::new();
         (self.first_at, len.div_ceil(PIECE_BYTES_MAX as u64)).put(out);
         write(out)?;
+
         let mut emit = |piece: &[u8]| {
             out.clear();
             piece.put(out);
             write(out)
         };
-        let lent = self.lent.iter().map(Weak::upgrade);
-        for block in lent.chain(self.blocks.iter().cloned().map(Some)) {
+
+        // An incomplete move has only blocks, and a decoded one only a cargo.
+        let weak_blocks = self.weak_blocks.iter().map(Weak::upgrade);
+        for block in weak_blocks.chain(self.blocks.iter().cloned().map(Some)) {
             let block = block.ok_or(io::ErrorKind::Interrupted)?;
             block.chunks(PIECE_BYTES_MAX).try_for_each(&mut emit)?;
         }
@@ -151,7 +176,11 @@ impl Pieces {
 
 impl PartialEq for Pieces {
     fn eq(&self, other: &Self) -> bool {
-        let [own, theirs] = [self, other].map(|it| it.finish().map(|it| (&it.entries, it.shift)));
+        let [own, theirs] = [self, other].map(|pieces| {
+            pieces
+                .finish()
+                .map(|decoded| (&decoded.entries, decoded.shift))
+        });
         (self.first_at, &self.blocks, own) == (other.first_at, &other.blocks, theirs)
     }
 }
@@ -159,10 +188,11 @@ impl PartialEq for Pieces {
 impl Eq for Pieces {}
 
 impl Decoder {
-    /// Decodes, or waits for the thread that does. It gives up once the move is not wanted.
+    /// Decodes the cargo, or waits for the thread that does. Gives up once `is_wanted` is false.
     fn run(&self, is_wanted: &dyn Fn() -> bool) -> Option<&Decoded> {
         let decode = || {
-            // Held to the end, so that a panic is not mistaken for damaged pieces.
+            // The lock is held to the end, so that a panic poisons it and is not mistaken for
+            // damaged pieces.
             let mut blocks = self.blocks.lock().expect("a decoder that does not panic");
             self.decode(core::mem::take(&mut *blocks), is_wanted)
         };
@@ -177,9 +207,13 @@ impl Decoder {
             is_wanted,
         };
         let mut sent = Store::read(&mut source, len as u64).ok()?.ok()?;
+
+        // Free the index early. It is rebuilt below, with the shifted times.
         sent.expiring = Expiring::default();
+
         let shift = self.first_at.0.wrapping_sub(sent.clock.0).cast_signed();
         let shift = if is_planted("keep-times") { 0 } else { shift };
+
         let mut keys = Store {
             entries: Table::by_slot(),
             ..Store::default()
@@ -196,7 +230,8 @@ impl Decoder {
     }
 }
 
-/// Reads blocks, and frees each at its end.
+/// Reads blocks in order, and frees each at its end. The input ends early once `is_wanted` is
+/// false.
 struct Drain<'a> {
     blocks: VecDeque<Block>,
     used: usize,
@@ -208,6 +243,7 @@ impl Read for Drain<'_> {
         let Some(block) = self.blocks.front().filter(|_| (self.is_wanted)()) else {
             return Ok(0);
         };
+
         let len = (&block[self.used..]).read(out)?;
         self.used += len;
         if self.used == block.len() {
@@ -225,10 +261,14 @@ impl Decoded {
             entries: self.entries.clone(),
             ..Store::default()
         };
-        match self.expiring.lock().ok().and_then(|mut it| it.take()) {
+        match self.expiring.lock().ok().and_then(|mut index| index.take()) {
             Some(expiring) => keys.expiring = expiring,
-            None => (self.entries.iter())
-                .for_each(|entry| keys.index(entry.key(), None, entry.expiry())),
+            // An earlier call has taken the index, so it is built again.
+            None => {
+                for entry in self.entries.iter() {
+                    keys.index(entry.key(), None, entry.expiry());
+                }
+            }
         }
         keys
     }
@@ -243,8 +283,10 @@ impl Shard {
 
     /// Whether this shard could take the slots of a move whose last piece it has applied.
     pub fn arrival(&self, of: &Move) -> Arrival {
-        let decoder = self.complete_pieces(of).and_then(|it| it.decoder.as_ref());
-        match decoder.map(|it| it.result.get()) {
+        let decoder = self
+            .complete_pieces(of)
+            .and_then(|pieces| pieces.decoder.as_ref());
+        match decoder.map(|decoder| decoder.result.get()) {
             Some(None) => Arrival::Pending,
             Some(Some(Some(_))) => Arrival::Ready,
             Some(Some(None)) | None => Arrival::Failed,
@@ -254,13 +296,17 @@ impl Shard {
     /// Begins to decode all complete transfers, so that `Take` need not wait for that.
     pub(in crate::state::store) fn prepare(&mut self) {
         for open in self.handoff.transfers().filter(|open| open.is_complete()) {
-            self.pieces.entry(open.of.source).and_modify(Pieces::begin);
+            self.pieces
+                .entry(open.of.source)
+                .and_modify(Pieces::start_decoding);
         }
     }
 
     /// For each source, the memory that its open move takes here.
     pub fn staged(&self) -> impl Iterator<Item = (u16, usize)> {
-        self.pieces.iter().map(|(id, it)| (*id, it.memory()))
+        self.pieces
+            .iter()
+            .map(|(id, pieces)| (*id, pieces.memory()))
     }
 
     /// A copy that keeps only the last block of each move in memory, and must not be changed.
@@ -268,7 +314,7 @@ impl Shard {
         let mut copy = self.clone();
         for pieces in copy.pieces.values_mut() {
             let full = pieces.blocks.drain(..pieces.blocks.len().saturating_sub(1));
-            pieces.lent = full.map(|block| Arc::downgrade(&block)).collect();
+            pieces.weak_blocks = full.map(|block| Arc::downgrade(&block)).collect();
         }
         copy
     }

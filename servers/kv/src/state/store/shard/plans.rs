@@ -1,4 +1,7 @@
-//! Which slots a shard is to move, and what its leader has to do next.
+//! The plans that say which slots a shard is to move, and the next step for its leader.
+//!
+//! A plan is carried out in batches of slots, one move at a time, because writes to a batch wait
+//! while it is copied.
 
 use hashring::handoff::{Move, Slots};
 
@@ -7,18 +10,19 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout, Plan, ShardChange, layout};
 use crate::state::store::Store;
 
-/// A slot with more bytes moves only if its plan allows that, since its writes wait for the whole copy.
+/// A slot with more bytes moves only if its plan allows that, because writes to it wait for the
+/// whole copy.
 pub const LARGE_BYTES: usize = 64 * 1024 * 1024;
 const BATCH_SLOTS_MAX: usize = 256;
 /// A batch is larger only if it is a single slot.
 const BATCH_BYTES_MAX: usize = 1024 * 1024;
 
-/// What the leader of a shard has to do for its moves.
+/// The next action of a shard's leader in moving slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing.
+    /// There is nothing to do now.
     Idle,
-    /// Put this into the own log.
+    /// Propose this operation to the shard's own log.
     Propose(ShardChange<'static>),
     /// Send the [cargo](Store::cargo) and give the slots, or thaw them.
     Copy {
@@ -38,9 +42,11 @@ pub enum Step {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Plans {
-    /// They do not overlap, and all their slots are held.
+    /// The plans do not overlap, and the shard holds all their slots.
     pub(super) list: Vec<Plan>,
+    /// The slots that were too large for their plan.
     pub(super) skipped: Vec<u16>,
+    /// No move begins before this time.
     pub(super) paused_until: Timestamp,
 }
 
@@ -51,6 +57,7 @@ impl Plans {
         self.list.iter().find(|plan| plan.slots.contains(slot))
     }
 
+    /// Adds a plan for those of its slots that the shard holds, replacing their earlier plans.
     pub(super) fn add(&mut self, plan: Plan, handoff: &Machine) {
         self.remove(plan.slots);
         let held = ranges(plan.slots.iter().filter(|slot| handoff.holds(*slot)));
@@ -58,6 +65,7 @@ impl Plans {
             .extend(held.into_iter().map(|slots| Plan { slots, ..plan }));
     }
 
+    /// Takes a slot out of its plan, unless that plan allows large slots.
     pub(super) fn skip(&mut self, slot: u16) {
         if self.of(slot).is_some_and(|plan| !plan.allows_large) {
             self.remove(Slots::one(slot));
@@ -65,19 +73,21 @@ impl Plans {
         }
     }
 
-    pub(super) fn remove(&mut self, gone: Slots) {
-        if gone.count() == 0 {
+    /// Takes slots out of all plans, which may split a plan in two.
+    pub(super) fn remove(&mut self, removed: Slots) {
+        if removed.count() == 0 {
             return;
         }
-        self.skipped.retain(|slot| !gone.contains(*slot));
+        self.skipped.retain(|slot| !removed.contains(*slot));
+
         let rest = self.list.iter().flat_map(|plan| {
             let Slots { first, last } = plan.slots;
-            let below = (first < gone.first).then(|| Slots {
+            let below = (first < removed.first).then(|| Slots {
                 first,
-                last: last.min(gone.first - 1),
+                last: last.min(removed.first - 1),
             });
-            let above = (last > gone.last).then(|| Slots {
-                first: first.max(gone.last + 1),
+            let above = (last > removed.last).then(|| Slots {
+                first: first.max(removed.last + 1),
                 last,
             });
             below
@@ -89,7 +99,7 @@ impl Plans {
     }
 }
 
-/// Ascending slots as ranges.
+/// Merges ascending slots into ranges of consecutive ones.
 pub fn ranges(slots: impl Iterator<Item = u16>) -> Vec<Slots> {
     let mut ranges: Vec<Slots> = Vec::new();
     for slot in slots {
@@ -102,24 +112,29 @@ pub fn ranges(slots: impl Iterator<Item = u16>) -> Vec<Slots> {
 }
 
 impl Store {
-    /// What the leader has to do at `now` for the moves of this shard.
+    /// The leader's next action at `now` for the moves of this shard.
     pub fn next_step(&self, now: Timestamp) -> Step {
         self.next_step_avoiding(now, &[])
     }
 
-    /// The same, but the plans for some targets come last, in this order.
+    /// Like `next_step`, but the plans for `targets` come last, in the given order.
     pub fn next_step_avoiding(&self, now: Timestamp, targets: &[u16]) -> Step {
+        // `None` sorts first, so any target that is not listed is preferred.
         let rank = |plan: &&Plan| targets.iter().position(|target| *target == plan.target);
         let Some(shard) = self.shard() else {
             return Step::Idle;
         };
+
         if let Some(decided) = shard.decided() {
-            let (of, decision) = (decided.of, shard.decision(decided));
+            let of = decided.of;
+            let decision = shard.decision(decided);
             return Step::Tell { of, decision };
         }
+
         let plans = shard.plans.list.iter();
         let plans = plans.filter(|plan| !shard.is_parked(plan.target));
         match (shard.outgoing(), plans.min_by_key(rank)) {
+            // The outgoing move is not decided, so it is still frozen.
             (Some((of, _)), _) => {
                 let rate = shard.plans.of(of.slots.first).map_or(0, |plan| plan.rate);
                 Step::Copy { of, rate }
@@ -131,11 +146,13 @@ impl Store {
         }
     }
 
+    /// The `Freeze` for the first slots of a plan, or a `Skip` if its first slot is too large.
     fn next_batch(&self, plan: &Plan, number: u64) -> ShardChange<'static> {
         let first = plan.slots.first;
         if self.slot_bytes(first) > LARGE_BYTES && !plan.allows_large {
             return ShardChange::Skip { slot: first };
         }
+
         let mut bytes = 0;
         let batch = plan.slots.iter().take(BATCH_SLOTS_MAX).take_while(|slot| {
             bytes += self.slot_bytes(*slot);
@@ -143,6 +160,7 @@ impl Store {
         });
         let slots = Slots {
             first,
+            // The first slot moves even if it exceeds the limit by itself.
             last: batch.last().unwrap_or(first),
         };
         ShardChange::Freeze {

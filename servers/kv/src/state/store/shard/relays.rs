@@ -1,7 +1,7 @@
-//! Numbers a shard's published messages, so that the other shards take each one once.
+//! Numbers a shard's published messages, so that the other shards deliver each one only once.
 //!
-//! The counts are replicated, so they outlive the leaders on both sides: a batch may be repeated,
-//! and a missing one is noticed.
+//! The counts are replicated, so they survive a change of leader on either side. A batch can
+//! therefore be resent safely, and a missing batch is detected.
 
 use super::Shard;
 use crate::state::operation::{DecodeError, Layout, layout};
@@ -19,7 +19,8 @@ pub(in crate::state::store) struct Relays {
 layout!(struct Relays { published, expected });
 
 impl Relays {
-    /// Its part of a saved map, which has none until there is something to count.
+    /// The encoding for a snapshot. `None` until a message has been counted, so that the snapshot
+    /// omits it.
     pub(in crate::state::store) fn to_bytes(&self) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
         self.put(&mut bytes);
@@ -33,20 +34,26 @@ impl Relays {
         mut bytes: &[u8],
         news: &mut News,
     ) -> Result<(), DecodeError> {
-        let (mut messages, mut repeated) = (Vec::<(&[u8], &[u8])>::new(), 0);
+        // Decode the whole batch first, so that a malformed one changes nothing.
+        let mut messages = Vec::<(&[u8], &[u8])>::new();
         while !bytes.is_empty() {
             messages.push(Layout::take(&mut bytes)?);
         }
+
+        let mut repeated = 0;
         if let Some((group, first)) = origin {
             let end = first.saturating_add(messages.len() as u64);
             match self.expected.iter_mut().find(|(known, _)| *known == group) {
+                // For a known group, the numbers show both a gap and the messages already seen.
                 Some((_, next)) => {
-                    (has_gap, repeated) = (first > *next, next.saturating_sub(first));
+                    has_gap = first > *next;
+                    repeated = next.saturating_sub(first);
                     *next = end.max(*next);
                 }
                 None => self.expected.push((group, end)),
             }
         }
+
         news.add(Item::Relayed { has_gap });
         let repeated = usize::try_from(repeated).unwrap_or(usize::MAX);
         for (channel, message) in messages.into_iter().skip(repeated) {
@@ -69,6 +76,7 @@ impl Shard {
     /// The number of the next message of another group, once that has relayed any.
     pub fn expected(&self, group: u64) -> Option<u64> {
         let mut all = self.relays.expected.iter();
-        all.find(|(known, _)| *known == group).map(|it| it.1)
+        all.find(|(known, _)| *known == group)
+            .map(|(_, next)| *next)
     }
 }

@@ -1,4 +1,6 @@
-//! The state of a shard in a saved map: its fields in the [layout](Layout) of operations.
+//! A shard's state in a snapshot. The fields use the same [layout](Layout) as operations.
+//!
+//! The order in which `save` writes and `load` reads them is part of the snapshot format.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,13 +26,15 @@ impl Shard {
         self.cluster.put(out);
         self.plans.put(out);
         self.moved_at.put(out);
-        self.heard.put(out);
+        self.answered_by.put(out);
         self.is_replaced.put(out);
         (self.has_recovered, self.changes).put(out);
         if version >= Version::SEVENTH {
             self.parked.put(out);
         }
         write(out)?;
+
+        // The pieces follow in the order of the open transfers, which `load` knows by then.
         self.handoff
             .transfers()
             .filter_map(|open| self.pieces.get(&open.of.source))
@@ -46,6 +50,8 @@ impl Shard {
         let (runs, inbound): (Vec<Run>, Vec<Inbound>) = input.take()?;
         let handoff = Machine::restore(own.id, next_number, outgoing, &runs, &inbound);
         let peers: Vec<Peer> = input.take()?;
+
+        // The fields are read in the order in which they are written here.
         let mut shard = Self {
             own,
             handoff: Box::new(handoff.map_err(|_| DecodeError::Length)?),
@@ -53,22 +59,25 @@ impl Shard {
             cluster: input.take()?,
             plans: input.take()?,
             moved_at: input.take()?,
-            heard: input.take()?,
+            answered_by: input.take()?,
             is_replaced: input.take()?,
             has_recovered: input.take()?,
             changes: input.take()?,
-            parked: match version >= Version::SEVENTH {
-                true => input.take()?,
-                false => Vec::new(),
+            parked: if version >= Version::SEVENTH {
+                input.take()?
+            } else {
+                Vec::new()
             },
             relays: Relays::default(),
             pieces: BTreeMap::new(),
         };
+
         for open in shard.handoff.transfers() {
             let (first_at, count): (_, u64) = input.take()?;
             let mut pieces = Pieces::new(first_at);
             for _ in 0..count {
-                input.item(|rest| <&[u8]>::take(rest).map(|it| pieces.push(it, open.total)))?;
+                input
+                    .item(|rest| <&[u8]>::take(rest).map(|piece| pieces.push(piece, open.total)))?;
             }
             shard.pieces.insert(open.of.source, pieces);
         }

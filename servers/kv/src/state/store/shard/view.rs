@@ -4,8 +4,9 @@
 //! generation or a revision.
 //!
 //! A recovered shard may have given slots away in moves that it has forgotten, and a `Take` may
-//! still be on its way. So it skips many move numbers, and each other shard closes them. Only a view
-//! that shows them closed counts as an answer, because after it no forgotten move can take effect.
+//! still be in flight. So it skips many move numbers, and every other shard closes them. Only a
+//! view that shows them closed counts as an answer, because after it no forgotten move can take
+//! effect.
 
 use hashring::handoff::{Claim, Move, Phase, Run, Slots};
 
@@ -24,16 +25,16 @@ pub struct Peer {
     pub group: u64,
     /// Rises when its group or its members change. It is 0 until the shard has joined.
     pub revision: u64,
-    /// Its nodes.
+    /// The ids and addresses of its nodes.
     pub members: Vec<(u64, Address)>,
-    /// The node that was last heard to lead.
+    /// Its last known leader.
     pub leader: Option<u64>,
     /// Whether it has left the cluster, which is final.
     pub is_removed: bool,
 }
 
 impl Peer {
-    /// Where its leader listens, or else any member.
+    /// The address of its leader, or else of any member.
     pub fn address(&self) -> Option<&Address> {
         let leader = self
             .members
@@ -43,7 +44,7 @@ impl Peer {
     }
 }
 
-/// What one shard knows of itself and its cluster.
+/// One shard's knowledge of itself and its cluster, as it sends it to the other shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
     /// The id of the cluster.
@@ -56,9 +57,9 @@ pub struct View {
     pub runs: Vec<Run>,
     /// See [`Shard::is_recovering`].
     pub is_recovering: bool,
-    /// Its moves up to this number are over.
+    /// Its outgoing moves up to this number have ended.
     pub settled: u64,
-    /// Up to which number it has closed the moves of each source.
+    /// For each source shard, the number up to which its moves are closed here.
     pub closed: Vec<(u16, u64)>,
     /// The slots that it has yet to move.
     pub plans: Vec<Plan>,
@@ -72,7 +73,7 @@ pub struct View {
     pub incoming: Vec<Move>,
     /// How many keys it has.
     pub keys: u64,
-    /// How much memory they take.
+    /// The memory that its keys take.
     pub bytes: u64,
 }
 
@@ -84,7 +85,7 @@ layout!(struct View {
 });
 
 impl View {
-    /// Its encoding.
+    /// Encodes the view, for another shard or for a log entry.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.put(&mut out);
@@ -94,9 +95,11 @@ impl View {
     /// Reads a view that takes all of `bytes`.
     ///
     /// # Errors
-    /// The bytes are no view, or its runs do not name each slot once.
+    /// The bytes are not a view, or its runs do not cover each slot exactly once.
     pub fn from_bytes(mut bytes: &[u8]) -> Result<Self, DecodeError> {
         let view = Self::take(&mut bytes)?;
+
+        // Each run must be non-empty, and start where the previous one ended.
         let end = view.runs.iter().try_fold(0, |next, run| {
             (usize::from(run.slots.first) == next && run.slots.count() > 0)
                 .then(|| next + run.slots.count())
@@ -124,13 +127,14 @@ impl View {
 }
 
 impl Shard {
-    /// The addresses of its members have changed.
+    /// Records that the addresses of this shard's members have changed.
     pub(in crate::state::store) fn revise(&mut self) {
         self.own.revision = self.own.revision.saturating_add(1);
         self.changes = self.changes.wrapping_add(1);
     }
 
-    /// Whether a view is from another shard of this cluster, and not from a group that it has replaced.
+    /// Whether a view comes from another shard of this cluster, and not from a group that a
+    /// recovery has replaced.
     pub(super) fn trusts(&self, view: &View) -> bool {
         let is_replaced =
             |known: &Peer| known.group != view.own.group && known.revision >= view.own.revision;
@@ -139,54 +143,63 @@ impl Shard {
             && !self.peers.get(&view.own.id).is_some_and(is_replaced)
     }
 
-    /// Whether a record says that this shard was removed, or that a later group has replaced this one.
-    fn is_dismissed_by(&self, told: &Peer) -> bool {
-        told.id == self.id()
-            && (told.is_removed
-                || (told.group != self.group() && told.revision > self.own.revision))
+    /// Whether a record says that this shard was removed, or that a later group has replaced this
+    /// group.
+    fn is_dismissed_by(&self, reported: &Peer) -> bool {
+        reported.id == self.id()
+            && (reported.is_removed
+                || (reported.group != self.group() && reported.revision > self.own.revision))
     }
 
-    /// The hints of a view that this shard has yet to learn.
+    /// The claims in a view that are newer than this shard's, and that it may learn now.
     fn hints(&self, view: &View) -> Vec<(Slots, Claim)> {
         // A dismissed shard serves nothing, and keeps its keys for a backup.
         let is_dismissed =
-            self.is_removed() || view.shards().any(|told| self.is_dismissed_by(told));
-        // A claim spreads only once it is taken. A source that forgot its `Give` would otherwise
-        // make the target drop the pieces, and then delete its own copy. A former owner hears it at once.
+            self.is_removed() || view.shards().any(|reported| self.is_dismissed_by(reported));
+
+        // The claim of a move spreads only once the target has taken the slots. Otherwise a source
+        // that forgot its `Give` would make the target drop the pieces, and then learn the claim
+        // and delete its own copy. Only a former owner that still holds a slot learns it at once.
         let untaken = view.outgoing.map(|(of, _)| of);
         let mut hints = Vec::new();
         for run in &view.runs {
             let untaken = untaken.filter(|of| of.claim() == run.claim);
-            let later = run.slots.iter().filter(|slot| {
+            let newer = run.slots.iter().filter(|slot| {
                 self.claim(*slot) < run.claim
-                    && match self.holds(*slot) {
-                        true => !is_dismissed,
-                        false => untaken.is_none_or(|of| !of.slots.contains(*slot)),
+                    && if self.holds(*slot) {
+                        !is_dismissed
+                    } else {
+                        untaken.is_none_or(|of| !of.slots.contains(*slot))
                     }
             });
-            hints.extend(ranges(later).into_iter().map(|slots| (slots, run.claim)));
+            hints.extend(ranges(newer).into_iter().map(|slots| (slots, run.claim)));
         }
         hints
     }
 
-    /// What becomes of the record of a shard that a view tells of, if it changes.
-    fn revised(&self, told: &Peer, view: &View) -> Option<Peer> {
-        if told.id == self.id() {
-            return (self.is_dismissed_by(told) && !self.is_removed()).then(|| told.clone());
+    /// The new record of a shard that `view` reports, or `None` if the known record stays.
+    fn revised(&self, reported: &Peer, view: &View) -> Option<Peer> {
+        if reported.id == self.id() {
+            return (self.is_dismissed_by(reported) && !self.is_removed())
+                .then(|| reported.clone());
         }
-        let Some(known) = self.peers.get(&told.id) else {
-            return Some(told.clone());
+        let Some(known) = self.peers.get(&reported.id) else {
+            return Some(reported.clone());
         };
-        let has_new_leader = told.id == view.own.id
-            && told.revision == known.revision
-            && told
+
+        // A change of leader does not raise the revision, so only the shard's own view can report
+        // it.
+        let has_new_leader = reported.id == view.own.id
+            && reported.revision == known.revision
+            && reported
                 .leader
                 .is_some_and(|leader| Some(leader) != known.leader);
-        let is_later = told.is_removed || told.revision > known.revision || has_new_leader;
-        (is_later && !known.is_removed).then(|| told.clone())
+        let is_newer = reported.is_removed || reported.revision > known.revision || has_new_leader;
+        (is_newer && !known.is_removed).then(|| reported.clone())
     }
 
-    /// Whether the sender has settled moves that are still open here. That takes a recovery of either.
+    /// Whether the sender has settled moves that are not closed here. That happens only after one
+    /// of the two shards was recovered.
     fn must_close(&self, view: &View) -> bool {
         let source = view.own.id;
         let is_open = self
@@ -200,27 +213,31 @@ impl Shard {
 
     /// Whether a view is an answer that the recovery of this shard waits for.
     fn is_awaited(&self, view: &View) -> bool {
+        // The highest move number that this shard may have used before its recovery.
         let fence = self.handoff.next_number().saturating_sub(1);
-        self.heard
+        self.answered_by
             .as_ref()
-            .is_some_and(|heard| !heard.contains(&view.own.id))
+            .is_some_and(|answered_by| !answered_by.contains(&view.own.id))
             && view
                 .closed
                 .iter()
                 .any(|(source, closed)| *source == self.id() && *closed >= fence)
     }
 
+    /// Learns the slot owners from a view.
     pub(super) fn learn_hints(&mut self, view: &View) {
         for (slots, claim) in self.hints(view) {
             self.handoff.learn(slots, claim);
         }
     }
 
-    /// Takes in all but the hints.
+    /// Learns the rest of a view: the shards' records, the settled moves, and its answer to a
+    /// recovery.
     pub(super) fn learn_shards(&mut self, view: &View) {
-        for told in view.shards() {
-            match self.revised(told, view) {
+        for reported in view.shards() {
+            match self.revised(reported, view) {
                 Some(peer) if peer.is_removed => self.remove(peer.id),
+                // `revised` returns this shard's own record only if it was removed or replaced.
                 Some(peer) if peer.id == self.id() => {
                     self.is_replaced = true;
                     self.plans.list.clear();
@@ -229,23 +246,29 @@ impl Shard {
                 None => {}
             }
         }
+
         if self.must_close(view) {
-            // Without room for the source, the next view tries again.
+            // This fails if there is no room for another source. The next view then tries again.
             let _ = self.handoff.close(view.own.id, view.settled);
         }
+
         if self.is_awaited(view)
-            && let Some(heard) = &mut self.heard
+            && let Some(answered_by) = &mut self.answered_by
         {
-            heard.push(view.own.id);
+            answered_by.push(view.own.id);
         }
     }
 
+    /// Marks a shard as removed. For another shard, this also ends all moves and plans that involve
+    /// it.
     pub(super) fn remove(&mut self, id: u16) {
         if id == self.id() {
             self.own.is_removed = true;
             self.plans.list.clear();
             return;
         }
+
+        // The record stays as a tombstone, so that the id is never reused.
         let known = self.peers.entry(id).or_default();
         *known = Peer {
             id,
@@ -259,7 +282,7 @@ impl Shard {
 }
 
 impl Store {
-    /// What this shard tells the others, if `leader` is the node that leads it.
+    /// This shard's view for the other shards, with `leader` as its leader.
     pub fn view(&self, leader: Option<u64>) -> Option<View> {
         let shard = self.shard()?;
         let members = self.addresses.clone().into_iter().collect();
@@ -291,7 +314,7 @@ impl Store {
         Some(view)
     }
 
-    /// Whether to `Learn` a view would change anything.
+    /// Whether applying `Learn` with this view would change anything.
     pub fn is_news(&self, view: &View) -> bool {
         self.shard()
             .filter(|shard| shard.trusts(view))
@@ -300,7 +323,7 @@ impl Store {
                     || shard.is_awaited(view)
                     || view
                         .shards()
-                        .any(|told| shard.revised(told, view).is_some())
+                        .any(|reported| shard.revised(reported, view).is_some())
                     || !shard.hints(view).is_empty()
             })
     }
