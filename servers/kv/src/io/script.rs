@@ -1,19 +1,25 @@
-//! Lua scripts, which run only on the leader.
+//! Lua scripts (`EVAL`, `EVALSHA` and `SCRIPT`), which run only on the leader.
 //!
 //! If every replica ran a script, all releases would have to execute it identically for ever. So
-//! only its writes enter the log, as one [transaction](crate::state::operation::Transaction). That
-//! takes effect only if every key that the script used is unchanged; otherwise the script runs
-//! again.
+//! the leader runs it speculatively (an [`Attempt`]), and only its writes enter the log, as one
+//! [transaction](crate::state::operation::Transaction). The transaction takes effect only if every
+//! key that the script used is unchanged; otherwise the script runs again.
 //!
-//! When many clients run scripts on one key, nearly all of them would have to be retried. So a
-//! script sees the map as it will be once the whole log is applied ([`Ahead`]), and its client is
-//! answered when that has happened.
+//! If scripts saw only the applied state, and many clients ran scripts on one key, nearly all of
+//! them would have to be retried. So a script sees the key-value map as it will be once the whole
+//! log is applied ([`Ahead`]), and its client is answered when that has happened.
 //!
 //! # Bounds
 //! A run gets [`TIME_MAX`] of CPU time, [`MEMORY_BYTES_MAX`] of memory and [`WRITTEN_BYTES_MAX`] of
 //! writes. A script that needs more is aborted, and none of its writes take effect. It can call
-//! only the commands that read and change the map. Compilation counts towards the time, and all its
-//! commands share one [budget](crate::base::budget).
+//! only the commands that read and change the map. Compilation counts towards the time, and all
+//! commands of a script share one [budget](crate::base::budget).
+//!
+//! # Submodules
+//! `ahead` and `attempt` execute a script's commands, and know nothing of Lua. `lua` sets up the
+//! sandbox, `bounds` enforces the limits, and `convert` translates between Lua values and RESP.
+//! `bit`, `json` and `msgpack` are the libraries that Redis offers to scripts. `pattern` and
+//! `strings` replace Lua's pattern matching with a version that can be interrupted.
 
 mod ahead;
 mod attempt;
@@ -44,58 +50,62 @@ use bounds::Bounds;
 pub use bounds::{Excess, MEMORY_BYTES_MAX, TIME_MAX, WRITTEN_BYTES_MAX};
 use lua::Interpreter;
 
-/// The most bytes of all scripts that a node remembers. Each counts [`SCRIPT_BYTES_MIN`] at least.
-const KNOWN_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The capacity of the script cache, in bytes of source text.
+const CACHE_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// A shorter script counts as this long, which also limits the number of cached scripts.
 const SCRIPT_BYTES_MIN: usize = 1024;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
-/// The scripts that clients have sent to this node, and what runs them.
+/// This node's script cache, and the interpreter that runs the scripts.
 #[derive(Debug, Default)]
 pub struct Scripts {
-    /// It is made for the first script.
+    /// Created when the first script is compiled.
     interpreter: Option<Interpreter>,
-    /// By their digests in lower case.
-    known: HashMap<String, Known>,
-    known_len: usize,
-    /// They outlast the interpreter, so that a flush gains a transaction no time.
+    /// The compiled scripts, by their SHA-1 digests in lower-case hexadecimal.
+    cache: HashMap<String, CachedScript>,
+    /// The sum of the cached scripts' `len`.
+    cache_bytes: usize,
+    /// The limits outlive the interpreter, so that a transaction cannot reset its time limit with
+    /// `SCRIPT FLUSH`.
     bounds: Rc<Bounds>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct CachedScript {
     function: Function,
+    /// The bytes that the script counts towards the cache's capacity.
     len: usize,
-    /// Its first line says `no-writes`.
+    /// The script's first line has the flag `no-writes`.
     is_read_only: bool,
-    /// It came by `SCRIPT LOAD`, and is forgotten last.
+    /// The script was sent with `SCRIPT LOAD`, and is evicted last.
     is_loaded: bool,
 }
 
 impl Scripts {
-    /// Remembers a script, and returns its digest.
+    /// Compiles and caches a script for `SCRIPT LOAD`, and returns its digest.
     ///
     /// # Errors
-    /// It is no Lua; the text is the reply.
+    /// The text of the error reply, if the script does not compile within the limits.
     pub fn load(&mut self, text: &[u8]) -> Result<String, String> {
-        let digest = self.learn(text)?;
-        if let Some(known) = self.known.get_mut(&digest) {
-            known.is_loaded = true;
+        let digest = self.compile_and_cache(text)?;
+        if let Some(script) = self.cache.get_mut(&digest) {
+            script.is_loaded = true;
         }
         Ok(digest)
     }
 
-    /// Whether the script with this digest is known.
+    /// Whether the script with this digest is cached.
     pub fn has(&self, digest: &[u8]) -> bool {
-        self.known.contains_key(&lower(digest))
+        self.cache.contains_key(&lowercase_digest(digest))
     }
 
-    /// How many scripts are known.
+    /// The number of cached scripts.
     pub fn count(&self) -> usize {
-        self.known.len()
+        self.cache.len()
     }
 
-    /// Forgets all scripts.
+    /// Empties the cache, and drops the interpreter.
     pub fn flush(&mut self) {
         *self = Self {
             bounds: Rc::clone(&self.bounds),
@@ -103,15 +113,17 @@ impl Scripts {
         };
     }
 
-    /// A request begins. All its scripts together have the time of one, for compiling and running.
+    /// Resets the limits for a new request. All scripts of the request share one time limit, for
+    /// both compiling and running.
     pub fn begin(&self) {
         self.bounds.begin();
     }
 
-    /// Runs a script as a part of an attempt, and appends its reply.
+    /// Runs a script as part of `attempt`, and appends its reply to `out`. A script that fails, or
+    /// is not cached, gets an error reply.
     ///
     /// # Errors
-    /// It went beyond a bound: nothing of the attempt may take place.
+    /// The script exceeded a limit. The caller must discard the whole attempt.
     pub fn run(
         &mut self,
         call: &Call<'_>,
@@ -120,77 +132,89 @@ impl Scripts {
         out: &mut Vec<u8>,
     ) -> Result<(), Excess> {
         let digest = match call.source {
-            Source::Text(text) => self.learn(text),
-            Source::Digest(digest) => Ok(lower(digest)),
+            Source::Text(text) => self.compile_and_cache(text),
+            Source::Digest(digest) => Ok(lowercase_digest(digest)),
         };
         let found = digest.and_then(|digest| {
-            let found = self.known.get_key_value(&digest);
+            let found = self.cache.get_key_value(&digest);
             let found = found.zip(self.interpreter.as_ref());
             found.ok_or_else(|| NO_SCRIPT.to_owned())
         });
+
         match found {
-            Ok(((digest, known), interpreter)) => {
-                let is_read_only = call.is_read_only || known.is_read_only;
+            Ok(((digest, script), interpreter)) => {
+                let is_read_only = call.is_read_only || script.is_read_only;
                 let call = Call {
                     is_read_only,
                     ..*call
                 };
-                interpreter.run(&known.function, digest, &call, attempt, protocol, out)
+                interpreter.run(&script.function, digest, &call, attempt, protocol, out)
             }
             Err(text) => {
                 Encoder::new(out, protocol).error(&text);
+                // If compilation ran out of time, the whole attempt is aborted.
                 self.bounds.excess().map_or(Ok(()), Err)
             }
         }
     }
 
-    fn learn(&mut self, text: &[u8]) -> Result<String, String> {
+    /// Compiles and caches a script unless it is cached already. Returns its digest, or the text of
+    /// an error reply.
+    fn compile_and_cache(&mut self, text: &[u8]) -> Result<String, String> {
         let digest = sha1(text);
-        if self.known.contains_key(&digest) {
+        if self.cache.contains_key(&digest) {
             return Ok(digest);
         }
         if let Some(excess) = self.bounds.excess() {
             return Err(excess.to_string());
         }
+
         let (is_read_only, body) = split_flags(text)?;
         let len = text.len().max(SCRIPT_BYTES_MIN);
-        if self.known_len + len > KNOWN_BYTES_MAX {
+        if self.cache_bytes + len > CACHE_BYTES_MAX {
             self.make_room();
         }
+
+        // This comes after eviction, which may have dropped the interpreter.
         let interpreter = match &mut self.interpreter {
             Some(interpreter) => interpreter,
-            none => none.insert(
+            slot => slot.insert(
                 Interpreter::new(Rc::clone(&self.bounds))
                     .map_err(|error| format!("ERR {error}"))?,
             ),
         };
-        let known = Known {
+        let script = CachedScript {
             function: interpreter.compile(body)?,
             len,
             is_read_only,
             is_loaded: false,
         };
-        self.known_len += len;
-        self.known.insert(digest.clone(), known);
+        self.cache_bytes += len;
+        self.cache.insert(digest.clone(), script);
         Ok(digest)
     }
 
-    /// Frees half of the room at least. A client sends a script again when it hears `NOSCRIPT`.
+    /// Evicts the scripts that were only sent with `EVAL`, and all others too unless that frees
+    /// half of the cache. A client sends a script again when it receives `NOSCRIPT`.
     fn make_room(&mut self) {
-        self.known.retain(|_, known| known.is_loaded);
-        self.known_len = self.known.values().map(|known| known.len).sum();
-        if self.known_len > KNOWN_BYTES_MAX / 2 {
+        self.cache.retain(|_, script| script.is_loaded);
+        self.cache_bytes = self.cache.values().map(|script| script.len).sum();
+        if self.cache_bytes > CACHE_BYTES_MAX / 2 {
             self.flush();
         }
     }
 }
 
-/// Whether a first line like `#!lua flags=no-writes` forbids writes, and what follows that line.
+/// Parses an optional first line like `#!lua flags=no-writes`. Returns whether it forbids writes,
+/// and the rest of the script.
 fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
+    // The flags of Redis. All are accepted, but only `no-writes` has an effect.
     const FLAGS: &str = "no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys";
     if !text.starts_with(b"#!") {
         return Ok((false, text));
     }
+
+    // The body keeps the newline, so that line numbers in errors stay right.
     let end = text.iter().position(|byte| *byte == b'\n');
     let (line, body) = text.split_at(end.ok_or("ERR Invalid script shebang")?);
     let line = String::from_utf8_lossy(line);
@@ -198,6 +222,7 @@ fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
     if let Some(engine) = words.next().filter(|engine| *engine != "#!lua") {
         return Err(format!("ERR Unexpected engine in script shebang: {engine}"));
     }
+
     let mut is_read_only = false;
     for word in words {
         let Some(flags) = word.strip_prefix("flags=") else {
@@ -213,7 +238,7 @@ fn split_flags(text: &[u8]) -> Result<(bool, &[u8]), String> {
     Ok((is_read_only, body))
 }
 
-/// The digest by which clients call a script.
+/// The SHA-1 digest in lower-case hexadecimal, by which clients name a script.
 fn sha1(text: &[u8]) -> String {
     let mut digits = String::with_capacity(40);
     for byte in digest(&SHA1_FOR_LEGACY_USE_ONLY, text).as_ref() {
@@ -223,6 +248,6 @@ fn sha1(text: &[u8]) -> String {
     digits
 }
 
-fn lower(digest: &[u8]) -> String {
+fn lowercase_digest(digest: &[u8]) -> String {
     String::from_utf8_lossy(digest).to_ascii_lowercase()
 }

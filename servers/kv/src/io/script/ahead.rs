@@ -1,8 +1,14 @@
-//! The map as it will be once the leader's whole log is applied.
+//! A speculative view of the key-value map, as it will be once the leader's whole log is applied.
 //!
-//! It is the applied map plus copies of the keys that pending entries will change. A key is copied
-//! only when a script needs it; until then its operations are only recorded. All of this is dropped
-//! when those entries are applied, so a node without scripts pays nothing.
+//! The view is the applied map plus copies of the keys that pending entries (appended, but not yet
+//! applied) will change. A key is copied only when a script needs it, or when an entry involves
+//! several keys; until then its operations are only recorded. A key leaves the view when its last
+//! pending entry is applied. The view is built only for scripts, so a node without scripts pays
+//! nothing.
+//!
+//! For each attempt, the caller calls [`Ahead::advance`], and passes the new log entries to
+//! [`Ahead::take`]. If the attempt writes, the caller then calls [`Ahead::confirm`] if its
+//! transaction entered the log, or else [`Ahead::forget`].
 
 use std::collections::HashMap;
 
@@ -13,87 +19,100 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::{Change, Operation};
 use crate::state::store::{Outcome, Store};
 
-/// The capacity, in keys, that is kept between two rounds of entries.
+/// The capacity, in keys, that the view keeps allocated when it is emptied.
 const KEPT_MAX: usize = 1024;
 
-/// How far the log of a leader reaches.
+/// The range of pending entries in a leader's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Horizon {
-    /// A number that changes when entries may have been replaced.
+    /// A number that changes whenever entries may have been replaced. With Raft, it is the term.
     pub leadership: u64,
-    /// The map has everything up to here.
+    /// The last entry that has been applied to the map.
     pub applied: LogIndex,
-    /// The last entry. The next write follows it directly.
+    /// The last entry of the log. The next write follows it directly.
     pub end: LogIndex,
 }
 
-/// The changes that the entries in flight will make.
+/// The changes that the pending entries will make to the map.
 #[derive(Debug, Default)]
 pub struct Ahead {
-    /// All entries up to its end are taken into account.
+    /// The view covers all entries up to `horizon.end`.
     horizon: Horizon,
-    /// The highest stamp among them.
+    /// The latest timestamp of those entries, and of the attempts that used the view.
     clock: Timestamp,
-    /// The last of them that removes every key.
+    /// The last pending entry that removes every key, as `FLUSHALL` does.
     cleared: Option<LogIndex>,
-    keys: HashMap<Box<[u8]>, Key>,
+    /// The keys that pending entries involve, or that an attempt has copied.
+    keys: HashMap<Box<[u8]>, PendingKey>,
+    /// The future values of the copied keys. A copied key that is absent here will not exist.
     copies: Store,
-    /// The steps that following the log has taken since the last advance.
+    /// The budget steps spent on replaying pending entries since the last `advance`.
     spent: usize,
-    /// A write that was tried out since the last advance may need the bounds of version 7.
+    /// Whether a speculative write since the last `advance` may need the higher size limits of log
+    /// version 7. The leader then has to commit an entry of that version first.
     pub needs_raised_bounds: bool,
 }
 
+/// The state of one key in the view.
 #[derive(Debug)]
-struct Key {
-    /// The last entry that is about it.
+struct PendingKey {
+    /// The last entry that involves the key. Once it is applied, the key leaves the view.
     last: LogIndex,
-    /// Its operations, unless it has been copied.
-    noted: Option<Vec<Noted>>,
+    /// The key's pending operations in log order, or `None` once the key has been copied.
+    deferred: Option<Vec<DeferredOperation>>,
 }
 
+/// A pending operation that is replayed only if its key is copied.
 #[derive(Debug)]
-struct Noted {
+struct DeferredOperation {
     index: LogIndex,
+    /// The view's clock at this entry, which decides what has expired during the replay.
     clock: Timestamp,
+    /// The encoded operation.
     operation: Box<[u8]>,
 }
 
 impl Ahead {
-    /// Moves to a new horizon. Returns the entry after which the log must be passed to
-    /// [`take`](Self::take).
+    /// Moves to a new horizon. Returns the last index that the view already covers: the caller must
+    /// pass all later entries to [`take`](Self::take).
     pub fn advance(&mut self, horizon: Horizon) -> LogIndex {
+        // Another leader may have replaced the entries that the view was built from.
         if horizon.leadership != self.horizon.leadership {
             self.forget();
         }
         self.settle(horizon.applied);
-        let known = self.horizon.end.max(horizon.applied);
+
+        let covered = self.horizon.end.max(horizon.applied);
         self.horizon = horizon;
-        (self.spent, self.needs_raised_bounds) = (0, false);
-        known
+        self.spent = 0;
+        self.needs_raised_bounds = false;
+        covered
     }
 
-    /// Drops the changes that the map has applied by now.
+    /// Drops the changes of the entries up to `applied`, which the map now contains.
     pub fn settle(&mut self, applied: LogIndex) {
         if applied >= self.horizon.end {
             return self.forget();
         }
-        if applied == core::mem::replace(&mut self.horizon.applied, applied) {
+        let previous = core::mem::replace(&mut self.horizon.applied, applied);
+        if applied == previous {
             return;
         }
+
         self.cleared = self.cleared.filter(|index| *index > applied);
         self.keys.retain(|name, key| {
             if key.last <= applied {
                 self.copies.forget_key(name);
             }
-            if let Some(noted) = &mut key.noted {
-                noted.retain(|noted| noted.index > applied);
+            if let Some(deferred) = &mut key.deferred {
+                deferred.retain(|entry| entry.index > applied);
             }
             key.last > applied
         });
     }
 
-    /// Drops all changes, because some of them will not take effect.
+    /// Empties the view, for example because some of its changes will not take effect. It is
+    /// rebuilt from the log after the next `advance`.
     pub fn forget(&mut self) {
         if !self.keys.is_empty() {
             for (name, _) in self.keys.drain() {
@@ -103,92 +122,105 @@ impl Ahead {
         }
         self.horizon = Horizon::default();
         self.spent = 0;
-        (self.clock, self.cleared) = (Timestamp::default(), None);
+        self.clock = Timestamp::default();
+        self.cleared = None;
     }
 
-    /// Takes the next entry of the log into account.
+    /// Adds the next pending entry to the view. `store` is the applied map.
     pub fn take(&mut self, index: LogIndex, bytes: &[u8], store: &Store) {
         let Ok(operation) = Operation::decode(bytes) else {
             return;
         };
         let clock = self.tick(operation.stamp.max(store.clock()));
-        // The copies are no shard. A script whose slot moves meanwhile is refused when it is applied.
+
+        // The copies have no sharding state. If a script's slot moves meanwhile, its transaction is
+        // refused when it is applied.
         if matches!(operation.change, Change::Shard(_)) {
             return;
         }
-        // The parts that an earlier leader has left may change any key, so scripts wait for them.
+        // A part is a fragment of a long write, here left by an earlier leader. It may change any
+        // key, so the view counts as overloaded, and scripts wait until the part is applied.
         if matches!(operation.change, Change::Part(_)) {
             self.spent = usize::MAX;
             return;
         }
-        let (mut first, mut is_alone) = (None, true);
+
+        // An operation on a single key depends on no other key, so it can be replayed later. Record
+        // it, unless the key has been copied already.
+        let mut first = None;
+        let mut has_one_key = true;
         let change = &operation.change;
-        change.keys(&mut |key| is_alone &= *first.get_or_insert(key) == key);
-        if let Some(name) = first.filter(|_| is_alone && !clears(change)) {
-            let key = self.keys.entry(name.into()).or_insert(Key {
+        change.keys(&mut |key| has_one_key &= *first.get_or_insert(key) == key);
+        if let Some(name) = first.filter(|_| has_one_key && !clears(change)) {
+            let key = self.keys.entry(name.into()).or_insert(PendingKey {
                 last: index,
-                noted: Some(Vec::new()),
+                deferred: Some(Vec::new()),
             });
-            if let Some(noted) = &mut key.noted {
+            if let Some(deferred) = &mut key.deferred {
                 key.last = index;
                 let operation = bytes.into();
-                return noted.push(Noted {
+                return deferred.push(DeferredOperation {
                     index,
                     clock,
                     operation,
                 });
             }
         }
+
+        // Otherwise, copy all its keys and apply it now, as far as the budget allows.
         change.keys(&mut |name| {
             if self.spend(self.copy_steps(name, store)) {
                 self.copy(name, index, store);
             }
         });
         if !self.is_overloaded() && self.spend(self.copies.cost(&operation).steps) {
-            self.try_out(index, change, store, |copies| {
+            self.speculate(index, change, store, |copies| {
                 copies.apply(&operation) != Outcome::Refused
             });
         }
     }
 
-    /// Whether the entries on their way cost more than a budget to follow. What it shows is then
+    /// Whether replaying the pending entries has cost more than one budget. The view is then
     /// incomplete: the caller has to [forget](Self::forget) it, and wait until they are applied.
     pub fn is_overloaded(&self) -> bool {
         self.spent > STEPS_MAX
     }
 
+    /// Charges `steps` to the budget. Returns `false` if that overloads the view.
     fn spend(&mut self, steps: usize) -> bool {
         self.spent = self.spent.saturating_add(steps);
         !self.is_overloaded()
     }
 
-    /// The steps that it takes to [copy](Self::copy) a key.
+    /// The budget steps that it takes to [copy](Self::copy) a key: none if it is copied already.
     pub(super) fn copy_steps(&self, name: &[u8], store: &Store) -> usize {
         match self.keys.get(name) {
-            Some(Key { noted: None, .. }) => 0,
+            Some(PendingKey { deferred: None, .. }) => 0,
             _ => store.copy_steps(name),
         }
     }
 
-    /// The write that was tried out last has entered the log.
+    /// Records that the last attempt's transaction has entered the log. Its writes are already in
+    /// the view, so that entry must not be added again.
     pub fn confirm(&mut self) {
         self.horizon.end = self.next();
     }
 
-    /// The index of the next write.
+    /// The log index that the next write will get.
     pub fn next(&self) -> LogIndex {
         self.horizon.end.next()
     }
 
-    /// Lets time go on to `now`, unless it is later already. Returns what it is.
+    /// Advances the view's clock to `now`, unless it is later already, and returns its time.
     pub(super) fn tick(&mut self, now: Timestamp) -> Timestamp {
         self.clock = self.clock.max(now);
         self.copies.set_clock(self.clock);
         self.clock
     }
 
-    /// Lets `apply` make a change to the copies of its keys, and say whether it took place.
-    pub(super) fn try_out(
+    /// Applies the `change` of the entry at `index` to the view. Copies its keys and then calls
+    /// `apply` on the copies, which must return whether the change took effect.
+    pub(super) fn speculate(
         &mut self,
         index: LogIndex,
         change: &Change<'_>,
@@ -197,51 +229,66 @@ impl Ahead {
     ) {
         change.keys(&mut |name| self.copy(name, index, store));
         if apply(&mut self.copies) && clears(change) {
+            // No key of the applied map survives, so the copies are now complete.
             self.cleared = Some(index);
             for key in self.keys.values_mut() {
-                (key.last, key.noted) = (index, None);
+                key.last = index;
+                key.deferred = None;
             }
         }
     }
 
-    /// Whether a key will hold what it holds in the map.
+    /// Whether the view has no changes to this key, so that it can be read from the applied map.
     pub(super) fn is_settled(&self, name: &[u8]) -> bool {
         self.cleared.is_none() && !self.keys.contains_key(name)
     }
 
-    /// Whether all keys of the map will be removed.
+    /// Whether a pending entry removes all keys of the applied map.
     pub(super) fn is_cleared(&self) -> bool {
         self.cleared.is_some()
     }
 
-    /// The keys that were copied, as they will be.
+    /// The future values of the keys that were copied.
     pub(super) fn copies(&self) -> &Store {
         &self.copies
     }
 
-    /// Copies a key, if that has not been done, and keeps the copy until the entry `last` is applied.
+    /// Copies a key from the applied map and replays its recorded operations, unless it is copied
+    /// already. The copy is kept at least until entry `last` is applied, so a caller that only
+    /// reads passes `LogIndex::ZERO`.
     pub(super) fn copy(&mut self, name: &[u8], last: LogIndex, store: &Store) {
         self.copies.set_version(store.version());
-        let noted = match self.keys.get_mut(name) {
+        let deferred = match self.keys.get_mut(name) {
             Some(key) => {
                 key.last = key.last.max(last);
-                key.noted.take()
+                key.deferred.take()
             }
             None => {
+                // After a pending clear, the copy differs from the map until that is applied.
                 let last = last.max(self.cleared.unwrap_or_default());
-                self.keys.insert(name.into(), Key { last, noted: None });
+                self.keys.insert(
+                    name.into(),
+                    PendingKey {
+                        last,
+                        deferred: None,
+                    },
+                );
                 Some(Vec::new())
             }
         };
-        let Some(noted) = noted else {
+        let Some(deferred) = deferred else {
+            // The key was copied before.
             return;
         };
+
+        // A pending clear removes the applied value, so the key then starts out absent.
         if self.cleared.is_none() {
             self.copies.copy_key(name, store);
         }
-        for noted in &noted {
-            if let Ok(operation) = Operation::decode(&noted.operation) {
-                self.copies.set_clock(noted.clock);
+        // Replay each operation at its own time, so that the key expires as it will in the map.
+        for entry in &deferred {
+            if let Ok(operation) = Operation::decode(&entry.operation) {
+                self.copies.set_clock(entry.clock);
                 if !self.is_overloaded() && self.spend(self.copies.cost(&operation).steps) {
                     self.copies.replay(&operation);
                 }
@@ -250,7 +297,7 @@ impl Ahead {
         self.copies.set_clock(self.clock);
     }
 
-    /// Copies all keys that will change, and returns them.
+    /// Copies all keys of the view, as far as the budget allows, and returns their names.
     pub(super) fn copy_all(&mut self, store: &Store) -> Vec<Box<[u8]>> {
         let names: Vec<_> = self.keys.keys().cloned().collect();
         for name in &names {

@@ -1,4 +1,9 @@
 //! Runs commands speculatively, and builds the transaction that commits them.
+//!
+//! This is optimistic concurrency control. Commands run against the [`Ahead`] view. The first use
+//! of a key adds it to the *read set*, with a fingerprint (a hash) of its value and expiry. The
+//! read set and the writes form a draft of a transaction, which takes effect only if all those
+//! fingerprints still match when it is applied.
 
 use std::collections::BTreeSet;
 
@@ -16,27 +21,29 @@ use crate::state::command::{Read, Write};
 use crate::state::operation::{Change, Draft, Operation};
 use crate::state::store::Store;
 
-/// One speculative run of a script, or of a transaction that has one.
+/// One speculative run of a script, or of a transaction that contains a script.
 #[derive(Debug)]
 pub struct Attempt<'a> {
+    /// The applied map.
     store: &'a Store,
     ahead: &'a mut Ahead,
+    /// The subscriptions, from which `PUBLISH` gets its reply.
     hub: &'a Hub,
     now: Now,
     draft: Draft,
-    /// The keys that the draft has a condition for.
-    used: BTreeSet<Box<[u8]>>,
+    /// The read set: the keys whose fingerprints the draft requires.
+    read_set: BTreeSet<Box<[u8]>>,
     has_looked: bool,
     has_written: bool,
-    /// It has removed every key, so what they held does not matter any more.
+    /// The attempt has removed every key, so later commands do not depend on earlier values.
     has_cleared: bool,
-    /// The steps that its commands have taken.
+    /// The budget steps that the attempt's commands have taken.
     spent: usize,
 }
 
 impl<'a> Attempt<'a> {
-    /// An attempt on a map and its pending changes. Time is fixed at `now`, or at the log's latest
-    /// timestamp if that is later.
+    /// Starts an attempt on the applied map and its pending changes. Time is fixed at `now`, or at
+    /// the log's latest timestamp if that is later.
     pub fn new(store: &'a Store, ahead: &'a mut Ahead, hub: &'a Hub, mut now: Now) -> Self {
         now.time = ahead.tick(now.time.max(store.clock()));
         Self {
@@ -45,7 +52,7 @@ impl<'a> Attempt<'a> {
             hub,
             now,
             draft: Draft::default(),
-            used: BTreeSet::new(),
+            read_set: BTreeSet::new(),
             has_looked: false,
             has_written: false,
             has_cleared: false,
@@ -53,101 +60,119 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// When it takes place.
+    /// The time at which all commands of the attempt run.
     pub fn now(&self) -> Now {
         self.now
     }
 
-    /// Whether its replies depend on the map.
+    /// Whether the attempt's replies depend on the contents of the map.
     pub fn has_looked(&self) -> bool {
         self.has_looked
     }
 
-    /// Whether it has to enter the log.
+    /// Whether the attempt has made a write, and so has to enter the log.
     pub fn has_written(&self) -> bool {
         self.has_written
     }
 
-    /// Whether it has exceeded its budget. Its replies are then incomplete, and it must not take place.
+    /// Whether the attempt has exceeded its budget. Its replies are then incomplete, and it must be
+    /// discarded.
     pub fn is_exceeded(&self) -> bool {
         self.spent > STEPS_MAX
     }
 
+    /// Charges `steps` to the budget. Returns `false` if the budget is exceeded.
     fn spend(&mut self, steps: usize) -> bool {
         self.spent = self.spent.saturating_add(steps);
         !self.is_exceeded()
     }
 
-    /// Lets `work` write a reply from what is left of the budget.
-    fn reply(&mut self, encoder: &mut Encoder<'_>, work: impl FnOnce(&mut Self, &mut Encoder<'_>)) {
+    /// Runs `work`, which encodes a reply, within the remaining budget, and charges its cost. Does
+    /// nothing if the budget is already exceeded.
+    fn within_budget(
+        &mut self,
+        encoder: &mut Encoder<'_>,
+        work: impl FnOnce(&mut Self, &mut Encoder<'_>),
+    ) {
         if let Some(left) = STEPS_MAX.checked_sub(self.spent) {
             let steps = encoder.within(left, |encoder| work(self, encoder));
             self.spend(steps.unwrap_or(usize::MAX));
         }
     }
 
+    /// Copies a key into the view, if the budget allows.
     fn copy(&mut self, key: &[u8]) {
         if self.spend(self.ahead.copy_steps(key, self.store)) {
             self.ahead.copy(key, LogIndex::ZERO, self.store);
         }
     }
 
-    /// Its writes, and what the keys have to hold for its replies to be true.
+    /// The draft of the transaction: the attempt's writes, and the fingerprints that its read set
+    /// must have for the replies to be valid.
     pub fn into_draft(self) -> Draft {
         self.draft
     }
 
-    /// The attempt depends on a key. Says whether that will hold what it holds in the map now.
+    /// Adds `key` to the read set, for `WATCH`. Returns whether pending writes leave its value
+    /// unchanged.
     pub fn watch(&mut self, key: &[u8]) -> bool {
         self.require(key);
         if self.ahead.is_settled(key) {
             return true;
         }
-        let held = self.fingerprint(key);
+
+        // Without budget for the comparison, report no change. The attempt then fails as exceeded.
+        let future = self.fingerprint(key);
         !self.spend(self.store.fingerprint_steps(key, self.now.time))
-            || held == self.store.fingerprint(key, self.now.time)
+            || future == self.store.fingerprint(key, self.now.time)
     }
 
     /// Applies a write speculatively, and encodes its reply.
     pub fn write(&mut self, write: &Write<'_>, encoder: &mut Encoder<'_>) {
-        self.reply(encoder, |attempt, encoder| {
+        self.within_budget(encoder, |attempt, encoder| {
             attempt.try_write(write, encoder)
         });
     }
 
     fn try_write(&mut self, write: &Write<'_>, encoder: &mut Encoder<'_>) {
         let operation @ Operation { change, .. } = write.operation(self.now);
+        // The write's reply and effect depend on its keys, so they join the read set too.
         change.keys(&mut |key| {
             self.require(key);
             self.copy(key);
         });
+
         let cost = self.ahead.copies().cost(&operation);
         self.ahead.needs_raised_bounds |= cost.needs_raised_bounds(0);
         if !self.spend(cost.steps.saturating_add(change.string_bytes())) {
             return;
         }
+
         self.draft.add(&change);
         self.has_written = true;
         self.has_cleared |= change == Change::Clear;
+
+        // All writes of the attempt will share one log entry.
         let reply = self.hub.reply_to(write);
         let index = self.ahead.next();
-        self.ahead.try_out(index, &change, self.store, |copies| {
+        self.ahead.speculate(index, &change, self.store, |copies| {
             let protocol = encoder.protocol();
             Reply::apply(&reply, &operation, copies, protocol, &mut Vec::new()).encode(encoder);
             true
         });
     }
 
-    /// Answers a read.
+    /// Runs a read against the view, and encodes its reply.
     pub fn read(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
-        self.reply(encoder, |attempt, encoder| attempt.try_read(read, encoder));
+        self.within_budget(encoder, |attempt, encoder| attempt.try_read(read, encoder));
     }
 
     fn try_read(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
         self.has_looked = true;
         if read.first_key().is_none() {
-            return self.survey(read, encoder);
+            return self.read_keyspace(read, encoder);
         }
+
         let mut is_settled = true;
         read.keys(&mut |key| {
             self.require(key);
@@ -156,20 +181,25 @@ impl<'a> Attempt<'a> {
         if is_settled {
             return answer::read(self.store, read, self.now, encoder);
         }
+
+        // A read runs against a single map, so if one of its keys is in the view, all are copied.
         read.keys(&mut |key| self.copy(key));
         answer::read(self.ahead.copies(), read, self.now, encoder);
     }
 
-    /// When the transaction takes place, a key has to hold what it held at its first use.
+    /// Adds `key` to the read set at its first use: when the transaction is applied, the key must
+    /// have the fingerprint that it has in the view now.
     fn require(&mut self, key: &[u8]) {
         self.has_looked = true;
-        if !self.has_cleared && !self.used.contains(key) && self.spend(ITEM + key.len()) {
-            self.used.insert(key.into());
-            let held = self.fingerprint(key);
-            self.draft.require(key, held);
+        if !self.has_cleared && !self.read_set.contains(key) && self.spend(ITEM + key.len()) {
+            self.read_set.insert(key.into());
+            let fingerprint = self.fingerprint(key);
+            self.draft.require(key, fingerprint);
         }
     }
 
+    /// The fingerprint of a key in the view. `None` if the key is absent, or the budget is
+    /// exceeded.
     fn fingerprint(&mut self, key: &[u8]) -> Option<u64> {
         let is_settled = self.ahead.is_settled(key);
         if !is_settled {
@@ -180,6 +210,7 @@ impl<'a> Attempt<'a> {
         } else {
             self.ahead.copies()
         };
+
         self.spent = self
             .spent
             .saturating_add(map.fingerprint_steps(key, self.now.time));
@@ -189,43 +220,57 @@ impl<'a> Attempt<'a> {
         map.fingerprint(key, self.now.time)
     }
 
-    /// Answers a read about all keys: the answer of the map, corrected by that of the copies.
-    fn survey(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
+    /// Answers a read that names no key, such as `DBSIZE`, `RANDOMKEY`, `KEYS` or `SCAN`. It takes
+    /// the applied map's answer, and corrects it with the copies. Nothing joins the read set, so
+    /// the answer is not validated later.
+    fn read_keyspace(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
         let names = self.ahead.copy_all(self.store);
         encoder.spend(names.iter().map(|name| ITEM + name.len()).sum());
-        let (store, copies, now) = (self.store, self.ahead.copies(), self.now);
+        let store = self.store;
+        let copies = self.ahead.copies();
+        let now = self.now;
+
+        // No key of the applied map survives a pending clear.
         if self.ahead.is_cleared() {
             return answer::read(copies, read, now, encoder);
         }
         if *read == Read::Size {
             let count = |map: &Store| {
-                let there = names.iter().filter(|name| map.contains(name, now.time));
-                there.count()
+                let present = names.iter().filter(|name| map.contains(name, now.time));
+                present.count()
             };
             return encoder.count(store.len() + count(copies) - count(store));
         }
         if *read == Read::RandomKey {
-            let stays = |key: &[u8]| self.ahead.is_settled(key) || copies.contains(key, now.time);
+            let will_exist =
+                |key: &[u8]| self.ahead.is_settled(key) || copies.contains(key, now.time);
             let key = store
-                .random_key(now.time, stays, |steps| encoder.spend(steps))
+                .random_key(now.time, will_exist, |steps| encoder.spend(steps))
                 .or_else(|| copies.random_key(now.time, |_| true, |steps| encoder.spend(steps)));
             return encoder.bulk_or_null(key);
         }
-        let Some((cursor, mut keys)) = list(store, read, now, encoder) else {
+
+        // `KEYS` and `SCAN`: list the applied map, without the keys that will be removed. Any other
+        // read is answered by the applied map alone.
+        let Some((cursor, mut keys)) = list_keys(store, read, now, encoder) else {
             return answer::read(store, read, now, encoder);
         };
         keys.retain(|key| self.ahead.is_settled(key) || copies.contains(key, now.time));
-        // New keys come with the last page.
-        let (mut page, mut next) = (*read, Some(0).filter(|_| cursor == 0));
+
+        // A cursor is a position in the applied map, so all keys that exist only in the copies are
+        // added to the last page, whose cursor is 0.
+        let mut page = *read;
+        let mut next = Some(0).filter(|_| cursor == 0);
         while let Some(start) = next {
             if let Read::Scan { cursor, .. } = &mut page {
                 *cursor = start;
             }
-            let (after, found) = list(copies, &page, now, encoder).unwrap_or_default();
+            let (after, found) = list_keys(copies, &page, now, encoder).unwrap_or_default();
             let is_new = |key: &Vec<u8>| !store.contains(key, now.time);
             keys.extend(found.into_iter().filter(is_new));
             next = Some(after).filter(|after| *after != 0);
         }
+
         if let Read::Scan { .. } = read {
             encoder.array(2);
             encoder.bulk(cursor.to_string().as_bytes());
@@ -235,8 +280,9 @@ impl<'a> Attempt<'a> {
     }
 }
 
-/// What a map answers to `KEYS` or `SCAN`: where to go on, and the keys.
-fn list(
+/// Runs `KEYS` or `SCAN` on `map`, and parses the reply into the next cursor (0 for `KEYS`) and the
+/// keys. The work is charged to `payer`. Returns `None` if the reply is not an array.
+fn list_keys(
     map: &Store,
     read: &Read<'_>,
     now: Now,
@@ -247,6 +293,7 @@ fn list(
         answer::read(map, read, now, encoder)
     });
     payer.spend(steps.unwrap_or(usize::MAX));
+
     let (Parsed::Array(items), _) = reply::parse(&out).ok()?? else {
         return None;
     };

@@ -1,10 +1,11 @@
-//! The library `bit` of scripts: operations on numbers of 32 bits.
+//! The Lua library `bit`: bitwise operations on 32-bit integers, as in Redis.
 
 use mlua::{Lua, Table, Variadic};
 
 type Operator = fn(i32, i32) -> i32;
 
-/// Each is applied to all its arguments from left to right. Shifts take the last five bits of their count.
+/// The binary operators. Each is folded over all its arguments from left to right. Shifts use only
+/// the low five bits of their count.
 const OPERATORS: [(&str, Operator); 8] = [
     ("band", |left, right| left & right),
     ("bor", |left, right| left | right),
@@ -26,22 +27,29 @@ pub(super) fn library(lua: &Lua) -> mlua::Result<Table> {
         };
         library.set(name, lua.create_function(function)?)?;
     }
+
     let not: fn(i32) -> i32 = |bits| !bits;
-    let same = core::convert::identity;
-    for (name, operator) in [("bnot", not), ("tobit", same), ("bswap", i32::swap_bytes)] {
+    let identity = core::convert::identity;
+    for (name, operator) in [
+        ("bnot", not),
+        ("tobit", identity),
+        ("bswap", i32::swap_bytes),
+    ] {
         let function = move |_: &Lua, number: f64| Ok(operator(bits(number)));
         library.set(name, lua.create_function(function)?)?;
     }
+
     library.set("tohex", lua.create_function(hexadecimal)?)?;
     Ok(library)
 }
 
-/// The last 32 bits of a number.
+/// Rounds a Lua number to an integer, and keeps its low 32 bits.
 fn bits(number: f64) -> i32 {
     number.round_ties_even() as i64 as i32
 }
 
-/// The last digits of a number, in capitals if their count is negative.
+/// `bit.tohex`: the last `count` hexadecimal digits of a number, at most and by default eight. A
+/// negative `count` selects upper case.
 fn hexadecimal(_: &Lua, (number, count): (f64, Option<f64>)) -> mlua::Result<String> {
     let count = count.map_or(8, bits);
     let mut digits = format!("{:08x}", bits(number));

@@ -1,4 +1,8 @@
 //! Resource limits for one run of a script.
+//!
+//! The limits are cooperative. The interpreter's hook calls `Bounds::check` every few instructions,
+//! and library functions that are written in Rust call it in their loops. Once a limit is exceeded,
+//! every later check fails too, so a script cannot catch the error and go on.
 
 use core::cell::Cell;
 use core::fmt;
@@ -7,29 +11,32 @@ use std::time::Instant;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// The processor time of one run. The node does nothing else meanwhile, so this is well below an election timeout.
+/// The CPU time of one run. The node does nothing else meanwhile, so this is well below an election
+/// timeout.
 pub const TIME_MAX: Duration = Duration::from_millis(100);
-/// The memory of one run, and the length of its reply.
+/// The most memory that one run may allocate, and the longest reply that it may return.
 pub const MEMORY_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// The bytes of all commands by which one run writes, besides the values of strings.
+/// The total size of one run's write commands, not counting the values of string keys.
 pub const WRITTEN_BYTES_MAX: usize = 1024 * 1024;
 
-/// The processor time is read so often. Most runs end before the first time, which saves them a system call.
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+/// How often the CPU time is read. Most runs end before the first reading, which saves them a
+/// system call.
+const READING_INTERVAL: Duration = Duration::from_millis(1);
 
-/// How often a script may be called back from Rust while it is being called back. Each time takes much of the thread's stack.
+/// How deep calls from Rust back into the script may nest. Each level takes much of the thread's
+/// stack.
 const NESTED_MAX: usize = 16;
 
-/// The bound that a script went beyond. It is the script's fault, and nothing changed.
+/// The limit that a script exceeded. This is the script's fault, and nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excess {
-    /// [`TIME_MAX`].
+    /// The script ran for longer than [`TIME_MAX`].
     Time,
-    /// [`MEMORY_BYTES_MAX`].
+    /// The script or its reply needed more than [`MEMORY_BYTES_MAX`].
     Memory,
-    /// [`WRITTEN_BYTES_MAX`].
+    /// The script's writes exceeded [`WRITTEN_BYTES_MAX`].
     Writes,
-    /// The [budget](crate::base::budget) of its commands.
+    /// The script's commands exceeded their [budget](crate::base::budget).
     Work,
 }
 
@@ -50,10 +57,13 @@ impl core::error::Error for Excess {}
 /// Enforces the limits on the current run.
 #[derive(Debug)]
 pub(super) struct Bounds {
-    looked: Cell<Instant>,
-    /// The processor time of this thread at the first look.
+    /// When the CPU time was last read, or else when the run began.
+    last_reading: Cell<Instant>,
+    /// This thread's CPU time at the run's first reading, plus the time that is not counted.
     start: Cell<Option<Duration>>,
+    /// The first limit that the run exceeded.
     excess: Cell<Option<Excess>>,
+    /// The current depth of calls from Rust back into the script.
     nested: Cell<usize>,
 }
 
@@ -66,61 +76,66 @@ impl Default for Bounds {
 impl Bounds {
     pub(super) fn new() -> Self {
         Self {
-            looked: Cell::new(Instant::now()),
+            last_reading: Cell::new(Instant::now()),
             start: Cell::default(),
             excess: Cell::default(),
             nested: Cell::default(),
         }
     }
 
-    /// A run begins.
+    /// Resets the limits for a new run.
     pub(super) fn begin(&self) {
-        self.looked.set(Instant::now());
+        self.last_reading.set(Instant::now());
         self.start.set(None);
         self.excess.set(None);
     }
 
-    /// The bound that the run went beyond, if any.
+    /// The limit that the run exceeded, if any.
     pub(super) fn excess(&self) -> Option<Excess> {
         self.excess.get()
     }
 
-    /// Ends the run: from now on each check fails.
+    /// Aborts the run: from now on every check fails. Returns the error to raise in Lua.
     pub(super) fn exceed(&self, excess: Excess) -> mlua::Error {
         self.excess.set(self.excess().or(Some(excess)));
         mlua::Error::runtime(excess)
     }
 
-    /// Fails if the run has to end. A busy machine ends none, as only processor time counts.
+    /// Fails if the run has exceeded a limit. Only CPU time counts, so a busy machine does not
+    /// abort a script.
     pub(super) fn check(&self) -> mlua::Result<()> {
         if let Some(excess) = self.excess() {
             return Err(self.exceed(excess));
         }
+
         let now = Instant::now();
-        if now.saturating_duration_since(self.looked.get()) < LOOK_INTERVAL {
+        if now.saturating_duration_since(self.last_reading.get()) < READING_INTERVAL {
             return Ok(());
         }
-        self.looked.set(now);
+        self.last_reading.set(now);
+
         let used = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
         let start = self.start.get().unwrap_or(used);
         self.start.set(Some(start));
-        match used.saturating_sub(start) > TIME_MAX {
-            true => Err(self.exceed(Excess::Time)),
-            false => Ok(()),
+        if used.saturating_sub(start) > TIME_MAX {
+            Err(self.exceed(Excess::Time))
+        } else {
+            Ok(())
         }
     }
 
-    /// Does not count the time of a deletion, which has to pass at any size. The budget of the run
-    /// limits how many long ones there are.
-    pub(super) fn excuse(&self, delete: impl FnOnce()) {
+    /// Runs a deletion without counting its time, because a key of any size must be deletable. The
+    /// run's budget limits the number of long deletions.
+    pub(super) fn run_untimed(&self, delete: impl FnOnce()) {
         let began = Instant::now();
         delete();
-        if let Some(took) = Some(began.elapsed()).filter(|took| *took > LOOK_INTERVAL) {
+        let took = began.elapsed();
+        if took > READING_INTERVAL {
             self.start.update(|start| start.map(|start| start + took));
         }
     }
 
-    /// The same as [`check`](Self::check) for the items of a long list, now and then.
+    /// Calls [`check`](Self::check) at every 64th `index`, for loops over many cheap items.
     pub(super) fn check_at(&self, index: usize) -> mlua::Result<()> {
         match index % 64 {
             0 => self.check(),
@@ -128,22 +143,24 @@ impl Bounds {
         }
     }
 
-    /// Lets `work` call the script back, unless that nests too deep.
+    /// Runs `work`, which calls back into the script, unless such calls already nest too deep.
     pub(super) fn nest(&self, work: impl FnOnce() -> mlua::Result<()>) -> mlua::Result<()> {
         if self.nested.get() == NESTED_MAX {
             return Err(mlua::Error::runtime("C stack overflow"));
         }
         self.nested.update(|nested| nested + 1);
-        let done = work();
+        let result = work();
         self.nested.update(|nested| nested - 1);
-        done
+        result
     }
 
-    /// Fails if `len` bytes are too many to allocate outside Lua's memory.
-    pub(super) fn fit(&self, len: usize) -> mlua::Result<()> {
-        match len > MEMORY_BYTES_MAX {
-            true => Err(self.exceed(Excess::Memory)),
-            false => Ok(()),
+    /// Fails if a buffer of `len` bytes exceeds the memory limit. Lua's own limit does not cover
+    /// buffers that Rust allocates.
+    pub(super) fn check_size(&self, len: usize) -> mlua::Result<()> {
+        if len > MEMORY_BYTES_MAX {
+            Err(self.exceed(Excess::Memory))
+        } else {
+            Ok(())
         }
     }
 }

@@ -1,4 +1,7 @@
-//! Converts between Lua values and requests or replies, by the rules of Redis.
+//! Converts between Lua values and RESP requests or replies, by the rules of Redis.
+//!
+//! A RESP type that Lua lacks is a table with one field, such as `{ok = "OK"}` for a simple string,
+//! `{err = "..."}` for an error, or `{map = {...}}` for a map.
 
 use mlua::{Error, Lua, MultiValue, Table, Value};
 use resp::Protocol;
@@ -8,10 +11,12 @@ use super::bounds::Bounds;
 use crate::base::float::decimal;
 use crate::state::command::integer;
 
-/// How deep the tables in a reply may nest; one may contain itself.
+/// How deep the tables in a reply may nest. Without a limit, a table that contains itself would
+/// overflow the stack.
 const DEPTH_MAX: usize = 100;
 
-/// Puts the arguments of `redis.call` in the place of what `request` held. Returns an error reply if they are no request.
+/// Encodes the arguments of `redis.call` as a RESP request, replacing the contents of `request`.
+/// Returns the text of an error reply if they are not a valid request.
 pub(super) fn to_request(
     words: &MultiValue,
     bounds: &Bounds,
@@ -21,6 +26,7 @@ pub(super) fn to_request(
         let text = "ERR Please specify at least one argument for this redis lib call";
         return Ok(Some(text));
     }
+
     request.clear();
     Encoder::new(request, Protocol::Resp2).array(words.len());
     for word in words {
@@ -33,16 +39,20 @@ pub(super) fn to_request(
                 return Ok(Some(text));
             }
         }
-        bounds.fit(request.len())?;
+        bounds.check_size(request.len())?;
     }
     Ok(None)
 }
 
-/// The value of the reply at the front of `rest`, which this server has encoded.
+/// Converts the reply at the front of `rest` to a Lua value, and advances `rest` past it. This
+/// server has encoded the reply, so it is not validated.
 pub(super) fn from_reply(lua: &Lua, bounds: &Bounds, rest: &mut &[u8]) -> mlua::Result<Value> {
+    // A reply begins with a type byte, and a line that holds its value or its length.
     let end = memchr::memchr(b'\r', rest).unwrap_or_default();
-    let (tag, line) = (rest.first().copied(), rest.get(1..end).unwrap_or_default());
+    let tag = rest.first().copied();
+    let line = rest.get(1..end).unwrap_or_default();
     *rest = rest.get(end + 2..).unwrap_or_default();
+
     let tagged = |field: &str, value| lua.create_table_from([(field, value)]).map(Value::Table);
     let len = integer(line).and_then(|len| usize::try_from(len).ok());
     match (tag, len) {
@@ -86,20 +96,21 @@ pub(super) fn from_reply(lua: &Lua, bounds: &Bounds, rest: &mut &[u8]) -> mlua::
             let number = String::from_utf8_lossy(line).parse();
             tagged("double", Value::Number(number.map_err(Error::runtime)?))
         }
-        // No string and no array of RESP2.
+        // The null string and null array of RESP2, whose length is -1, become `false`.
         _ => Ok(Value::Boolean(false)),
     }
 }
 
-/// Appends the reply for what a script returns. The protocols are that of the script and that of its client.
+/// Appends a script's return value to `out` as a reply. `script_protocol` is the version that the
+/// script chose with `redis.setresp`, and `protocol` is the client's.
 pub(super) fn to_reply(
     value: &Value,
-    [own, protocol]: [Protocol; 2],
+    [script_protocol, protocol]: [Protocol; 2],
     bounds: &Bounds,
     out: &mut Vec<u8>,
 ) -> mlua::Result<()> {
     let mut writer = Writer {
-        has_booleans: own == Protocol::Resp3,
+        has_booleans: script_protocol == Protocol::Resp3,
         protocol,
         bounds,
         out,
@@ -107,8 +118,11 @@ pub(super) fn to_reply(
     writer.value(value, DEPTH_MAX)
 }
 
+/// Encodes Lua values as replies.
 struct Writer<'a> {
+    /// The script chose RESP3, so `false` is a boolean and not a null.
     has_booleans: bool,
+    /// The client's protocol.
     protocol: Protocol,
     bounds: &'a Bounds,
     out: &'a mut Vec<u8>,
@@ -119,17 +133,19 @@ impl Writer<'_> {
         Encoder::new(self.out, self.protocol)
     }
 
+    /// Encodes a value in which tables may nest `depth` more levels.
     fn value(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
         match value {
             Value::String(text) => self.encoder().bulk(&text.as_bytes()),
             Value::Integer(number) => self.encoder().integer(*number),
-            // Redis cuts off the fraction.
+            // Redis truncates the fraction.
             Value::Number(number) => self.encoder().integer(*number as i64),
-            Value::Boolean(is) if self.has_booleans && self.protocol == Protocol::Resp3 => {
-                self.out.extend(if *is { b"#t\r\n" } else { b"#f\r\n" });
+            Value::Boolean(flag) if self.has_booleans && self.protocol == Protocol::Resp3 => {
+                self.out.extend(if *flag { b"#t\r\n" } else { b"#f\r\n" });
             }
-            Value::Boolean(is) if self.has_booleans || *is => {
-                self.encoder().integer(i64::from(*is));
+            // In RESP2, booleans are 1 and 0. But a RESP2 script's `false` is a null, below.
+            Value::Boolean(flag) if self.has_booleans || *flag => {
+                self.encoder().integer(i64::from(*flag));
             }
             Value::Table(table) => {
                 let depth = depth.checked_sub(1);
@@ -139,18 +155,19 @@ impl Writer<'_> {
             }
             _ => self.encoder().null(),
         }
-        self.bounds.fit(self.out.len())
+        self.bounds.check_size(self.out.len())
     }
 
+    /// Encodes a table as the type that its field names, or else as an array up to its first `nil`.
     fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
         if let Value::String(text) = table.raw_get("err")? {
             self.encoder().error(&text.to_string_lossy());
         } else if let Value::String(text) = table.raw_get("ok")? {
             self.encoder().simple(&text.to_string_lossy());
         } else if let Some(number) = number(&table.raw_get("double")?) {
-            self.newer(',', &decimal(number, 17));
+            self.resp3_number(',', &decimal(number, 17));
         } else if let Value::String(text) = table.raw_get("big_number")? {
-            self.newer('(', &text.to_string_lossy().replace(['\r', '\n'], " "));
+            self.resp3_number('(', &text.to_string_lossy().replace(['\r', '\n'], " "));
         } else if let Value::Table(map) = table.raw_get("map")? {
             self.encoder().map(map.pairs::<Value, Value>().count());
             map.for_each(|key: Value, value: Value| {
@@ -168,8 +185,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// A number of a kind that is a string in RESP2.
-    fn newer(&mut self, tag: char, digits: &str) {
+    /// Encodes a number of a type that only RESP3 has. A RESP2 client gets a bulk string.
+    fn resp3_number(&mut self, tag: char, digits: &str) {
         match self.protocol {
             Protocol::Resp2 => self.encoder().bulk(digits.as_bytes()),
             Protocol::Resp3 => self.out.extend(format!("{tag}{digits}\r\n").bytes()),
@@ -177,7 +194,8 @@ impl Writer<'_> {
     }
 }
 
-/// The number that a value is. All numbers of Lua 5.1 are floats.
+/// The value as a float, if it is a number. All numbers of Lua 5.1 are floats, but `mlua` presents
+/// whole ones as integers.
 pub(super) fn number(value: &Value) -> Option<f64> {
     match value {
         Value::Integer(number) => Some(*number as f64),

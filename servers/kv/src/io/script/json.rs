@@ -1,4 +1,4 @@
-//! The library `cjson` of scripts: `encode`, `decode` and `null`.
+//! The Lua library `cjson`: `encode`, `decode` and `null`. This module has the encoder.
 
 mod decode;
 
@@ -10,12 +10,14 @@ use super::bounds::Bounds;
 use super::convert::number;
 use crate::base::float::decimal;
 
-/// How deep tables may nest; one may contain itself.
+/// How deep tables may nest. Without a limit, a table that contains itself would overflow the
+/// stack.
 const DEPTH_MAX: usize = 100;
 
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.set("null", Value::NULL)?;
+
     let shared = Rc::clone(bounds);
     let encode = move |lua: &Lua, value: Value| {
         let mut out = Vec::new();
@@ -23,48 +25,61 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
         lua.create_string(out)
     };
     library.set("encode", lua.create_function(encode)?)?;
+
     let shared = Rc::clone(bounds);
     let decode = move |lua: &Lua, text: LuaString| decode::decode(lua, &text.as_bytes(), &shared);
     library.set("decode", lua.create_function(decode)?)?;
     Ok(library)
 }
 
-/// Strings of Lua are bytes, which pass as they are: so no writer of JSON for Rust's strings will do.
+/// Appends `value` as JSON, with at most `depth` levels of tables.
+///
+/// Lua strings are arbitrary bytes, which must pass through unchanged. So a JSON library for Rust's
+/// UTF-8 strings cannot be used.
 fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
     bounds.check()?;
     match (value, number(value)) {
         (_, Some(number)) if number.is_finite() => out.extend(decimal(number, 14).bytes()),
-        (_, Some(_)) => return Err(unfit("number: must not be NaN or Inf")),
+        (_, Some(_)) => return Err(cannot_serialise("number: must not be NaN or Inf")),
+        // `cjson.null` is a light userdata.
         (Value::Nil | Value::LightUserData(_), _) => out.extend(b"null"),
-        (Value::Boolean(is), _) => out.extend(is.to_string().bytes()),
+        (Value::Boolean(flag), _) => out.extend(flag.to_string().bytes()),
         (Value::String(text), _) => quote(&text.as_bytes(), bounds, out)?,
         (Value::Table(table), _) => {
             let depth = depth.checked_sub(1);
-            let depth = depth.ok_or_else(|| unfit("table: excessive nesting"))?;
+            let depth = depth.ok_or_else(|| cannot_serialise("table: excessive nesting"))?;
             write_table(table, depth, bounds, out)?;
         }
-        (other, _) => return Err(unfit(&format!("{}: type not supported", other.type_name()))),
+        (other, _) => {
+            let what = format!("{}: type not supported", other.type_name());
+            return Err(cannot_serialise(&what));
+        }
     }
-    bounds.fit(out.len())
+    bounds.check_size(out.len())
 }
 
-/// A table is an array if all its keys are positive whole numbers.
+/// Appends a table as an array if all its keys are positive integers, or else as an object. An
+/// empty table is an object.
 fn write_table(
     table: &Table,
     depth: usize,
     bounds: &Bounds,
     out: &mut Vec<u8>,
 ) -> mlua::Result<()> {
-    let (mut len, mut count) = (Some(0), 0);
+    // `len` is the highest index, or `None` once a key is not an index.
+    let mut len = Some(0);
+    let mut count = 0;
     table.for_each(|key: Value, _: Value| {
         let index = key.as_integer().filter(|index| *index > 0);
         len = len.zip(index).map(|(len, index)| index.max(len));
         count += 1;
         bounds.check()
     })?;
+
     if let Some(len) = len.filter(|len| *len > 0) {
+        // Holes become nulls. As in Redis, a long array that is mostly holes is refused.
         if len > 10 && len > 2 * count {
-            return Err(unfit("table: excessively sparse array"));
+            return Err(cannot_serialise("table: excessively sparse array"));
         }
         for index in 1..=len {
             out.push(if index == 1 { b'[' } else { b',' });
@@ -73,6 +88,7 @@ fn write_table(
         out.push(b']');
         return Ok(());
     }
+
     out.push(b'{');
     let start = out.len();
     table.for_each(|key: Value, value: Value| {
@@ -82,7 +98,7 @@ fn write_table(
         match (&key, number(&key)) {
             (Value::String(name), _) => quote(&name.as_bytes(), bounds, out)?,
             (_, Some(number)) => quote(decimal(number, 14).as_bytes(), bounds, out)?,
-            _ => return Err(unfit("table: key must be a number or string")),
+            _ => return Err(cannot_serialise("table: key must be a number or string")),
         }
         out.push(b':');
         write(&value, depth, bounds, out)
@@ -91,13 +107,15 @@ fn write_table(
     Ok(())
 }
 
+/// Appends `text` as a JSON string. Bytes above ASCII are copied as they are.
 fn quote(text: &[u8], bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.push(b'"');
     for (index, byte) in text.iter().enumerate() {
+        // Escaping can make a string six times as long, so the limits are checked along the way.
         if index % 4096 == 4095 {
             bounds.check()?;
-            bounds.fit(out.len())?;
+            bounds.check_size(out.len())?;
         }
         match *byte {
             b'"' | b'\\' | b'/' => out.extend([b'\\', *byte]),
@@ -108,7 +126,7 @@ fn quote(text: &[u8], bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
             b'\r' => out.extend(b"\\r"),
             ..0x20 | 0x7f => {
                 out.extend(b"\\u00");
-                out.extend([byte >> 4, byte & 15].map(|half| DIGITS[usize::from(half)]));
+                out.extend([byte >> 4, byte & 15].map(|nibble| DIGITS[usize::from(nibble)]));
             }
             plain => out.push(plain),
         }
@@ -117,6 +135,6 @@ fn quote(text: &[u8], bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
     Ok(())
 }
 
-fn unfit(what: &str) -> Error {
+fn cannot_serialise(what: &str) -> Error {
     Error::runtime(format!("Cannot serialise {what}"))
 }

@@ -1,4 +1,8 @@
-//! The Lua 5.1 interpreter with the globals of `prelude.lua`, and the dispatch of `redis.call`.
+//! The sandboxed Lua 5.1 interpreter, and the dispatch of `redis.call`.
+//!
+//! `prelude.lua` builds the read-only globals that scripts see, from Lua's own libraries and from
+//! the functions that `native` passes to it. It returns two Lua functions: one compiles a script,
+//! and the other runs it. All scripts share one interpreter.
 
 use core::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
@@ -17,7 +21,8 @@ use super::{Attempt, bit, convert, json, msgpack, sha1, strings};
 use crate::state::answer::accepted;
 use crate::state::command::{self, Call, Command, CommandError, Session};
 
-/// Instructions between time checks. A single one may copy all of a script's memory.
+/// Lua instructions between time checks. It is low because a single instruction may copy all of a
+/// script's memory.
 const CHECK_INTERVAL: u32 = 32;
 
 /// Garbage counts as memory, so it is collected after a run that leaves more than this.
@@ -28,32 +33,35 @@ const BUFFER_BYTES: usize = 512;
 
 /// Bytes of source that are compiled between time checks.
 const PIECE_BYTES: usize = 512;
-/// What error messages call a script.
+/// The chunk name of every script, which appears in error messages.
 const SOURCE: &str = "@user_script";
 
-/// What Lua says when it gets no memory.
+/// Lua's error message for a failed allocation.
 const NO_MEMORY: &str = "not enough memory";
 const UNKNOWN: &str = "ERR Unknown Redis command called from script";
 
+/// A Lua state that has run the prelude.
 #[derive(Debug)]
 pub(super) struct Interpreter {
     lua: Lua,
+    /// The prelude's function that compiles a script.
     compiler: Function,
+    /// The prelude's function that runs a compiled script in protected mode.
     runner: Function,
     bounds: Rc<Bounds>,
     run: Rc<Run>,
-    /// The memory that was in use after the last collection.
+    /// The bytes in use after the last full garbage collection.
     collected: Cell<usize>,
 }
 
 /// The state of the current run.
 #[derive(Debug, Default)]
 struct Run {
-    /// In which version the script gets the replies of commands.
+    /// The RESP version in which the script receives replies. `redis.setresp` changes it.
     protocol: Cell<Protocol>,
-    /// In which line it failed.
+    /// The line of the script at which it failed.
     line: Cell<Option<usize>>,
-    /// The bytes of its commands that write.
+    /// The bytes of write commands that count towards `WRITTEN_BYTES_MAX`.
     written: Cell<usize>,
 }
 
@@ -65,11 +73,13 @@ impl Interpreter {
         let native = native(&lua, &bounds, &run)?;
         let prelude = lua.load(include_str!("prelude.lua")).set_name("=kv");
         let (compiler, runner) = prelude.call(native)?;
-        let checked = Rc::clone(&bounds);
+
+        let hook_bounds = Rc::clone(&bounds);
         let triggers = HookTriggers::new().every_nth_instruction(CHECK_INTERVAL);
         lua.set_global_hook(triggers, move |_, _| {
-            checked.check().map(|()| VmState::Continue)
+            hook_bounds.check().map(|()| VmState::Continue)
         })?;
+
         Ok(Self {
             collected: Cell::new(lua.used_memory()),
             lua,
@@ -80,13 +90,16 @@ impl Interpreter {
         })
     }
 
-    /// Compiles a script, or returns the reply that says why not. Compiled code is not taken: Lua does not check it.
+    /// Compiles a script, or returns the text of an error reply. Bytecode is refused, because Lua
+    /// does not verify it.
     pub(super) fn compile(&self, text: &[u8]) -> Result<Function, String> {
         let compiled = self.bounded(|| {
             if text.starts_with(b"\x1b") {
                 return Err(Error::runtime("attempt to load a binary chunk"));
             }
-            // Some texts take quadratic time to compile, and only their reader can stop that.
+
+            // Some scripts take quadratic time to compile, and the instruction hook does not run
+            // meanwhile. So the source is fed in small pieces, with a time check before each.
             let mut pieces = text.chunks(PIECE_BYTES);
             self.lua.scope(|scope| {
                 let read = scope.create_function_mut(|lua, ()| {
@@ -100,6 +113,7 @@ impl Interpreter {
                 }
             })
         });
+
         compiled.map_err(|error| {
             if let Some(excess) = self.bounds.excess() {
                 return excess.to_string();
@@ -109,7 +123,8 @@ impl Interpreter {
         })
     }
 
-    /// Runs a script and appends its reply. The writes before an error take place, as in Redis.
+    /// Runs a script and appends its reply. If the script raises an error, its earlier writes still
+    /// take effect, as in Redis.
     pub(super) fn run(
         &self,
         script: &Function,
@@ -122,46 +137,57 @@ impl Interpreter {
         self.run.protocol.set(Protocol::Resp2);
         self.run.line.set(None);
         self.run.written.set(0);
+
+        // The closure returns `Some` with the error text if the script raised an error.
         let start = out.len();
-        let ended = self.bounded(|| match self.call(script, call, attempt)? {
+        let outcome = self.bounded(|| match self.call(script, call, attempt)? {
             (true, result) => {
                 let protocols = [self.run.protocol.get(), protocol];
                 convert::to_reply(&result, protocols, &self.bounds, out).map(|()| None)
             }
             (false, failure) => Ok(Some(failure_text(&failure))),
         });
+
+        // An exceeded limit overrides whatever the script returned or raised.
         if let Some(excess) = self.bounds.excess() {
             return Err(excess);
         }
-        let failure = ended.unwrap_or_else(|error| Some(format!("ERR {}", cause(&error))));
+        let failure = outcome.unwrap_or_else(|error| Some(format!("ERR {}", cause(&error))));
         let Some(mut text) = failure else {
             return Ok(());
         };
+        // Lua enforces its memory limit by itself, and reports it as an ordinary error.
         if text.strip_prefix("ERR ") == Some(NO_MEMORY) {
             return Err(Excess::Memory);
         }
+
         if let Some(line) = self.run.line.get() {
             text = format!("{text} script: {digest}, on {SOURCE}:{line}.");
         }
+        // The conversion of the result may have failed halfway through the reply.
         out.truncate(start);
         Encoder::new(out, protocol).error(&text);
         Ok(())
     }
 
-    /// Does something with the memory of one run.
+    /// Runs `work` under the memory limit of one run, and then collects garbage if there is much.
     fn bounded<T>(&self, work: impl FnOnce() -> mlua::Result<T>) -> mlua::Result<T> {
         let lua = &self.lua;
+        // The limit is relative, so that cached scripts and old garbage do not count.
         lua.set_memory_limit(lua.used_memory() + MEMORY_BYTES_MAX)?;
-        let done = work();
+        let result = work();
+        // Zero removes the limit.
         lua.set_memory_limit(0)?;
+
         if lua.used_memory() > self.collected.get() + GARBAGE_BYTES_MAX {
             lua.gc_collect()?;
             self.collected.set(lua.used_memory());
         }
-        done
+        result
     }
 
-    /// Whether the script came to its end, and its result or its error.
+    /// Calls a script with its `KEYS` and `ARGV`. Like Lua's `pcall`, returns `true` and the
+    /// result, or `false` and the error value.
     fn call(
         &self,
         script: &Function,
@@ -171,16 +197,22 @@ impl Interpreter {
         let lua = &self.lua;
         let keys = list(lua, call.keys, &self.bounds)?;
         let arguments = list(lua, call.arguments, &self.bounds)?;
-        let [mut request, mut reply] = [(); 2].map(|()| Vec::with_capacity(BUFFER_BYTES));
+        let mut request = Vec::with_capacity(BUFFER_BYTES);
+        let mut reply = Vec::with_capacity(BUFFER_BYTES);
+
+        // `redis.call` borrows the attempt, so it is a scoped function that lasts for this run.
+        // Each call is encoded as a RESP request, and takes the same parser as a client's.
         lua.scope(|scope| {
             let command = scope.create_function_mut(|lua, words: MultiValue| {
                 self.bounds.check()?;
                 reply.clear();
                 let mut encoder = Encoder::new(&mut reply, self.run.protocol.get());
                 match convert::to_request(&words, &self.bounds, &mut request)? {
-                    Some(wrong) => encoder.error(wrong),
+                    Some(message) => encoder.error(message),
                     None => self.serve(&request, call, attempt, &mut encoder)?,
                 }
+                // An error reply is raised as a Lua error. `failure_text` recognises it as
+                // external.
                 match reply.strip_prefix(b"-") {
                     Some(text) => Err(Error::external(
                         String::from_utf8_lossy(text.trim_ascii_end()).into_owned(),
@@ -192,7 +224,8 @@ impl Interpreter {
         })
     }
 
-    /// Serves a request of the script.
+    /// Executes the request of one `redis.call`, and encodes its reply. Fails only if the script
+    /// exceeds a limit.
     fn serve(
         &self,
         request: &[u8],
@@ -208,12 +241,14 @@ impl Interpreter {
             Ok(Command::Write(write)) => {
                 let written = request.len() - write.string_bytes();
                 self.run.written.update(|len| len + written);
-                match write.only_deletes() {
-                    true => self.bounds.excuse(|| attempt.write(&write, encoder)),
-                    false => attempt.write(&write, encoder),
+                if write.only_deletes() {
+                    self.bounds.run_untimed(|| attempt.write(&write, encoder));
+                } else {
+                    attempt.write(&write, encoder);
                 }
             }
             Ok(Command::Time) => {
+                // The expiry clock may be ahead after a clock jump; `TIME` reports wall time.
                 let now = attempt.now();
                 let millis = now.time.saturating_add(-now.ahead).0;
                 encoder.array(2);
@@ -235,31 +270,37 @@ impl Interpreter {
             }
             Err(error) => encoder.error(&error.to_string()),
         });
+
         if attempt.is_exceeded() {
             return Err(self.bounds.exceed(Excess::Work));
         }
-        match self.run.written.get() > WRITTEN_BYTES_MAX {
-            true => Err(self.bounds.exceed(Excess::Writes)),
-            false => Ok(()),
+        if self.run.written.get() > WRITTEN_BYTES_MAX {
+            Err(self.bounds.exceed(Excess::Writes))
+        } else {
+            Ok(())
         }
     }
 }
 
-/// The functions that the prelude takes from here.
+/// The table of Rust functions and libraries that is passed to the prelude.
 fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> {
     let native = strings::library(lua, bounds)?;
     native.set("bit", bit::library(lua)?)?;
     native.set("cjson", json::library(lua, bounds)?)?;
     native.set("cmsgpack", msgpack::library(lua, bounds)?)?;
+
     let sha1hex = |_: &Lua, text: Option<LuaString>| match text {
         Some(text) => Ok(sha1(&text.as_bytes())),
         None => Err(Error::runtime("wrong number of arguments")),
     };
     native.set("sha1hex", lua.create_function(sha1hex)?)?;
-    // Each `RandomState` has other keys, which the system's entropy has seeded.
+
+    // Each `RandomState` has different keys, seeded from the system's entropy. The top 53 bits of a
+    // hash make a float from 0 up to 1.
     let random =
         |_: &Lua, ()| Ok((RandomState::new().hash_one(()) >> 11) as f64 / (1u64 << 53) as f64);
     native.set("random", lua.create_function(random)?)?;
+
     let shared = Rc::clone(run);
     let setresp = move |_: &Lua, number: i64| {
         shared.protocol.set(match number {
@@ -270,12 +311,17 @@ fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> 
         Ok(())
     };
     native.set("setresp", lua.create_function(setresp)?)?;
+
+    // The error handler of a run. It is called before the stack unwinds, so it can find the line.
     let shared = Rc::clone(run);
     let locate = move |lua: &Lua, failure: Value| {
-        shared.line.set(line(lua));
+        shared.line.set(current_line(lua));
         Ok(failure)
     };
     native.set("locate", lua.create_function(locate)?)?;
+
+    // Turns a caught Rust error into a string. The prelude calls this whenever a script catches an
+    // error, so the check keeps `pcall` from swallowing an exceeded limit.
     let bounds = Rc::clone(bounds);
     let describe = move |lua: &Lua, failure: Value| {
         bounds.check()?;
@@ -288,8 +334,9 @@ fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> 
     Ok(native)
 }
 
-/// The line that the script has come to. Only a few functions of the prelude can stand above it.
-fn line(lua: &Lua) -> Option<usize> {
+/// The line that the script is executing. Only a few frames of the prelude can be above the
+/// script's on the stack, so the search is short.
+fn current_line(lua: &Lua) -> Option<usize> {
     (0..8).find_map(|level| {
         lua.inspect_stack(level, |frame| {
             let is_script = frame.source().source.as_deref() == Some(SOURCE);
@@ -298,6 +345,7 @@ fn line(lua: &Lua) -> Option<usize> {
     })
 }
 
+/// Converts command arguments to a Lua array of strings.
 fn list(lua: &Lua, args: Args<'_>, bounds: &Bounds) -> mlua::Result<Table> {
     let list = lua.create_table_with_capacity(args.len(), 0)?;
     for (arg, index) in args.iter().zip(1..) {
@@ -307,15 +355,15 @@ fn list(lua: &Lua, args: Args<'_>, bounds: &Bounds) -> mlua::Result<Table> {
     Ok(list)
 }
 
-/// The error reply for what a script has raised.
+/// The text of the error reply for a value that a script raised.
 fn failure_text(failure: &Value) -> String {
     match failure {
         Value::Table(table) => match table.raw_get("err") {
             Ok(Value::String(text)) => text.to_string_lossy(),
             _ => "ERR unknown error".into(),
         },
-        Value::Error(error) => match root(error) {
-            // The reply of a command.
+        Value::Error(error) => match root_cause(error) {
+            // A command's error reply, which already has its error code.
             Error::ExternalError(reply) => reply.to_string(),
             other => format!("ERR {}", cause(other)),
         },
@@ -324,17 +372,17 @@ fn failure_text(failure: &Value) -> String {
     }
 }
 
-/// What went wrong at first.
-fn root(error: &Error) -> &Error {
+/// The original error, without the wrappers that `mlua` adds for each callback.
+fn root_cause(error: &Error) -> &Error {
     match error {
-        Error::CallbackError { cause, .. } => root(cause),
+        Error::CallbackError { cause, .. } => root_cause(cause),
         other => other,
     }
 }
 
-/// The same in words, without a trace of the stack.
+/// The message of the original error, without a stack trace.
 fn cause(error: &Error) -> String {
-    match root(error) {
+    match root_cause(error) {
         Error::MemoryError(_) => NO_MEMORY.into(),
         Error::RuntimeError(message) | Error::SyntaxError { message, .. } => message.clone(),
         other => other.to_string(),

@@ -1,4 +1,5 @@
-//! The library `cmsgpack` of scripts: `pack`, `unpack`, `unpack_one` and `unpack_limit`.
+//! The Lua library `cmsgpack`, which converts between Lua values and MessagePack: `pack`, `unpack`,
+//! `unpack_one` and `unpack_limit`.
 
 use std::rc::Rc;
 
@@ -14,8 +15,9 @@ use super::bounds::Bounds;
 
 /// Tables that nest deeper are packed as nil, as in Redis.
 const PACKED_DEPTH_MAX: usize = 16;
+/// Input that nests deeper is refused, so that it cannot overflow the stack.
 const UNPACKED_DEPTH_MAX: usize = 100;
-/// Lua's stack holds no more results of one call.
+/// The most results of one call that Lua's stack can hold.
 const VALUES_MAX: usize = 8000;
 
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
@@ -29,34 +31,40 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
         lua.create_string(out)
     };
     library.set("pack", lua.create_function(pack)?)?;
+
     let shared = Rc::clone(bounds);
     let unpack = move |lua: &Lua, bytes: LuaString| {
         read_many(lua, &mut &bytes.as_bytes()[..], usize::MAX, &shared)
     };
     library.set("unpack", lua.create_function(unpack)?)?;
+
     let shared = Rc::clone(bounds);
-    let one = move |lua: &Lua, (bytes, offset)| read_part(lua, (bytes, 1, offset), &shared);
-    library.set("unpack_one", lua.create_function(one)?)?;
+    let unpack_one = move |lua: &Lua, (bytes, offset)| read_part(lua, (bytes, 1, offset), &shared);
+    library.set("unpack_one", lua.create_function(unpack_one)?)?;
+
     let shared = Rc::clone(bounds);
-    let some = move |lua: &Lua, arguments| read_part(lua, arguments, &shared);
-    library.set("unpack_limit", lua.create_function(some)?)?;
+    let unpack_limit = move |lua: &Lua, arguments| read_part(lua, arguments, &shared);
+    library.set("unpack_limit", lua.create_function(unpack_limit)?)?;
     Ok(library)
 }
 
-/// The offset to go on from, which is -1 at the end, and up to `limit` values from an offset on.
+/// `unpack_limit`: decodes up to `limit` values, starting at `offset`. Returns the offset at which
+/// to continue, or -1 at the end of the input, followed by the values.
 fn read_part(
     lua: &Lua,
     (bytes, limit, offset): (LuaString, usize, Option<usize>),
     bounds: &Bounds,
 ) -> mlua::Result<MultiValue> {
-    let (bytes, offset) = (bytes.as_bytes(), offset.unwrap_or(0));
+    let bytes = bytes.as_bytes();
+    let offset = offset.unwrap_or(0);
     let len = bytes.len();
     let Some(mut rest) = bytes.get(offset..) else {
         return Err(Error::runtime(format!(
             "Start offset {offset} greater than input length {len}."
         )));
     };
-    // Redis takes this for `unpack`.
+
+    // Redis treats this case as `unpack`: it returns all values, and no offset.
     if (limit, offset) == (0, 0) {
         return read_many(lua, &mut rest, usize::MAX, bounds);
     }
@@ -68,6 +76,7 @@ fn read_part(
     Ok(values)
 }
 
+/// Decodes up to `limit` values from the front of `rest`, and advances it.
 fn read_many(
     lua: &Lua,
     rest: &mut &[u8],
@@ -86,12 +95,15 @@ fn read_many(
     Ok(values)
 }
 
+/// Appends `value` as MessagePack, with at most `depth` levels of tables. A value that MessagePack
+/// cannot represent, such as a function, becomes nil.
 fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
     bounds.check()?;
-    // Writing into a vector cannot fail, and the memory of a script has no length beyond 32 bits.
+    // Writing into a vector cannot fail, and the memory limit keeps every length within 32 bits.
     match value {
-        Value::Boolean(is) => drop(write_bool(out, *is)),
+        Value::Boolean(flag) => drop(write_bool(out, *flag)),
         Value::Integer(number) => drop(write_sint(out, *number)),
+        // Use the shorter float format if it loses nothing.
         Value::Number(number) if f64::from(*number as f32) == *number => {
             drop(write_f32(out, *number as f32));
         }
@@ -103,6 +115,7 @@ fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlu
         Value::Table(table) if depth > 0 => {
             let count = table.pairs::<Value, Value>().count();
             let items = || table.sequence_values::<Value>();
+            // A table is an array if its keys are exactly 1 to `count`.
             if items().count() == count {
                 drop(write_array_len(out, count as u32));
                 items().try_for_each(|item| write(&item?, depth - 1, bounds, out))?;
@@ -116,9 +129,10 @@ fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlu
         }
         _ => drop(write_nil(out)),
     }
-    bounds.fit(out.len())
+    bounds.check_size(out.len())
 }
 
+/// Decodes one value from the front of `rest`, and advances it.
 fn read(lua: &Lua, rest: &mut &[u8], depth: usize, bounds: &Bounds) -> mlua::Result<Value> {
     bounds.check()?;
     let depth = depth.checked_sub(1).ok_or_else(bad_format)?;
@@ -131,33 +145,35 @@ fn read(lua: &Lua, rest: &mut &[u8], depth: usize, bounds: &Bounds) -> mlua::Res
                 _ => Value::Boolean(marker == Marker::True),
             }
         }
-        Marker::F32 => Value::Number(whole(read_f32(rest))?.into()),
-        Marker::F64 => Value::Number(whole(read_f64(rest))?),
+        Marker::F32 => Value::Number(or_truncated(read_f32(rest))?.into()),
+        Marker::F64 => Value::Number(or_truncated(read_f64(rest))?),
         Marker::FixStr(_) | Marker::Str8 | Marker::Str16 | Marker::Str32 => {
-            let len = whole(read_str_len(rest))? as usize;
+            let len = or_truncated(read_str_len(rest))? as usize;
             Value::String(lua.create_string(rest.split_off(..len).ok_or_else(missing)?)?)
         }
         Marker::FixArray(_) | Marker::Array16 | Marker::Array32 => {
             let list = lua.create_table()?;
-            for index in 1..=whole(read_array_len(rest))? {
+            for index in 1..=or_truncated(read_array_len(rest))? {
                 list.raw_set(index, read(lua, rest, depth, bounds)?)?;
             }
             Value::Table(list)
         }
         Marker::FixMap(_) | Marker::Map16 | Marker::Map32 => {
             let map = lua.create_table()?;
-            for _ in 0..whole(read_map_len(rest))? {
+            for _ in 0..or_truncated(read_map_len(rest))? {
                 let key = read(lua, rest, depth, bounds)?;
                 map.raw_set(key, read(lua, rest, depth, bounds)?)?;
             }
             Value::Table(map)
         }
+        // Only integers are left. Binary and extension types fail here.
         _ => Value::Number(read_int(rest).map_err(|_| bad_format())?),
     })
 }
 
-/// What was read, unless the bytes ended before.
-fn whole<T, E>(read: Result<T, E>) -> mlua::Result<T> {
+/// Reports a failed read as truncated input. The marker was already checked, so there is no other
+/// cause.
+fn or_truncated<T, E>(read: Result<T, E>) -> mlua::Result<T> {
     read.map_err(|_| missing())
 }
 

@@ -1,4 +1,7 @@
-//! `string.find`, `match`, `gmatch` and `gsub` of scripts, on [patterns](super::pattern) that are bounded.
+//! Lua's `string.find`, `match`, `gmatch` and `gsub`, reimplemented on the [bounded
+//! matcher](super::pattern).
+//!
+//! Offsets in Rust count from 0, and positions in Lua from 1.
 
 use core::ops::Range;
 use std::rc::Rc;
@@ -8,7 +11,7 @@ use mlua::{Error, IntoLua, Lua, LuaString, MultiValue, Table, Value};
 use super::bounds::Bounds;
 use super::pattern::{Capture, Matcher};
 
-/// A text, a pattern, and what else a function takes.
+/// The text, the pattern, and up to two more arguments, whose meaning depends on the function.
 type Arguments = (LuaString, LuaString, Value, Value);
 type Function = fn(&Lua, &Bounds, Arguments) -> mlua::Result<Vec<Value>>;
 
@@ -29,11 +32,15 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
     Ok(library)
 }
 
-/// Where the first match begins and ends, and its captures.
+/// `string.find(text, pattern, init, plain)`: the first and last position of the first match,
+/// followed by its captures.
 fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern) = (arguments.0.as_bytes(), arguments.1.as_bytes());
-    let start = start(lua, arguments.2, text.len())?;
+    let text = arguments.0.as_bytes();
+    let pattern = arguments.1.as_bytes();
+    let start = start_offset(lua, arguments.2, text.len())?;
     let mut matcher = Matcher::new(&text, bounds);
+
+    // Like Lua, use a plain substring search if asked to, or if the pattern has no special byte.
     let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
     let found = if is_true(&arguments.3) || !pattern.iter().any(is_special) {
         let offset = memchr::memmem::find(&text[start..], &pattern);
@@ -44,6 +51,7 @@ fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Va
     let Some(found) = found else {
         return Ok(vec![Value::Nil]);
     };
+
     let mut values = vec![(found.start + 1).into_lua(lua)?, found.end.into_lua(lua)?];
     if !matcher.captures.is_empty() {
         values.extend(captures(lua, &matcher, found)?);
@@ -51,56 +59,78 @@ fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Va
     Ok(values)
 }
 
+/// `string.match(text, pattern, init)`: the captures of the first match.
 fn first_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern) = (arguments.0.as_bytes(), arguments.1.as_bytes());
+    let text = arguments.0.as_bytes();
+    let pattern = arguments.1.as_bytes();
     let mut matcher = Matcher::new(&text, bounds);
-    match search(&mut matcher, &pattern, start(lua, arguments.2, text.len())?)? {
+    let start = start_offset(lua, arguments.2, text.len())?;
+    match search(&mut matcher, &pattern, start)? {
         Some(found) => captures(lua, &matcher, found),
         None => Ok(vec![Value::Nil]),
     }
 }
 
-/// A step of `gmatch` from an offset: where the next one begins, and the captures.
+/// One step of the prelude's `string.gmatch`, from the offset in the third argument. Returns the
+/// offset for the next step followed by the captures, or nothing if there is no further match.
 fn next_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern) = (arguments.0.as_bytes(), arguments.1.as_bytes());
+    let text = arguments.0.as_bytes();
+    let pattern = arguments.1.as_bytes();
     let mut matcher = Matcher::new(&text, bounds);
     let Some(found) = matcher.find(&pattern, lua.unpack(arguments.2)?..text.len() + 1)? else {
         return Ok(Vec::new());
     };
+
+    // After an empty match, skip one byte, or the next step would find the same match.
     let mut values = vec![(found.end + usize::from(found.is_empty())).into_lua(lua)?];
     values.extend(captures(lua, &matcher, found)?);
     Ok(values)
 }
 
-/// The text with its matches replaced, and how many they were.
+/// `string.gsub(text, pattern, replacement, count)`: the text with its matches replaced, and the
+/// number of matches.
 fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let (text, pattern) = (arguments.0.as_bytes(), arguments.1.as_bytes());
+    let text = arguments.0.as_bytes();
+    let pattern = arguments.1.as_bytes();
     let count_max = lua.unpack::<Option<i64>>(arguments.3)?.unwrap_or(i64::MAX);
+    // A string or a number is a template. Any other replacement is looked up or called.
     let template = lua.coerce_string(arguments.2.clone())?;
     let mut matcher = Matcher::new(&text, bounds);
-    let (mut out, mut copied, mut start, mut count) = (Vec::new(), 0, 0, 0);
+
+    let mut out = Vec::new();
+    // The text before this offset has been copied to `out`, or replaced.
+    let mut copied = 0;
+    let mut start = 0;
+    let mut count = 0;
+    // A pattern that is anchored with `^` matches at most once.
     while count < count_max
         && start <= text.len()
         && (count == 0 || !pattern.starts_with(b"^"))
         && let Some(found) = search(&mut matcher, &pattern, start)?
     {
         out.extend(&text[copied..found.start]);
-        (copied, start) = (found.end, found.end + usize::from(found.is_empty()));
+        copied = found.end;
+        // After an empty match, skip one byte, or the same match would be found again.
+        start = found.end + usize::from(found.is_empty());
         count += 1;
         match &template {
-            Some(template) => fill(&template.as_bytes(), &mut matcher, found, bounds, &mut out)?,
+            Some(template) => {
+                expand_template(&template.as_bytes(), &mut matcher, found, bounds, &mut out)?
+            }
             None => bounds.nest(|| look_up(lua, &arguments.2, &mut matcher, found, &mut out))?,
         }
         bounds.check()?;
-        bounds.fit(out.len())?;
+        bounds.check_size(out.len())?;
     }
+
     out.extend(&text[copied..]);
     let replaced = Value::String(lua.create_string(out)?);
     Ok(vec![replaced, Value::Integer(count)])
 }
 
-/// Appends a text in which `%1` stands for the first capture, and `%0` for the match.
-fn fill(
+/// Appends the replacement for one match from a template, in which `%1` to `%9` stand for the
+/// captures, and `%0` for the whole match.
+fn expand_template(
     mut template: &[u8],
     matcher: &mut Matcher<'_>,
     found: Range<usize>,
@@ -109,7 +139,7 @@ fn fill(
 ) -> mlua::Result<()> {
     loop {
         matcher.spend(1)?;
-        bounds.fit(out.len())?;
+        bounds.check_size(out.len())?;
         template = match template {
             [] => return Ok(()),
             [b'%', digit @ b'0'..=b'9', rest @ ..] => {
@@ -118,6 +148,8 @@ fn fill(
                     Some(Capture::Text(part)) => out.extend(&matcher.text[part.clone()]),
                     Some(Capture::Position(at)) => out.extend((at + 1).to_string().bytes()),
                     Some(Capture::Open(_)) => return Err(Error::runtime("unfinished capture")),
+                    // `%0` has wrapped to an index that no capture has. `%1` is the whole match too
+                    // if the pattern has no captures.
                     None if *digit <= b'1' => out.extend(&matcher.text[found.clone()]),
                     None => return Err(Error::runtime("invalid capture index")),
                 }
@@ -131,7 +163,8 @@ fn fill(
     }
 }
 
-/// Appends what a table or a function has for a match, or the match if it has nothing.
+/// Appends the replacement that `source`, a table or a function, gives for one match. If that is
+/// `nil` or `false`, the match is kept.
 fn look_up(
     lua: &Lua,
     source: &Value,
@@ -140,7 +173,7 @@ fn look_up(
     out: &mut Vec<u8>,
 ) -> mlua::Result<()> {
     if source.is_table() {
-        // The others may be unfinished.
+        // Only the first capture is the key, so it is not an error if a later one is unfinished.
         matcher.captures.truncate(1);
     }
     let captures = captures(lua, matcher, found.clone())?;
@@ -149,17 +182,22 @@ fn look_up(
         Value::Function(function) => function.call(MultiValue::from_vec(captures))?,
         _ => return Err(Error::runtime("string/function/table expected")),
     };
+
     if !is_true(&value) {
         out.extend(&matcher.text[found]);
         return Ok(());
     }
-    let wrong = format!("invalid replacement value (a {})", value.type_name());
+    let message = format!("invalid replacement value (a {})", value.type_name());
     let text = lua.coerce_string(value)?;
-    out.extend(text.ok_or_else(|| Error::runtime(wrong))?.as_bytes().iter());
+    out.extend(
+        text.ok_or_else(|| Error::runtime(message))?
+            .as_bytes()
+            .iter(),
+    );
     Ok(())
 }
 
-/// The first match from a place on; only at that place if the pattern begins with `^`.
+/// Finds the first match at or after `start`, or only at `start` if the pattern begins with `^`.
 fn search(
     matcher: &mut Matcher<'_>,
     pattern: &[u8],
@@ -171,7 +209,7 @@ fn search(
     }
 }
 
-/// The captures of a match, or the match if there are none.
+/// The captures of a match as Lua values, or the whole match if the pattern has none.
 fn captures(lua: &Lua, matcher: &Matcher<'_>, found: Range<usize>) -> mlua::Result<Vec<Value>> {
     let value = |capture: &Capture| match capture {
         Capture::Text(part) => lua
@@ -180,20 +218,23 @@ fn captures(lua: &Lua, matcher: &Matcher<'_>, found: Range<usize>) -> mlua::Resu
         Capture::Position(at) => (at + 1).into_lua(lua),
         Capture::Open(_) => Err(Error::runtime("unfinished capture")),
     };
-    match matcher.captures.is_empty() {
-        true => Ok(vec![value(&Capture::Text(found))?]),
-        false => matcher.captures.iter().map(value).collect(),
+    if matcher.captures.is_empty() {
+        Ok(vec![value(&Capture::Text(found))?])
+    } else {
+        matcher.captures.iter().map(value).collect()
     }
 }
 
-/// The offset of a position that counts from 1, or from the end if it is negative.
-fn start(lua: &Lua, position: Value, len: usize) -> mlua::Result<usize> {
+/// Converts a Lua position, which counts from 1, or from the end if it is negative, to an offset of
+/// at most `len`.
+fn start_offset(lua: &Lua, position: Value, len: usize) -> mlua::Result<usize> {
     Ok(match lua.unpack::<Option<isize>>(position)?.unwrap_or(1) {
         position @ ..0 => len.saturating_add_signed(position),
         position => position.unsigned_abs().saturating_sub(1).min(len),
     })
 }
 
+/// Whether Lua treats the value as true in a condition.
 fn is_true(value: &Value) -> bool {
     !matches!(value, Value::Nil | Value::Boolean(false))
 }

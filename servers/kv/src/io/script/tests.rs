@@ -1,3 +1,6 @@
+//! Tests of the sandbox and its limits, of the pattern matcher against Lua's own, and of the
+//! speculative view against a map that applies every write at once.
+
 use std::collections::VecDeque;
 
 use proptest::collection::vec;
@@ -13,25 +16,29 @@ use crate::state::command::{self, Command, Script};
 use crate::state::operation::{Change, Operation};
 use crate::state::store::{Outcome, Store};
 
-fn understand(words: &[&str], mut take: impl FnMut(Command<'_>)) {
+/// Parses `words` as a command, and passes it to `visit`.
+fn with_command(words: &[&str], mut visit: impl FnMut(Command<'_>)) {
     let mut request = Vec::new();
     resp::encode::request(&mut request, words.iter().map(|word| word.as_bytes()));
-    accepted(&request, |args| take(command::parse(args).unwrap()));
+    accepted(&request, |args| visit(command::parse(args).unwrap()));
 }
 
-/// The reply of a script on an empty map.
+/// Runs a script on an empty map, and returns its reply as text.
 fn run(scripts: &mut Scripts, text: &str, arguments: &[&str]) -> Result<String, Excess> {
-    let (store, mut ahead, hub) = (Store::default(), Ahead::default(), Hub::new(0));
+    let store = Store::default();
+    let mut ahead = Ahead::default();
+    let hub = Hub::new(0);
     let mut attempt = Attempt::new(&store, &mut ahead, &hub, Timestamp(5_250).into());
-    let (mut out, mut done) = (Vec::new(), Ok(()));
+    let mut out = Vec::new();
+    let mut result = Ok(());
     scripts.begin();
-    understand(&[&["EVAL", text, "0"], arguments].concat(), |command| {
+    with_command(&[&["EVAL", text, "0"], arguments].concat(), |command| {
         let Command::Script(Script::Run(call)) = command else {
             panic!("{command:?}");
         };
-        done = scripts.run(&call, &mut attempt, Protocol::Resp2, &mut out);
+        result = scripts.run(&call, &mut attempt, Protocol::Resp2, &mut out);
     });
-    done?;
+    result?;
     Ok(resp::reply::parse(&out).unwrap().unwrap().0.to_string())
 }
 
@@ -68,6 +75,7 @@ fn a_script_cannot_go_beyond_its_bounds_or_catch_them() {
         // A slow build may run out of time before it runs out of memory.
         let is_early = excess == Excess::Memory && found == Err(Excess::Time);
         assert!(found == Err(excess) || is_early, "{text}: {found:?}");
+        // The interpreter is still usable.
         assert_eq!(run(&mut scripts, "return 1", &[]), Ok(":1".into()));
     }
     let doubled = "local text = 'x' while true do text = text .. text end";
@@ -130,17 +138,17 @@ fn a_script_has_no_clock_and_draws_new_numbers_unless_it_gives_a_seed() {
     assert_eq!(run("return redis.call('time')"), "5\n250000");
     let draw = "return {math.random(1e9), math.random(1e9)}";
     let seeded = "math.randomseed(7) return {math.random(1e9), math.random(1e9)}";
-    let (first, second) = ([run(seeded), run(draw)], [run(seeded), run(draw)]);
+    let first = [run(seeded), run(draw)];
+    let second = [run(seeded), run(draw)];
     assert_eq!(first[0], second[0]);
     assert_ne!(first[1], second[1]);
 }
 
 #[test]
 fn compiling_counts_as_the_time_of_a_script() {
-    let (mut scripts, text) = (
-        Scripts::default(),
-        format!("local a if {}a then end", "a or ".repeat(100_000)),
-    );
+    let mut scripts = Scripts::default();
+    // Lua takes quadratic time to compile a long chain of `or`.
+    let text = format!("local a if {}a then end", "a or ".repeat(100_000));
     assert_eq!(run(&mut scripts, &text, &[]), Err(Excess::Time));
     scripts.flush();
     assert_eq!(
@@ -178,13 +186,14 @@ fn listing_a_library_does_not_unseal_it() {
 fn scripts_that_were_loaded_are_forgotten_last() {
     let mut scripts = Scripts::default();
     let loaded = scripts.load(b"return 0").unwrap();
-    let filler = " ".repeat(KNOWN_BYTES_MAX / 64);
+    let filler = " ".repeat(CACHE_BYTES_MAX / 64);
     for number in 1..=65 {
         let reply = run(&mut scripts, &format!("return {number}{filler}"), &[]);
         assert_eq!(reply, Ok(format!(":{number}")));
     }
     assert!(scripts.has(loaded.to_uppercase().as_bytes()));
-    assert_eq!(scripts.known.len(), 3);
+    // The 64th script overflowed the cache. It, the 65th and the loaded one remain.
+    assert_eq!(scripts.cache.len(), 3);
 }
 
 #[test]
@@ -193,7 +202,8 @@ fn gsub_with_a_table_looks_at_the_first_capture_alone() {
     assert_eq!(run(&mut Scripts::default(), text, &[]), Ok("b".into()));
 }
 
-/// What all four functions make of a text and a pattern.
+/// A script that passes a text and a pattern to `find`, `match`, `gsub` and `gmatch`, and returns
+/// all their results as one string.
 const MATCHES: &str = "
     local text, pattern, all = ARGV[1], ARGV[2], {}
     local function note(is_done, ...)
@@ -210,10 +220,8 @@ const MATCHES: &str = "
 
 #[test]
 fn patterns_mean_what_they_mean_to_lua() {
-    let (lua, scripts) = (
-        mlua::Lua::new(),
-        core::cell::RefCell::new(Scripts::default()),
-    );
+    let lua = mlua::Lua::new();
+    let scripts = core::cell::RefCell::new(Scripts::default());
     let piece = r"[ab1.*+?^$()\[\]%-]|%[adsAwp12]|\(\)|\([ab.][*+-]?\)|%b\(\)|%f\[%w\]|\[\^?a-b\]";
     proptest!(ProptestConfig::with_cases(1500), |(text in "[ab1 ()^-]{0,8}", pieces in vec(piece, 0..5))| {
         let pattern = pieces.concat();
@@ -223,6 +231,7 @@ fn patterns_mean_what_they_mean_to_lua() {
     });
 }
 
+/// Commands that share a few keys, so that they often conflict.
 const WRITES: [&str; 17] = [
     "SET a 1",
     "SET b 2 PX 7",
@@ -253,13 +262,15 @@ const READS: [&str; 8] = [
     "SCAN 0 MATCH b COUNT 9999",
 ];
 
-/// A leader, and a map to which everything is applied at once.
+/// A leader whose entries are applied some time after they are appended.
 #[derive(Default)]
 struct Leader {
     store: Store,
     ahead: Ahead,
     applied: LogIndex,
+    /// The pending entries, which follow `applied`.
     log: VecDeque<Vec<u8>>,
+    /// The reference: a map to which every write is applied at once.
     model: Store,
     now: Now,
 }
@@ -271,6 +282,7 @@ impl Leader {
         self.log.push_back(bytes);
     }
 
+    /// Applies the oldest pending entry, if there is one.
     fn apply(&mut self) {
         let Some(bytes) = self.log.pop_front() else {
             return;
@@ -284,8 +296,9 @@ impl Leader {
         self.ahead.settle(self.applied);
     }
 
+    /// Appends a client's write, outside any script.
     fn write(&mut self, line: &str) {
-        understand(&line.split(' ').collect::<Vec<_>>(), |command| {
+        with_command(&line.split(' ').collect::<Vec<_>>(), |command| {
             if let Command::Write(write) = command {
                 self.model.apply(&write.operation(self.now));
                 self.append(&write.operation(self.now));
@@ -293,8 +306,10 @@ impl Leader {
         });
     }
 
+    /// Runs the commands as one script would, and checks each reply against the model.
     fn attempt(&mut self, lines: &[&str]) {
-        let (applied, hub) = (self.applied, Hub::new(0));
+        let applied = self.applied;
+        let hub = Hub::new(0);
         let end = LogIndex::new(applied.value() + self.log.len() as u64);
         let known = self.ahead.advance(Horizon {
             leadership: 1,
@@ -306,17 +321,20 @@ impl Leader {
                 self.ahead.take(LogIndex::new(index), bytes, &self.store);
             }
         }
+
         let mut attempt = Attempt::new(&self.store, &mut self.ahead, &hub, self.now);
         for line in lines {
-            let (mut found, mut expected) = (Vec::new(), Vec::new());
-            let [mut one, mut other] =
+            let mut found = Vec::new();
+            let mut expected = Vec::new();
+            let [mut encoder, mut model_encoder] =
                 [&mut found, &mut expected].map(|out| Encoder::new(out, Protocol::Resp2));
-            understand(
+            with_command(
                 &line.split(' ').collect::<Vec<_>>(),
                 |command| match command {
                     Command::Write(write) => {
-                        attempt.write(&write, &mut one);
-                        let (reply, operation) = (hub.reply_to(&write), write.operation(self.now));
+                        attempt.write(&write, &mut encoder);
+                        let reply = hub.reply_to(&write);
+                        let operation = write.operation(self.now);
                         Reply::apply(
                             &reply,
                             &operation,
@@ -324,11 +342,11 @@ impl Leader {
                             Protocol::Resp2,
                             &mut Vec::new(),
                         )
-                        .encode(&mut other);
+                        .encode(&mut model_encoder);
                     }
                     Command::Read(read) => {
-                        attempt.read(&read, &mut one);
-                        answer::read(&self.model, &read, self.now, &mut other);
+                        attempt.read(&read, &mut encoder);
+                        answer::read(&self.model, &read, self.now, &mut model_encoder);
                     }
                     other => panic!("{other:?}"),
                 },
@@ -339,9 +357,11 @@ impl Leader {
                 "{line}"
             );
         }
+
         if attempt.has_written() {
             let draft = attempt.into_draft();
-            let (stamp, change) = (self.now.time, Change::Transaction(draft.transaction()));
+            let stamp = self.now.time;
+            let change = Change::Transaction(draft.transaction());
             self.append(&Operation { stamp, change });
             self.ahead.confirm();
         }

@@ -1,8 +1,8 @@
-//! `cjson.decode`, which takes more than JSON, as it does in Redis.
+//! `cjson.decode`: a recursive-descent parser that accepts more than JSON, as it does in Redis.
 //!
-//! Strings may hold any bytes but zero. Numbers may be `NaN`, `Infinity` or hexadecimal, and have a
-//! plus sign or leading zeros. JSON libraries refuse all that. Values are built in Lua's memory at
-//! once, so the script's bound on that holds.
+//! Strings may hold any byte but zero. Numbers may be `NaN`, `Infinity` or hexadecimal, and have a
+//! plus sign or leading zeros. JSON libraries refuse all that. Values are built directly in Lua's
+//! memory, so the script's memory limit covers them.
 
 use mlua::{Error, Lua, Result, Value};
 
@@ -28,11 +28,14 @@ pub(super) fn decode(lua: &Lua, text: &[u8], bounds: &Bounds) -> Result<Value> {
 struct Parser<'a> {
     lua: &'a Lua,
     bounds: &'a Bounds,
+    /// The length of the whole text, for positions in error messages.
     len: usize,
+    /// The text that is not parsed yet.
     rest: &'a [u8],
 }
 
 impl Parser<'_> {
+    /// Parses a value with at most `depth` levels of arrays and objects.
     fn value(&mut self, depth: usize) -> Result<Value> {
         self.bounds.check()?;
         match self.peek() {
@@ -46,8 +49,10 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses the rest of an array, after its `[`.
     fn array(&mut self, depth: usize) -> Result<Value> {
-        let (list, mut len) = (self.lua.create_table()?, 0);
+        let list = self.lua.create_table()?;
+        let mut len = 0;
         while !self.take(b']') {
             if len > 0 {
                 self.require(b',', "comma or array end")?;
@@ -58,8 +63,10 @@ impl Parser<'_> {
         Ok(Value::Table(list))
     }
 
+    /// Parses the rest of an object, after its `{`.
     fn object(&mut self, depth: usize) -> Result<Value> {
-        let (map, mut is_first) = (self.lua.create_table()?, true);
+        let map = self.lua.create_table()?;
+        let mut is_first = true;
         while !self.take(b'}') {
             if !core::mem::take(&mut is_first) {
                 self.require(b',', "comma or object end")?;
@@ -72,9 +79,10 @@ impl Parser<'_> {
         Ok(Value::Table(map))
     }
 
-    /// What follows an opening quote.
+    /// Parses the rest of a string, after its opening quote.
     fn string(&mut self) -> Result<Value> {
         let mut text = Vec::new();
+        // Each round copies a run of plain bytes, and then decodes the escape that ends it.
         for escapes in 1.. {
             self.bounds.check_at(escapes)?;
             let plain = memchr::memchr3(b'"', b'\\', 0, self.rest).unwrap_or(self.rest.len());
@@ -89,7 +97,7 @@ impl Parser<'_> {
         self.lua.create_string(text).map(Value::String)
     }
 
-    /// What follows a backslash.
+    /// Parses the rest of an escape sequence, after its backslash.
     fn escaped(&mut self) -> Option<char> {
         Some(match *self.rest.split_off_first()? {
             same @ (b'"' | b'\\' | b'/') => same.into(),
@@ -103,6 +111,7 @@ impl Parser<'_> {
                 if let Some(whole) = char::from_u32(first.into()) {
                     return Some(whole);
                 }
+                // The code unit is a surrogate, so the other half of the pair must follow.
                 self.rest = self.rest.strip_prefix(b"\\u")?;
                 char::decode_utf16([first, self.code_unit()?])
                     .next()?
@@ -112,21 +121,22 @@ impl Parser<'_> {
         })
     }
 
+    /// Parses the four hexadecimal digits of a UTF-16 code unit.
     fn code_unit(&mut self) -> Option<u16> {
         hexadecimal(self.rest.split_off(..4)?).map(|unit| unit as u16)
     }
 
-    /// A number, `true`, `false` or `null`.
+    /// Parses a number, `true`, `false` or `null`. Consumes nothing if it fails.
     fn word(&mut self) -> Option<Value> {
         let is_part =
             |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.');
-        let (word, rest) = self
-            .rest
-            .split_at(self.rest.iter().take_while(is_part).count());
+        let len = self.rest.iter().take_while(is_part).count();
+        let (word, rest) = self.rest.split_at(len);
         let value = match word {
             b"true" => Value::Boolean(true),
             b"false" => Value::Boolean(false),
             b"null" => Value::NULL,
+            // Rust would parse `.5` as a number, but `cjson` does not.
             [b'.', ..] => return None,
             [b'0', b'x' | b'X', digits @ ..] | [b'+', b'0', b'x' | b'X', digits @ ..] => {
                 Value::Number(hexadecimal(digits)?)
@@ -138,7 +148,7 @@ impl Parser<'_> {
         Some(value)
     }
 
-    /// The next byte that is no white space.
+    /// Skips white space, and returns the next byte without consuming it.
     fn peek(&mut self) -> Option<u8> {
         while let [b' ' | b'\t' | b'\n' | b'\r', rest @ ..] = self.rest {
             self.rest = rest;
@@ -146,16 +156,19 @@ impl Parser<'_> {
         self.rest.first().copied()
     }
 
+    /// Skips white space, and consumes `byte` if it comes next. Returns whether it did.
     fn take(&mut self, byte: u8) -> bool {
         self.peek() == Some(byte) && self.rest.split_off_first().is_some()
     }
 
+    /// Consumes `byte`, or fails with an error that calls it `what`.
     fn require(&mut self, byte: u8, what: &str) -> Result<()> {
         self.take(byte)
             .then_some(())
             .ok_or_else(|| self.expected(what))
     }
 
+    /// A syntax error at the current position.
     fn expected(&self, what: &str) -> Error {
         let found = if self.rest.is_empty() {
             "T_END"
@@ -169,6 +182,7 @@ impl Parser<'_> {
     }
 }
 
+/// The value of one or more hexadecimal digits.
 fn hexadecimal(digits: &[u8]) -> Option<f64> {
     let add = |sum: f64, digit: &u8| Some(sum * 16.0 + f64::from(char::from(*digit).to_digit(16)?));
     digits
