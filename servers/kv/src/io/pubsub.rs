@@ -4,10 +4,13 @@
 //! entries. So all subscribers see the same committed messages in the same order, and a follower's
 //! subscribers cost the leader nothing.
 //!
-//! A watcher subscribes to `__changes@PLACE__:KEY`, and receives each change of the key after that
-//! [`Place`], together with the change's position. After a disconnect it resumes from the last
-//! position it saw, at any node. That node replays the missed changes from its history, or reports
-//! that the history does not reach back far enough.
+//! A *watcher* is a client that subscribes to `__changes@PLACE__:KEY`. It receives each change of
+//! the key after that position in the log (a [`Place`]), together with the change's own position.
+//! After a disconnect it resumes from the last position it saw, at any node. That node replays the
+//! missed changes from its history, or reports that the history does not reach back far enough.
+//!
+//! Each node has one [`Hub`], which maps every subscribed channel name or pattern (a *topic*) to
+//! the connections that listen to it. Each such connection owns a [`Subscriber`].
 
 mod history;
 mod matching;
@@ -39,36 +42,46 @@ pub use subscriber::{SUBSCRIBED_BYTES_MAX, Subscriber};
 pub use topic::UNREAD_BYTES_MAX;
 use topic::{Batch, Listener, Topic};
 
-/// The history takes this share of the memory that the log may take. A change needs much less room than its entry.
+/// The history's memory limit is that of the log window divided by this. A change needs much less
+/// memory than its entry.
 const HISTORY_SHARE: usize = 8;
 
-/// The last event that a watcher hears from a node without a leader.
+/// The last event that a watcher receives from a node without a leader.
 const LEADERLESS: &str = "leaderless";
 
-/// A watcher is told its history in parts of about this size, each after the one before has left.
+/// A watcher that catches up gets the history in parts of about this size, each after the previous
+/// one has been sent.
 const PART_BYTES: usize = 256 * 1024;
 
 /// The subscriptions of one node.
 #[derive(Debug)]
-pub struct Hub(RefCell<Inner>, RefCell<Outgoing>);
+pub struct Hub {
+    inner: RefCell<Inner>,
+    outgoing: RefCell<Outgoing>,
+}
 
 #[derive(Debug)]
 struct Inner {
     tables: Tables,
     history: History,
     batch: Batch,
-    /// Room for the text of a message.
+    /// A reusable buffer for the text of a message.
     text: Vec<u8>,
-    /// The shard that places name.
+    /// This group's shard, if it is one. The positions that watchers receive include it.
     shard: Option<u16>,
 }
 
-/// Things by their names.
+/// A map whose keys are byte strings.
 type Named<T> = HashMap<Box<[u8]>, T>;
 
-/// For each table, the topics by their targets and then by their names: watchers of one key may name different places.
+/// All topics that have subscribers.
 #[derive(Debug, Default)]
-struct Tables([Named<Named<Rc<Topic>>>; Table::COUNT], Matching);
+struct Tables {
+    /// For each `Table`, the topics by their target and then by their full name. One target can
+    /// have several topics, because watchers of one key may name different positions.
+    topics: [Named<Named<Rc<Topic>>>; Table::COUNT],
+    matching: Matching,
+}
 
 impl Hub {
     /// Creates the hub of a node whose log window holds `window_len` bytes.
@@ -80,81 +93,90 @@ impl Hub {
             text: Vec::new(),
             shard: None,
         };
-        Rc::new(Self(RefCell::new(inner), RefCell::default()))
+        Rc::new(Self {
+            inner: RefCell::new(inner),
+            outgoing: RefCell::default(),
+        })
     }
 
-    /// The messages for other shards.
+    /// The published messages that have to be relayed to other shards.
     pub(crate) fn outgoing(&self) -> RefMut<'_, Outgoing> {
-        self.1.borrow_mut()
+        self.outgoing.borrow_mut()
     }
 
-    /// An entry was applied to the map, whose [news](Store::news) say what it did.
+    /// Notifies subscribers of the [events](Store::news) of the entry that was just applied to
+    /// `store`. Messages are batched until [`flush`](Self::flush).
     pub fn hear(&self, entry: LogIndex, store: &Store) {
-        if self.0.borrow().shard.is_none() && store.shard().is_some() {
+        // The group has just become a shard.
+        if self.inner.borrow().shard.is_none() && store.shard().is_some() {
             self.follow(entry, store);
         }
-        let inner = &mut *self.0.borrow_mut();
-        inner.tables.1.begin();
+
+        let inner = &mut *self.inner.borrow_mut();
+        inner.tables.matching.begin();
         for item in store.news() {
             match item {
                 Item::Changed { key, event } => {
                     let record = inner.history.push(entry, event, Some(key));
-                    inner.tell_watchers(&record);
-                    inner.notify(key, event.as_bytes());
+                    inner.notify_watchers(&record);
+                    inner.notify_keyspace(key, event.as_bytes());
                 }
-                Item::Left(slots) => inner.leave(entry, |slot| slots.contains(slot)),
-                Item::Arrived(slots) => inner.arrive(entry, slots),
+                Item::Left(slots) => inner.slots_left(entry, |slot| slots.contains(slot)),
+                Item::Arrived(slots) => inner.slots_arrived(entry, slots),
                 Item::Relayed { has_gap: false } => {}
-                Item::Relayed { has_gap: true } => inner.cut_off(published(false)),
+                // Messages from another shard were lost, which subscribers learn by a disconnect.
+                Item::Relayed { has_gap: true } => inner.cut_off(publish_tables(false)),
                 Item::Cleared => {
                     let record = inner.history.push(entry, "flushall", None);
-                    inner.tell_watchers(&record);
+                    inner.notify_watchers(&record);
                 }
                 Item::Published {
                     channel,
                     message,
                     is_sharded,
                 } => {
-                    let topics = inner.tables.find(published(is_sharded), Some(channel));
+                    let topics = inner.tables.find(publish_tables(is_sharded), Some(channel));
                     topics.for_each(|topic| inner.batch.add(topic, Some(channel), message));
                 }
             }
         }
     }
 
-    /// A snapshot has replaced the map, up to this entry. Watchers are told that they missed something. Other subscribers are cut
-    /// off, as that is how clients of Redis learn it.
+    /// Reports that a snapshot has replaced the map, up to entry `last`. Watchers receive `missed`.
+    /// Other subscribers are disconnected, because that is how Redis clients learn of lost
+    /// messages.
     pub fn skip_to(&self, last: LogIndex) {
-        let inner = &mut *self.0.borrow_mut();
+        let inner = &mut *self.inner.borrow_mut();
         let place = Place::behind(last);
         inner.history.restart(place);
-        inner.tell_watchers(&notice(place, "missed"));
-        inner.cut_off(&[published(false), published(true)].concat());
+        inner.notify_watchers(&notice(place, "missed"));
+        inner.cut_off(&[publish_tables(false), publish_tables(true)].concat());
     }
 
-    /// Tells the watchers that this node may lack changes after `now`.
+    /// Sends `leaderless` to all watchers: this node may lack the changes after `now`.
     pub fn tell_leaderless(&self, now: Place) {
-        let inner = &mut *self.0.borrow_mut();
-        inner.tell_watchers(&notice(now, LEADERLESS));
+        let inner = &mut *self.inner.borrow_mut();
+        inner.notify_watchers(&notice(now, LEADERLESS));
         inner.batch.flush();
     }
 
-    /// Sends a message of this node alone, which is not in the log.
+    /// Publishes a message to this node's subscribers only, without going through the log.
     pub fn announce(&self, channel: &[u8], message: &[u8]) {
-        let inner = &mut *self.0.borrow_mut();
-        inner.tables.1.begin();
-        for topic in inner.tables.find(published(false), Some(channel)) {
+        let inner = &mut *self.inner.borrow_mut();
+        inner.tables.matching.begin();
+        for topic in inner.tables.find(publish_tables(false), Some(channel)) {
             inner.batch.add(topic, Some(channel), message);
         }
         inner.batch.flush();
     }
 
-    /// Hands on what was heard. It has to be called before clients are served again.
+    /// Delivers the batched messages. It must be called before clients are served again.
     pub fn flush(&self) {
-        self.0.borrow_mut().batch.flush();
+        self.inner.borrow_mut().batch.flush();
     }
 
-    /// What the client of a write hears. For a message that is how many subscribers it has on this node.
+    /// How to reply to a write. For a published message, the reply is the number of its subscribers
+    /// on this node; for any other write, it is the outcome.
     pub fn reply_to(&self, write: &Write<'_>) -> Reply {
         let Write::Publish {
             channel,
@@ -164,15 +186,15 @@ impl Hub {
         else {
             return Reply::Outcome;
         };
-        let inner = self.0.borrow();
-        let topics = inner.tables.find(published(is_sharded), Some(channel));
+        let inner = self.inner.borrow();
+        let topics = inner.tables.find(publish_tables(is_sharded), Some(channel));
         Reply::Count(topics.map(|topic| topic.listeners.borrow().len()).sum())
     }
 
     /// Answers `PUBSUB` for this node.
-    pub fn answer(&self, question: &PubSub<'_>, encoder: &mut Encoder<'_>) {
-        let tables = &self.0.borrow().tables;
-        match *question {
+    pub fn answer(&self, command: &PubSub<'_>, encoder: &mut Encoder<'_>) {
+        let tables = &self.inner.borrow().tables;
+        match *command {
             PubSub::Channels(audience, pattern) => {
                 let topics = tables.find(Table::of(audience), None);
                 let topics = topics
@@ -192,28 +214,32 @@ impl Hub {
             PubSub::CountPatterns => {
                 encoder.count(tables.find(Table::of(Audience::Pattern), None).count());
             }
-            // These are for a subscriber.
+            // The client's `Subscriber` handles these.
             PubSub::Subscribe(..) | PubSub::Unsubscribe(..) => {}
         }
     }
 
+    /// Subscribes the client with this `id`, and creates the topic if necessary.
     fn add(&self, name: &Name<'_>, id: u64, listener: &Rc<Listener>) {
-        let table = &mut self.0.borrow_mut().tables.0[name.table as usize];
+        let table = &mut self.inner.borrow_mut().tables.topics[name.table as usize];
         let topics = table.entry(name.target.into()).or_default();
         let topic = topics.entry(name.text.into());
         let topic = topic.or_insert_with(|| Topic::new(name));
         topic.listeners.borrow_mut().insert(id, Rc::clone(listener));
     }
 
+    /// Unsubscribes the client with this `id`, and drops the topic if it has no other subscriber.
+    /// Returns `None` if there is no such topic.
     fn remove(&self, audience: Audience, name: &[u8], id: u64) -> Option<()> {
         let name = Name::new(audience, name)?;
-        let table = &mut self.0.borrow_mut().tables.0[name.table as usize];
+        let table = &mut self.inner.borrow_mut().tables.topics[name.table as usize];
         let topics = table.get_mut(name.target)?;
         let mut listeners = topics.get(name.text)?.listeners.borrow_mut();
         listeners.remove(&id);
-        let is_unheard = listeners.is_empty();
+        let is_unused = listeners.is_empty();
         drop(listeners);
-        if is_unheard {
+
+        if is_unused {
             topics.remove(name.text);
         }
         if topics.is_empty() {
@@ -222,8 +248,9 @@ impl Hub {
         Some(())
     }
 
-    /// Tells one watcher the changes between two places and then `current`, or `missed` if they
-    /// are not known here. If it stops after a part, it returns the last place told.
+    /// Sends one watcher its changes in the range `places` and then `current`, or only `missed` if
+    /// the history lacks them. If it stops early, after one part, it returns the last position
+    /// sent. It does nothing for a subscriber that is not a watcher.
     fn catch_up(
         &self,
         name: &Name<'_>,
@@ -233,42 +260,49 @@ impl Hub {
         if !name.table.has_watchers() {
             return None;
         }
+
         let Inner {
             history,
             batch,
             text,
             shard,
             ..
-        } = &mut *self.0.borrow_mut();
+        } = &mut *self.inner.borrow_mut();
         let topic = Topic::private(name, listener);
-        let is_meant = |key: &[u8]| match name.table.has_patterns() {
-            true => glob::matches(name.target, key),
-            false => name.target == key,
+        let is_watched = |key: &[u8]| {
+            if name.table.has_patterns() {
+                glob::matches(name.target, key)
+            } else {
+                name.target == key
+            }
         };
-        let known = history.after(places.start);
-        let known = known.filter(|_| places.start <= places.end);
-        let last = notice(places.end, known.as_ref().map_or("missed", |_| "current"));
-        for record in known.into_iter().flatten() {
-            if record.key.is_none_or(is_meant) {
-                batch.add(&topic, record.key, describe(&record, *shard, text));
+
+        let changes = history.after(places.start);
+        // A position that this node has not reached yet also counts as missed.
+        let changes = changes.filter(|_| places.start <= places.end);
+        let last = notice(places.end, changes.as_ref().map_or("missed", |_| "current"));
+        for record in changes.into_iter().flatten() {
+            if record.key.is_none_or(is_watched) {
+                batch.add(&topic, record.key, format_record(&record, *shard, text));
                 if listener.unread() >= PART_BYTES || listener.outbox.is_closed() {
                     batch.flush();
                     return Some(record.place);
                 }
             }
         }
-        batch.add(&topic, None, describe(&last, *shard, text));
+
+        batch.add(&topic, None, format_record(&last, *shard, text));
         batch.flush();
         None
     }
 
-    /// Tells a new watcher that this node has no leader.
-    fn turn_away(&self, name: &Name<'_>, place: Place, listener: &Rc<Listener>) {
+    /// Sends `leaderless` to a new watcher. Other subscribers get nothing.
+    fn send_leaderless(&self, name: &Name<'_>, place: Place, listener: &Rc<Listener>) {
         if name.table.has_watchers() {
             let Inner {
                 batch, text, shard, ..
-            } = &mut *self.0.borrow_mut();
-            let text = describe(&notice(place, LEADERLESS), *shard, text);
+            } = &mut *self.inner.borrow_mut();
+            let text = format_record(&notice(place, LEADERLESS), *shard, text);
             batch.add(&Topic::private(name, listener), None, text);
             batch.flush();
         }
@@ -281,23 +315,27 @@ impl Inner {
         self.batch.flush();
         for topic in self.tables.find(tables, None) {
             let listeners = topic.listeners.borrow();
-            listeners.values().for_each(|it| it.outbox.cut_off());
+            for listener in listeners.values() {
+                listener.outbox.cut_off();
+            }
         }
     }
 
-    fn tell_watchers(&mut self, record: &Record<'_>) {
+    /// Sends a record to the watchers of its key, or to all watchers if it has none.
+    fn notify_watchers(&mut self, record: &Record<'_>) {
         const TABLES: &[Table] = &[Table::Keys, Table::KeyPatterns];
         if self.tables.is_empty(TABLES) {
             return;
         }
-        let text = describe(record, self.shard, &mut self.text);
+        let text = format_record(record, self.shard, &mut self.text);
         for topic in self.tables.find(TABLES, record.key) {
             self.batch.add(topic, record.key, text);
         }
     }
 
-    /// Tells of a change as Redis does.
-    fn notify(&mut self, key: &[u8], event: &[u8]) {
+    /// Sends Redis's two notifications for a change: the event on the key's channel, and the key on
+    /// the event's channel.
+    fn notify_keyspace(&mut self, key: &[u8], event: &[u8]) {
         const TABLES: &[Table] = &[Table::NoticeChannels, Table::NoticePatterns];
         if self.tables.is_empty(TABLES) {
             return;
@@ -315,54 +353,63 @@ impl Inner {
 impl Tables {
     fn is_empty(&self, tables: &[Table]) -> bool {
         let mut tables = tables.iter();
-        tables.all(|table| self.0[*table as usize].is_empty())
+        tables.all(|table| self.topics[*table as usize].is_empty())
     }
 
     fn topic(&self, name: &Name<'_>) -> Option<&Rc<Topic>> {
-        self.0[name.table as usize].get(name.target)?.get(name.text)
+        self.topics[name.table as usize]
+            .get(name.target)?
+            .get(name.text)
     }
 
-    /// The topics of some tables that hear of a target; all of them without one.
+    /// The topics in `tables` that match `target`, a channel name or a key. Without a target, all
+    /// topics in those tables.
     fn find<'a>(
         &'a self,
         tables: &'a [Table],
         target: Option<&'a [u8]>,
     ) -> impl Iterator<Item = &'a Rc<Topic>> {
         let found = tables.iter().flat_map(move |table| {
-            let all = &self.0[*table as usize];
+            let all = &self.topics[*table as usize];
             let exact = target.filter(|_| !table.has_patterns());
-            let tried = exact.is_none().then_some(all).into_iter().flatten();
-            let tried = tried.filter(move |(pattern, topics)| {
-                target.is_none_or(|target| self.1.matches(pattern, target, topics))
+            // A table of exact names needs one lookup. Otherwise every entry is a candidate.
+            let scanned = exact.is_none().then_some(all).into_iter().flatten();
+            let scanned = scanned.filter(move |(pattern, topics)| {
+                target.is_none_or(|target| self.matching.matches(pattern, target, topics))
             });
             let exact = exact.and_then(|target| all.get(target));
-            exact.into_iter().chain(tried.map(|(_, topics)| topics))
+            exact.into_iter().chain(scanned.map(|(_, topics)| topics))
         });
         found.flat_map(HashMap::values)
     }
 }
 
-/// The tables that hear a published message. Watchers hear none, so no client can make up a change.
-fn published(is_sharded: bool) -> &'static [Table] {
-    match is_sharded {
-        true => &[Table::Shards],
-        false => &[
+/// The tables whose topics receive a published message. Those of watchers are not among them, so no
+/// client can forge a change with `PUBLISH`.
+fn publish_tables(is_sharded: bool) -> &'static [Table] {
+    if is_sharded {
+        &[Table::Shards]
+    } else {
+        &[
             Table::Channels,
             Table::NoticeChannels,
             Table::Patterns,
             Table::NoticePatterns,
-        ],
+        ]
     }
 }
 
-/// Something that a watcher hears whatever its key is.
+/// A record without a key, which concerns a watcher whatever its key is.
 fn notice(place: Place, event: &'static str) -> Record<'static> {
-    let key = None;
-    Record { place, event, key }
+    Record {
+        place,
+        event,
+        key: None,
+    }
 }
 
-/// The message of a watcher: the place, a blank, the event.
-fn describe<'a>(record: &Record<'_>, shard: Option<u16>, text: &'a mut Vec<u8>) -> &'a [u8] {
+/// Formats a watcher's message in `text`, such as `57-1 set`, or `57-1@2 set` on shard 2.
+fn format_record<'a>(record: &Record<'_>, shard: Option<u16>, text: &'a mut Vec<u8>) -> &'a [u8] {
     text.clear();
     push_decimal(text, record.place.index.cast_signed());
     text.push(b'-');

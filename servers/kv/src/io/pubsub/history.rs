@@ -2,7 +2,7 @@
 //!
 //! The log does not say what an entry changed: a condition may have failed, and keys expire along
 //! the way. So each node records the changes as it applies the log, at a few bytes plus the key
-//! each.
+//! each. They are kept in pages, and the oldest page is dropped when the history is full.
 
 use core::fmt;
 use std::collections::VecDeque;
@@ -15,23 +15,24 @@ const PAGE_BYTES: usize = 32 * 1024;
 /// The position of a change in the log. It is the same on every node of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// The entry.
+    /// The index of the log entry.
     pub index: u64,
-    /// Which of its changes, from 1 on; 0 stands before all of them.
+    /// The number of the change within the entry, from 1. Number 0 precedes all its changes.
     pub number: u64,
 }
 
 impl Place {
-    /// The place between an entry and the next one.
+    /// The position after all changes of `entry`, and before those of the next entry.
     pub fn behind(entry: LogIndex) -> Self {
         let index = entry.next().value();
         Self { index, number: 0 }
     }
 
-    /// Reads a place as it is shown.
+    /// Parses a position in the format of `Display`, such as `57-1`.
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
         let (index, number) = core::str::from_utf8(text).ok()?.split_once('-')?;
-        let (index, number) = (index.parse().ok()?, number.parse().ok()?);
+        let index = index.parse().ok()?;
+        let number = number.parse().ok()?;
         Some(Self { index, number })
     }
 
@@ -49,30 +50,34 @@ impl fmt::Display for Place {
     }
 }
 
-/// One change.
+/// One change of a key, or an event for all watchers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Record<'a> {
     pub(super) place: Place,
     pub(super) event: &'static str,
-    /// None if it concerns every key.
+    /// `None` if the event concerns every key.
     pub(super) key: Option<&'a [u8]>,
 }
 
+/// The latest changes, within a memory limit.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pages: VecDeque<Page>,
-    /// The place of the latest change, or that at which the history begins.
+    /// The position of the latest change, or else the position at which the history begins.
     last: Place,
+    /// The total capacity of the pages, in bytes.
     len: usize,
     len_max: usize,
-    /// The events by their numbers.
+    /// The event names seen so far. A page stores an event as an index into this list.
     events: Vec<&'static str>,
 }
 
-/// For each change the distance to the entry before, its event, one more than the length of its key, and the key.
+/// A run of encoded changes. Each is three varints and then the key. The varints are the number of
+/// entries since the previous change, the event's index, and the key's length plus one (0 if there
+/// is no key).
 #[derive(Debug)]
 struct Page {
-    /// It has what came after this place.
+    /// The position just before the page's first change, from which decoding starts.
     before: Place,
     bytes: Vec<u8>,
 }
@@ -85,7 +90,7 @@ impl History {
         }
     }
 
-    /// Resets the history: nothing is known up to `last`.
+    /// Empties the history: the changes up to `last` are unknown.
     pub(super) fn restart(&mut self, last: Place) {
         let len_max = self.len_max;
         *self = Self {
@@ -94,7 +99,7 @@ impl History {
         };
     }
 
-    /// Notes a change that an entry made.
+    /// Records a change that `entry` made, and returns it with its position.
     pub(super) fn push<'a>(
         &mut self,
         entry: LogIndex,
@@ -102,12 +107,13 @@ impl History {
         key: Option<&'a [u8]>,
     ) -> Record<'a> {
         let bytes = key.unwrap_or_default();
-        // Three numbers take at most 30 bytes.
+        // Three varints take at most 30 bytes.
         let len = bytes.len() + 30;
         let has_room = |page: &Page| page.bytes.len() + len <= page.bytes.capacity();
         if !self.pages.back().is_some_and(has_room) {
-            self.turn_page(len.max(PAGE_BYTES));
+            self.start_page(len.max(PAGE_BYTES));
         }
+
         let known = self.events.iter().position(|known| *known == event);
         let number = known.unwrap_or_else(|| {
             self.events.push(event);
@@ -117,18 +123,20 @@ impl History {
         if let Some(page) = self.pages.back_mut() {
             let key_len = key.map_or(0, |key| key.len() + 1);
             for number in [entries, number as u64, key_len as u64] {
-                push_number(&mut page.bytes, number);
+                push_varint(&mut page.bytes, number);
             }
             page.bytes.extend_from_slice(bytes);
         }
+
         self.last = self.last.step(entries);
         let place = self.last;
         Record { place, event, key }
     }
 
-    /// All changes after a place, unless some of them are forgotten.
+    /// All changes after `place`, or `None` if the history does not reach back that far.
     pub(super) fn after(&self, place: Place) -> Option<impl Iterator<Item = Record<'_>>> {
         let first = self.pages.partition_point(|page| page.before <= place);
+        // No page starts at or before `place`. That is a gap, unless nothing has happened since.
         if first == 0 && place < self.last {
             return None;
         }
@@ -137,31 +145,36 @@ impl History {
         Some(records.filter(move |record| record.place > place))
     }
 
-    fn turn_page(&mut self, len: usize) {
+    /// Starts a page of `len` bytes, after dropping as many old pages as the memory limit requires.
+    fn start_page(&mut self, len: usize) {
         while self.len + len > self.len_max
             && let Some(oldest) = self.pages.pop_front()
         {
             self.len -= oldest.bytes.capacity();
         }
-        let (before, bytes) = (self.last, Vec::with_capacity(len));
+        let before = self.last;
+        let bytes = Vec::with_capacity(len);
         self.len += bytes.capacity();
         self.pages.push_back(Page { before, bytes });
     }
 
+    /// Decodes the changes in a page.
     fn read<'a>(&'a self, page: &'a Page) -> impl Iterator<Item = Record<'a>> {
-        let (mut place, mut rest) = (page.before, &page.bytes[..]);
+        let mut place = page.before;
+        let mut rest = &page.bytes[..];
         core::iter::from_fn(move || {
-            place = place.step(take_number(&mut rest)?);
-            let mut small = || usize::try_from(take_number(&mut rest)?).ok();
-            let (event, key_len) = (*self.events.get(small()?)?, small()?);
+            place = place.step(take_varint(&mut rest)?);
+            let mut take_usize = || usize::try_from(take_varint(&mut rest)?).ok();
+            let event = *self.events.get(take_usize()?)?;
+            let key_len = take_usize()?;
             let key = key_len.checked_sub(1).and_then(|len| rest.split_off(..len));
             Some(Record { place, event, key })
         })
     }
 }
 
-/// Seven bits in each byte, the lowest first.
-fn push_number(out: &mut Vec<u8>, mut number: u64) {
+/// Appends a varint: seven bits in each byte, the lowest first. The top bit means that more follow.
+fn push_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -169,7 +182,7 @@ fn push_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-fn take_number(rest: &mut &[u8]) -> Option<u64> {
+fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     let len = rest.iter().position(|byte| *byte < 0x80)? + 1;
     let bytes = rest.split_off(..len)?.iter().rev();
     Some(bytes.fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
@@ -190,30 +203,30 @@ mod tests {
     }
 
     #[test]
-    fn all_changes_after_a_place_are_told_or_none() {
+    fn changes_after_a_position_are_complete_or_refused() {
         let mut history = History::new(4 * PAGE_BYTES);
         history.restart(Place::behind(LogIndex::new(6)));
         assert!(history.after(Place::default()).is_none());
         let keys: Vec<Vec<u8>> = (0..700).map(|len| vec![b'k'; len]).collect();
         let mut all = Vec::new();
         for (key, number) in keys.iter().zip(0..) {
-            // Three changes of one entry, and gaps as Paxos has them.
+            // Three changes for each entry, and gaps between the indexes, as with Paxos.
             let entry = LogIndex::new(7 + number / 3 * 65_536);
             let key = Some(&key[..]).filter(|_| number % 50 != 7);
             all.push(history.push(entry, ["set", "del"][number as usize % 2], key));
         }
         assert_eq!(all[4].place.to_string(), "65543-2");
         assert_eq!(Place::parse(b"65543-2"), Some(all[4].place));
-        let mut told = 0;
+        let mut resumable = 0;
         for (index, record) in all.iter().enumerate() {
             match history.after(record.place) {
                 Some(later) => {
                     assert!(later.eq(all[index + 1..].iter().copied()));
-                    told += 1;
+                    resumable += 1;
                 }
-                None => assert_eq!(told, 0, "only the oldest are forgotten"),
+                None => assert_eq!(resumable, 0, "only the oldest are forgotten"),
             }
         }
-        assert!((150..250).contains(&told), "{told}");
+        assert!((150..250).contains(&resumable), "{resumable}");
     }
 }

@@ -3,32 +3,40 @@
 use super::Place;
 use crate::state::command::Audience;
 
-/// The channels on which Redis tells what happens to a key, and to which keys something happens.
+/// The prefix of Redis's notification channel for a key, whose messages are events.
 pub(super) const KEYSPACE: &[u8] = b"__keyspace@0__:";
+/// The prefix of Redis's notification channel for an event, whose messages are keys.
 pub(super) const KEYEVENT: &[u8] = b"__keyevent@0__:";
 
-/// A group becomes shard one, and its earlier places stay valid there.
+/// The shard of a position that names none. An unsharded group becomes shard 1 when it is sharded,
+/// so its earlier positions stay valid there.
 const UNSHARDED: u16 = 1;
 
-/// The tables in which subscriptions are looked up.
+/// The kinds of subscription. Each kind is looked up in a table of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Table {
+    /// Ordinary channels of `SUBSCRIBE`.
     Channels,
+    /// Ordinary patterns of `PSUBSCRIBE`.
     Patterns,
+    /// Sharded channels of `SSUBSCRIBE`.
     Shards,
-    /// Those that begin with `__key`. Only these hear notifications, so that `PSUBSCRIBE *` hears what it hears from a Redis without
-    /// any.
+    /// Channels that begin with `__key`, which receive keyspace notifications.
     NoticeChannels,
+    /// Patterns that begin with `__key`. No other pattern receives notifications, so that
+    /// `PSUBSCRIBE *` behaves as on a Redis that has them turned off.
     NoticePatterns,
-    /// `__changes@PLACE__:KEY`, by their keys.
+    /// Watchers of `__changes@PLACE__:KEY`, by their keys.
     Keys,
+    /// Watchers whose key is a pattern.
     KeyPatterns,
 }
 
 impl Table {
     pub(super) const COUNT: usize = 7;
 
-    /// Those that have the subscriptions of a kind.
+    /// The tables of one subscribe command. `Name::new` relies on their order: ordinary
+    /// subscriptions, notifications, watchers.
     pub(super) fn of(audience: Audience) -> &'static [Self] {
         match audience {
             Audience::Channel => &[Self::Channels, Self::NoticeChannels, Self::Keys],
@@ -50,24 +58,27 @@ impl Table {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Name<'a> {
     pub(super) table: Table,
-    /// All of it.
+    /// The whole name, as the client sent it.
     pub(super) text: &'a [u8],
-    /// Its end, by which it is looked up: the key of a watcher, otherwise all of it.
+    /// The suffix by which the name is looked up: a watcher's key, or else the whole name.
     pub(super) target: &'a [u8],
     /// The position after which a watcher resumes; `None` if it starts now.
     pub after: Option<Place>,
-    /// The shard of that place.
+    /// The shard whose log `after` refers to.
     shard: u16,
 }
 
 impl<'a> Name<'a> {
     /// Parses a name. Returns `None` for a watcher's name without a valid position.
     pub fn new(audience: Audience, text: &'a [u8]) -> Option<Self> {
-        let (mut target, mut after, mut shard) = (text, None, UNSHARDED);
+        let mut target = text;
+        let mut after = None;
+        let mut shard = UNSHARDED;
         let table = match (Table::of(audience), text.strip_prefix(b"__changes@")) {
             ([_, _, watchers], Some(rest)) => {
                 let (place, rest) = rest.split_at(memchr::memmem::find(rest, b"__:")?);
                 target = rest.get(3..)?;
+                // The position is `now`, `INDEX-NUMBER` or `INDEX-NUMBER@SHARD`.
                 if !place.eq_ignore_ascii_case(b"now") {
                     let mut parts = str::from_utf8(place).ok()?.splitn(2, '@');
                     after = Some(Place::parse(parts.next()?.as_bytes())?);
@@ -87,7 +98,8 @@ impl<'a> Name<'a> {
         })
     }
 
-    /// The name as a shard takes it: the place of another shard lies before its whole history.
+    /// The name as `shard` interprets it. A position in another shard's log means nothing here, so
+    /// it is replaced by one that precedes the whole history.
     pub fn at(mut self, shard: Option<u16>) -> Self {
         if self.shard != shard.unwrap_or(UNSHARDED) {
             self.after = self.after.map(|_| Place::default());
@@ -95,7 +107,7 @@ impl<'a> Name<'a> {
         self
     }
 
-    /// The key, if it watches one.
+    /// The watched key, if this is the name of a watcher of a single key.
     pub fn key(&self) -> Option<&'a [u8]> {
         (self.table == Table::Keys).then_some(self.target)
     }

@@ -1,7 +1,8 @@
-//! The latest messages of a shard's clients, on their way to the other shards.
+//! A queue of the latest messages published on this shard, for relaying to the other shards.
 //!
-//! Every node keeps them, so that a new leader can send what its predecessor has not. A node keeps
-//! more while it has yet to send messages of its own clients, and then makes publishers wait.
+//! Every node keeps the queue, so that a new leader can send the messages that its predecessor did
+//! not. The queue grows beyond its usual size while the node has yet to send messages of its own
+//! clients, and at a limit it makes publishers wait.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,55 +13,61 @@ use crate::base::version::Version;
 use crate::state::operation::Layout;
 use crate::state::store::{Item, Store};
 
-/// How much every node keeps.
+/// The size of the queue that every node keeps, whether or not the messages have been sent.
 const KEPT_BYTES: usize = 4 << 20;
-/// Publishers wait while more than this is kept.
+/// Publishers wait while the queue is larger than this.
 const KEPT_BYTES_MAX: usize = 2 * KEPT_BYTES;
-/// What a message takes besides its channel and its text.
+/// The memory that is counted for a message, besides its channel and its text.
 const OVERHEAD_BYTES: usize = 64;
 
 /// A committed `PUBLISH`.
 #[derive(Debug)]
 pub(crate) struct Message {
-    /// Its entry.
+    /// The index of its log entry.
     pub(crate) index: u64,
-    /// Its number in the shard. Logs before [`Version::SEVENTH`] number none.
+    /// Its sequence number in this shard. Logs before [`Version::SEVENTH`] have no such numbers.
     pub(crate) number: Option<u64>,
-    /// This node has answered its client.
+    /// The publisher is a client of this node, which has replied to it.
     pub(crate) is_own: bool,
     /// Its channel and its text, encoded.
     pub(crate) bytes: Box<[u8]>,
 }
 
-/// How far this node has come with one other shard.
+/// This node's progress in relaying messages to one other shard.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor {
-    /// The position of the next message for it.
+    /// The position of the next message to send to the shard.
     pub(crate) next: u64,
-    /// It does not answer, so no publisher waits for it.
+    /// The shard does not answer, so publishers no longer wait for it.
     pub(crate) is_given_up: bool,
 }
 
-/// The messages, at positions that count up from the start of the process.
+/// The queue. A message's position counts the messages since this process started.
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     messages: VecDeque<Message>,
+    /// The position of the oldest message in the queue.
     start: u64,
+    /// The size of the queue, including the overhead of each message.
     bytes: usize,
-    /// The position behind the latest message of this node's own clients.
+    /// The position after the latest message of this node's own clients.
     pub(crate) own_end: u64,
+    /// A cursor for each other shard, by its id.
     pub(crate) cursors: BTreeMap<u16, Cursor>,
-    /// Changes with `own_end`.
+    /// Wakes the relay tasks when `own_end` grows.
     pub(crate) added: watch::Sender<()>,
 }
 
 impl Outgoing {
-    /// Keeps the messages of the entry that was just applied, unless they came from another shard.
+    /// Queues the messages of the entry that was just applied, unless they came from another shard.
+    /// `is_own` says whether the entry came from a client of this node.
     pub(crate) fn add(&mut self, entry: LogIndex, store: &Store, is_own: bool) {
         let Some(shard) = store.shard() else {
             return;
         };
-        let published = (store.news())
+        // Messages after a `Relayed` item came from another shard. Sharded ones are never relayed.
+        let published = store
+            .news()
             .take_while(|item| !matches!(item, Item::Relayed { .. }))
             .filter_map(|item| match item {
                 Item::Published {
@@ -76,11 +83,15 @@ impl Outgoing {
         if published.is_empty() || !(is_numbered || is_own) {
             return;
         }
-        // A node that catches up sees shards come and go before any task runs for them.
+
+        // A node that is catching up may see a shard added and removed before any relay task runs
+        // for it. So the cursors are maintained here, or a stale one would block publishers.
         self.cursors.retain(|id, _| shard.peer(*id).is_some());
         for peer in shard.peers() {
             self.cursor(peer.id);
         }
+
+        // The shard's count already includes this entry's messages.
         let first = shard.published().saturating_sub(published.len() as u64);
         for (message, number) in published.into_iter().zip(first..) {
             let mut bytes = Vec::new();
@@ -93,6 +104,7 @@ impl Outgoing {
                 bytes: bytes.into(),
             });
         }
+
         if is_own {
             self.own_end = self.end();
             self.added.send_replace(());
@@ -100,16 +112,22 @@ impl Outgoing {
         self.trim();
     }
 
-    /// The cursor of a shard. A new shard is sent no earlier messages.
+    /// The cursor of a shard. A new one starts at the end, so the shard gets no earlier messages.
     pub(crate) fn cursor(&mut self, shard: u16) -> &mut Cursor {
-        let (next, is_given_up) = (self.end(), false);
-        (self.cursors.entry(shard)).or_insert(Cursor { next, is_given_up })
+        let next = self.end();
+        self.cursors.entry(shard).or_insert(Cursor {
+            next,
+            is_given_up: false,
+        })
     }
 
-    /// Drops the oldest messages, but none that a shard is waiting for.
+    /// Drops the oldest messages down to the usual size, but none that a shard is waiting for.
     pub(crate) fn trim(&mut self) {
-        let waiting = self.cursors.values().filter(|it| !it.is_given_up);
-        let oldest = waiting.map(|it| it.next).filter(|it| *it < self.own_end);
+        // A cursor holds messages back only while some from this node's own clients are unsent.
+        let waiting = self.cursors.values().filter(|cursor| !cursor.is_given_up);
+        let oldest = waiting
+            .map(|cursor| cursor.next)
+            .filter(|next| *next < self.own_end);
         let oldest = oldest.min().unwrap_or(u64::MAX);
         while self.bytes > KEPT_BYTES
             && self.start < oldest
@@ -125,12 +143,13 @@ impl Outgoing {
         self.bytes > KEPT_BYTES_MAX
     }
 
-    /// The position behind the last message.
+    /// The position after the last message.
     pub(crate) fn end(&self) -> u64 {
         self.start + self.messages.len() as u64
     }
 
-    /// The first position from `position` on whose message is kept, and the messages from there.
+    /// The messages from `position` on, and the position of the first of them. That is later than
+    /// `position` if messages have been dropped.
     pub(crate) fn since(&self, position: u64) -> (u64, impl Iterator<Item = &Message>) {
         let first = position.clamp(self.start, self.end());
         (first, self.messages.range((first - self.start) as usize..))
@@ -138,11 +157,14 @@ impl Outgoing {
 }
 
 #[test]
-fn a_removed_shard_that_never_had_a_task_blocked_publishers() {
+fn a_removed_shard_without_a_task_does_not_block_publishers() {
     use crate::state::operation::{Change, Operation, ShardChange};
 
-    let (mut store, mut outgoing) = (Store::default(), Outgoing::default());
-    let (cluster, shard, stamp) = (7, 2, store.clock());
+    let mut store = Store::default();
+    let mut outgoing = Outgoing::default();
+    let cluster = 7;
+    let shard = 2;
+    let stamp = store.clock();
     let publish = Change::Publish {
         channel: b"news",
         message: &vec![0; KEPT_BYTES_MAX],

@@ -1,4 +1,4 @@
-//! Notifies subscribers when slots move.
+//! Notifies subscribers when hash slots move to or from this shard.
 
 use std::rc::Rc;
 
@@ -6,37 +6,45 @@ use hashring::handoff::Slots;
 use raft_core::LogIndex;
 
 use super::name::Table;
-use super::{Hub, Inner, Place, Topic, describe, notice};
+use super::{Hub, Inner, Place, Topic, format_record, notice};
 use crate::state::store::{Shard, Store, slot_of};
 
 impl Hub {
-    /// The map was loaded as of an entry. Watchers of keys that it has no slot for hear `moved`.
+    /// Adopts the shard of `store`, which is up to date as of entry `last`. Watchers of keys in
+    /// slots that the shard does not hold receive `moved`.
     pub fn follow(&self, last: LogIndex, store: &Store) {
-        let inner = &mut *self.0.borrow_mut();
+        let inner = &mut *self.inner.borrow_mut();
         inner.shard = store.shard().map(Shard::id);
         if let Some(shard) = store.shard() {
-            inner.leave(last, |slot| !shard.holds(slot));
+            inner.slots_left(last, |slot| !shard.holds(slot));
         }
     }
 }
 
 impl Inner {
-    /// The topics of a table whose key or channel is in certain slots.
-    fn topics(&self, table: Table, is_meant: impl Fn(u16) -> bool) -> Vec<Rc<Topic>> {
-        let all = self.tables.0[table as usize].iter();
-        let meant = all.filter(|(target, _)| is_meant(slot_of(target)));
-        meant
+    /// The topics of a table whose key or channel is in a slot that `is_selected` accepts.
+    fn topics(&self, table: Table, is_selected: impl Fn(u16) -> bool) -> Vec<Rc<Topic>> {
+        let all = self.tables.topics[table as usize].iter();
+        let selected = all.filter(|(target, _)| is_selected(slot_of(target)));
+        selected
             .flat_map(|(_, topics)| topics.values().cloned())
             .collect()
     }
 
-    pub(super) fn leave(&mut self, entry: LogIndex, is_gone: impl Fn(u16) -> bool) {
+    /// Handles slots that have left this shard: watchers of their keys receive `moved`, and
+    /// subscriptions to their sharded channels end.
+    pub(super) fn slots_left(&mut self, entry: LogIndex, is_gone: impl Fn(u16) -> bool) {
         let moved = notice(Place::behind(entry), "moved");
         for topic in self.topics(Table::Keys, &is_gone) {
-            self.batch
-                .add(&topic, None, describe(&moved, self.shard, &mut self.text));
+            self.batch.add(
+                &topic,
+                None,
+                format_record(&moved, self.shard, &mut self.text),
+            );
         }
         self.batch.flush();
+
+        // Only a connection can update its `Subscriber`, so wake it to finish unsubscribing.
         for topic in self.topics(Table::Shards, &is_gone) {
             for (_, listener) in topic.listeners.take() {
                 listener.moved.borrow_mut().push(topic.name.clone());
@@ -45,13 +53,18 @@ impl Inner {
         }
     }
 
-    /// The history has no slots, so every watcher that resumes from before this hears `missed`.
-    pub(super) fn arrive(&mut self, entry: LogIndex, slots: Slots) {
+    /// Handles slots that have arrived, whose earlier changes are unknown here: watchers of their
+    /// keys, and of all patterns, receive `missed`. The history does not record slots, so any
+    /// watcher that resumes from before this entry receives `missed` too.
+    pub(super) fn slots_arrived(&mut self, entry: LogIndex, slots: Slots) {
         let missed = self.history.push(entry, "missed", None);
         let keys = self.topics(Table::Keys, |slot| slots.contains(slot));
         for topic in self.tables.find(&[Table::KeyPatterns], None).chain(&keys) {
-            self.batch
-                .add(topic, None, describe(&missed, self.shard, &mut self.text));
+            self.batch.add(
+                topic,
+                None,
+                format_record(&missed, self.shard, &mut self.text),
+            );
         }
     }
 }

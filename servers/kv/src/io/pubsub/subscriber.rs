@@ -14,27 +14,29 @@ use crate::base::backlog::{Backlog, KEPT_BYTES_MAX, Share};
 use crate::base::outbox::Outbox;
 use crate::state::command::Audience;
 
-/// The most bytes that the subscriptions of one client take. Each counts 256 besides its name.
+/// The memory limit for the subscriptions of one client.
 pub const SUBSCRIBED_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The memory that is counted for a subscription, besides its name.
 const SUBSCRIPTION_BYTES: usize = 256;
 
 const AUDIENCES: [Audience; 3] = [Audience::Channel, Audience::Pattern, Audience::Shard];
 
-/// What a client has subscribed to. That ends when this is dropped.
+/// The subscriptions of one client. Dropping this ends them all.
 #[derive(Debug)]
 pub struct Subscriber {
     hub: Rc<Hub>,
     id: u64,
     listener: Rc<Listener>,
-    /// For each audience.
+    /// The subscribed names, indexed by `Audience`: channels, patterns and sharded channels.
     names: [BTreeSet<Box<[u8]>>; 3],
+    /// The memory that is counted for all subscriptions.
     size: usize,
-    /// Many subscriptions take of the room that all clients share.
+    /// Memory beyond `KEPT_BYTES_MAX` counts against the budget that all clients share.
     share: Share,
 }
 
 impl Subscriber {
-    /// The client with this id, without subscriptions.
+    /// A subscriber for the client with this id, without subscriptions yet.
     pub fn new(hub: &Rc<Hub>, id: u64, outbox: &Rc<Outbox>, backlog: &Backlog) -> Self {
         let listener = Listener {
             outbox: Rc::clone(outbox),
@@ -52,55 +54,58 @@ impl Subscriber {
         }
     }
 
-    /// Sets the RESP version of its messages.
+    /// Sets the RESP version in which the client receives messages.
     pub fn speak(&self, protocol: Protocol) {
         self.listener.protocol.set(protocol);
     }
 
-    /// Updates its count of unread bytes after it has read some messages.
+    /// Updates the client's share of the backlog, after it has read some messages.
     pub fn weigh(&self) {
-        self.listener.weigh(0);
+        self.listener.account_unread(0);
     }
 
-    /// How many channels, patterns and sharded channels it has.
+    /// The numbers of subscribed channels, patterns and sharded channels.
     pub fn counts(&self) -> [usize; 3] {
         self.names.each_ref().map(BTreeSet::len)
     }
 
-    /// How many bytes its subscriptions take.
+    /// The memory that is counted for all its subscriptions, in bytes.
     pub fn size(&self) -> usize {
         self.size
     }
 
-    /// How many bytes a subscription takes.
+    /// The memory that is counted for a subscription to `name`, in bytes.
     pub fn size_of(name: &[u8]) -> usize {
         SUBSCRIPTION_BYTES + name.len()
     }
 
-    /// Confirms a subscription, and returns the place from which it has to
-    /// [catch up](Self::catch_up).
+    /// Records and confirms a subscription. It receives no messages until the caller has let it
+    /// [catch up](Self::catch_up) from the returned position.
     pub fn subscribe(&mut self, audience: Audience, name: &Name<'_>, now: Place) -> Place {
         let is_new = self.names[audience as usize].insert(name.text.into());
         self.confirm(audience, "subscribe", Some(name.text));
         if is_new {
             self.resize(self.size + Self::size_of(name.text));
         }
+        // A repeated subscription is already live, so it must not get old changes again.
         name.after.filter(|_| is_new).unwrap_or(now)
     }
 
-    /// Tells a watcher the next part of what it has missed, and returns where to go on. After the
-    /// last part the subscription is live.
+    /// Sends a watcher the next part of the changes that it missed, and returns the position from
+    /// which to continue. After the last part, or at once for a subscriber that is not a watcher,
+    /// it makes the subscription live and returns `None`.
     pub fn catch_up(&self, name: &Name<'_>, places: Range<Place>) -> Option<Place> {
-        let heard = self.hub.catch_up(name, places, &self.listener);
-        if heard.is_none() {
+        let resume_at = self.hub.catch_up(name, places, &self.listener);
+        if resume_at.is_none() {
             self.hub.add(name, self.id, &self.listener);
         }
-        heard
+        resume_at
     }
 
-    /// Tells a watcher, in place of catching up, that this node has no leader.
-    pub fn turn_away(&self, name: &Name<'_>, heard: Place) {
-        self.hub.turn_away(name, heard, &self.listener);
+    /// Tells a watcher that this node has no leader, instead of letting it catch up. `place` is the
+    /// position from which it can resume elsewhere.
+    pub fn turn_away(&self, name: &Name<'_>, place: Place) {
+        self.hub.send_leaderless(name, place, &self.listener);
     }
 
     /// Ends a subscription, if there is one, and confirms it.
@@ -112,14 +117,15 @@ impl Subscriber {
         self.confirm(audience, "unsubscribe", Some(name));
     }
 
-    /// Ends the subscriptions to sharded channels whose slots have left.
+    /// Ends the subscriptions to sharded channels whose slots have moved to another shard.
     pub fn drop_moved(&mut self) {
         for name in self.listener.moved.take() {
             self.unsubscribe(Audience::Shard, &name);
         }
     }
 
-    /// Ends all subscriptions of a kind.
+    /// Ends all subscriptions of one kind. As in Redis, it sends a confirmation even if there are
+    /// none.
     pub fn unsubscribe_all(&mut self, audience: Audience) {
         let names = self.names[audience as usize].clone();
         if names.is_empty() {
@@ -135,9 +141,11 @@ impl Subscriber {
         self.share.set(size.saturating_sub(KEPT_BYTES_MAX));
     }
 
+    /// Sends the confirmation of a `subscribe` or `unsubscribe`, with the number of subscriptions
+    /// that the client now has. As in Redis, sharded channels are counted separately.
     fn confirm(&self, audience: Audience, verb: &str, name: Option<&[u8]>) {
         let [channels, patterns, shards] = self.counts();
-        let (letter, count) = match audience {
+        let (prefix, count) = match audience {
             Audience::Channel => ("", channels + patterns),
             Audience::Pattern => ("p", channels + patterns),
             Audience::Shard => ("s", shards),
@@ -149,7 +157,7 @@ impl Subscriber {
                 Protocol::Resp2 => b"*3\r\n",
                 Protocol::Resp3 => b">3\r\n",
             });
-            encoder.bulk([letter, verb].concat().as_bytes());
+            encoder.bulk([prefix, verb].concat().as_bytes());
             encoder.bulk_or_null(name);
             encoder.count(count);
         });

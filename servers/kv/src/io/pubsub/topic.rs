@@ -12,20 +12,23 @@ use super::name::{Name, Table};
 use crate::base::backlog::Share;
 use crate::base::outbox::Outbox;
 
-/// A subscriber with more unread bytes than this is cut off, as in Redis.
+/// A subscriber with more unread bytes than this is disconnected, as in Redis.
 pub const UNREAD_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// What is unread beyond this takes of the room that all clients share. A subscriber that finds none is cut off.
+/// Unread bytes beyond this count against the budget that all clients share. A subscriber that
+/// needs that budget when it is used up is disconnected.
 const OWN_BYTES_MAX: usize = 32 * 1024;
 /// A batch of messages is delivered when it reaches this size.
 const BATCH_BYTES_MAX: usize = 16 * 1024;
 
-/// A connection that hears messages.
+/// The receiving end of a subscriber's connection, which all its topics share.
 #[derive(Debug)]
 pub(super) struct Listener {
     pub(super) outbox: Rc<Outbox>,
     pub(super) protocol: Cell<Protocol>,
+    /// The connection's part of the shared budget, for its unread messages.
     pub(super) share: RefCell<Share>,
-    /// Its sharded channels whose slots have left, until its connection has ended them.
+    /// Sharded channels whose slots have moved away, and from which the connection has yet to
+    /// unsubscribe.
     pub(super) moved: RefCell<Vec<Box<[u8]>>>,
 }
 
@@ -35,21 +38,24 @@ impl Listener {
         load.held + load.unread
     }
 
-    /// Accounts for its unread bytes plus `more`. Returns whether there is room for them.
-    pub(super) fn weigh(&self, more: usize) -> bool {
+    /// Charges the unread bytes plus `more` to the shared budget. Returns whether they are within
+    /// the limits.
+    pub(super) fn account_unread(&self, more: usize) -> bool {
         let unread = self.unread() + more;
         let surplus = unread.saturating_sub(OWN_BYTES_MAX);
         let has_room = self.share.borrow_mut().set(surplus) || surplus == 0;
         has_room && unread <= UNREAD_BYTES_MAX
     }
 
-    fn hear(&self, messages: &[u8]) {
-        if self.weigh(messages.len()) {
+    /// Queues encoded messages for the client, or disconnects it if it has too much unread.
+    fn deliver(&self, messages: &[u8]) {
+        if self.account_unread(messages.len()) {
             return self.outbox.push(messages);
         }
         debug!("cut off a subscriber that does not read its messages");
         self.outbox.cut_off();
-        self.weigh(0);
+        // Release the budget that was charged for these messages.
+        self.account_unread(0);
     }
 }
 
@@ -58,7 +64,7 @@ impl Listener {
 pub(super) struct Topic {
     pub(super) name: Box<[u8]>,
     table: Table,
-    /// How much of the name stands before the key of a watcher.
+    /// The length of a watcher's `__changes@PLACE__:` prefix in the name; 0 for other topics.
     prefix_len: usize,
     pub(super) listeners: RefCell<HashMap<u64, Rc<Listener>>>,
 }
@@ -73,7 +79,7 @@ impl Topic {
         })
     }
 
-    /// A topic for one listener, outside the tables.
+    /// A temporary topic outside the hub's tables, for sending messages to a single listener.
     pub(super) fn private(name: &Name<'_>, listener: &Rc<Listener>) -> Rc<Self> {
         let topic = Self::new(name);
         topic.listeners.borrow_mut().insert(0, Rc::clone(listener));
@@ -81,28 +87,40 @@ impl Topic {
     }
 }
 
-/// Messages that follow each other on one topic. Each subscriber gets them in one piece.
+/// Consecutive messages on one topic. They are encoded once, and each subscriber gets them all with
+/// a single copy.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
+    /// The topic of the pending messages; `None` if there are none.
     topic: Option<Rc<Topic>>,
+    /// The pending messages, encoded in RESP2.
     resp2: Vec<u8>,
-    /// Where each begins. RESP3 differs only in these bytes.
+    /// The offset of each message. RESP3 differs only in the type byte there: `>` in place of `*`.
     starts: Vec<usize>,
+    /// A reusable buffer for the messages in RESP3.
     resp3: Vec<u8>,
+    /// A reusable buffer for the channel name in a pattern's message.
     channel: Vec<u8>,
 }
 
 impl Batch {
-    /// Adds a message. `target` is the channel that it came on, or its key if the topic is one of watchers.
+    /// Adds a message, after delivering the batch if that is full or has another topic. `target` is
+    /// the channel on which the message was published, or the changed key for a watcher.
     pub(super) fn add(&mut self, topic: &Rc<Topic>, target: Option<&[u8]>, message: &[u8]) {
-        let is_same = (self.topic.as_ref()).is_some_and(|known| Rc::ptr_eq(known, topic));
+        let is_same = self
+            .topic
+            .as_ref()
+            .is_some_and(|current| Rc::ptr_eq(current, topic));
         if !is_same || self.resp2.len() >= BATCH_BYTES_MAX {
             self.flush();
             self.topic = Some(Rc::clone(topic));
         }
+
         self.starts.push(self.resp2.len());
         let mut encoder = Encoder::new(&mut self.resp2, Protocol::Resp2);
         if topic.table.has_patterns() {
+            // A pattern's message also names the channel that matched. For a watcher, that is the
+            // pattern's prefix followed by the key.
             self.channel.clear();
             self.channel.extend(&topic.name[..topic.prefix_len]);
             self.channel.extend(target.unwrap_or_default());
@@ -110,16 +128,17 @@ impl Batch {
             encoder.bulk(&topic.name);
             encoder.bulk(&self.channel);
         } else {
-            encoder.encoded(match topic.table == Table::Shards {
-                true => b"*3\r\n$8\r\nsmessage\r\n",
-                false => b"*3\r\n$7\r\nmessage\r\n",
+            encoder.encoded(if topic.table == Table::Shards {
+                b"*3\r\n$8\r\nsmessage\r\n"
+            } else {
+                b"*3\r\n$7\r\nmessage\r\n"
             });
             encoder.bulk(&topic.name);
         }
         encoder.bulk(message);
     }
 
-    /// Hands the messages to the subscribers.
+    /// Delivers the pending messages to the topic's subscribers.
     pub(super) fn flush(&mut self) {
         let Some(topic) = self.topic.take() else {
             return;
@@ -129,7 +148,7 @@ impl Batch {
             self.resp3[start] = b'>';
         }
         for listener in topic.listeners.borrow().values() {
-            listener.hear(match listener.protocol.get() {
+            listener.deliver(match listener.protocol.get() {
                 Protocol::Resp2 => &self.resp2,
                 Protocol::Resp3 => &self.resp3,
             });
@@ -155,9 +174,9 @@ mod tests {
                 share: RefCell::new(backlog.share()),
                 moved: RefCell::default(),
             };
-            listener.hear(&vec![0; unread_max]);
+            listener.deliver(&vec![0; unread_max]);
             assert!(!listener.outbox.is_closed());
-            listener.hear(&[0]);
+            listener.deliver(&[0]);
             assert!(listener.outbox.is_closed());
         }
     }
