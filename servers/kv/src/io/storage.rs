@@ -1,9 +1,17 @@
 //! The storage threads, with their requests and completions.
 //!
-//! A sync takes milliseconds and must not block the node, so a dedicated thread performs writes in
-//! order and reports each one. While it is busy, the Raft node batches the next write (group
-//! commit). A second thread runs the [`Job`]s, which must not delay any write. Each snapshot is
-//! saved or loaded on a thread of its own, because that takes seconds.
+//! A sync takes milliseconds and must not block the node, so a dedicated thread appends records to
+//! the journal (the write-ahead log) in order, and reports each one as [`Done`]. While it is busy,
+//! the node batches the next write (group commit). A second thread runs the [`Job`]s, which must
+//! not delay any write. Each snapshot is saved or loaded on a thread of its own, because that takes
+//! seconds.
+//!
+//! # A full disk
+//!
+//! The journal keeps a *reserve*: a file that only occupies space. When the disk fills up, that
+//! file is deleted, and the node is *on reserve*. It then takes only deletions, and saves a
+//! snapshot so that it can drop old journal segments. This ends once the reserve can be created
+//! again.
 
 #[cfg(test)]
 mod contract;
@@ -50,41 +58,42 @@ pub use snapshots::Snapshots;
 pub use source::Source;
 pub use trouble::Trouble;
 
-/// What the log and clients are told while [`Storage::is_on_reserve`].
+/// The message for the server's log and for clients while [`Storage::is_on_reserve`].
 pub const ON_RESERVE: &str =
     "the disk is full, and what is left is kept for deletions; free some space, or delete keys";
 
-/// How often a node on a full disk compacts its journal and looks for room.
+/// How often the free space is measured, and a node on a full disk tries to restore its reserve.
 const RESERVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// File work other than a log write.
 #[derive(Debug)]
 pub enum Job {
-    /// Reads entries for a member that catches up.
+    /// Reads old entries from the journal, for a member that is catching up.
     Lend {
-        /// Where they are.
+        /// Where the entries are in the journal.
         plan: Plan,
-        /// The entry that they follow.
+        /// The index of the entry that they follow.
         after: u64,
-        /// Their size at most, unless the first is longer.
+        /// The limit on their total size. The first entry is read even if it is longer.
         bytes_max: usize,
     },
-    /// Deletes what a newer snapshot has made obsolete.
+    /// Deletes the snapshots and journal records that a newer snapshot has made obsolete.
     Prune {
-        /// The snapshot that the log is to follow.
+        /// The snapshot after which the log is kept.
         first: Snapshot,
-        /// The record of its cut.
+        /// The position of the full record that was written at that snapshot's last entry. The
+        /// journal is dropped up to there.
         position: Position,
         /// The newest snapshot.
         latest: Snapshot,
     },
-    /// A piece of a snapshot that another node sends. There is one at a time.
+    /// Stores a chunk of a snapshot that another node sends. Only one chunk is pending at a time.
     Piece {
-        /// The snapshot it belongs to.
+        /// The snapshot that the chunk belongs to.
         snapshot: Snapshot,
-        /// Where in it.
+        /// The chunk's offset in the snapshot.
         offset: u64,
-        /// Its bytes.
+        /// The contents of the chunk.
         data: Vec<u8>,
     },
 }
@@ -92,48 +101,51 @@ pub enum Job {
 /// A completion from the storage threads.
 #[derive(Debug)]
 pub enum Done {
-    /// A write ended; the buffer comes back to be used again.
+    /// An append has ended. The record's buffer is returned for reuse.
     Appended(Vec<u8>, Result<Position, Failure>),
-    /// A piece is stored. With the last one the snapshot is checked and durable.
+    /// The result of a [`Job::Piece`]. After the last chunk, the snapshot is verified and durable.
     Stored(anyhow::Result<()>),
-    /// Entries are read.
+    /// The result of a [`Job::Lend`].
     Lent(anyhow::Result<Loan>),
-    /// A map is loaded.
+    /// The result of [`Storage::load`].
     Loaded(anyhow::Result<Box<Store>>),
-    /// The map is saved.
+    /// The result of [`Storage::save`].
     Saved(io::Result<Snapshot>),
 }
 
-/// The storage threads.
+/// The engine's handle to the storage threads.
 #[derive(Debug)]
 pub struct Storage {
     records: mpsc::Sender<Vec<u8>>,
     jobs: mpsc::Sender<Job>,
     done: channel::UnboundedSender<Done>,
     snapshots: Snapshots,
-    /// The two threads own it, and close it when they end.
+    /// Weak, because the two threads own the journal, which is closed when they end.
     journal: Weak<Mutex<Journal>>,
     usage: Arc<Usage>,
     threads: [JoinHandle<()>; 2],
-    /// The thread that has saved a map last, and may still hold it.
+    /// The thread that last saved a snapshot, which may still hold the frozen map.
     saver: Option<JoinHandle<()>>,
 }
 
-/// How the disk is used, for the engine, which must not wait for the journal's lock.
+/// The state of the disk. It is kept in atomics because the engine must not wait for the journal's
+/// lock.
 #[derive(Debug, Default)]
 struct Usage {
     is_on_reserve: AtomicBool,
     /// The disk is full, and a snapshot would free the journal's segments.
     needs_snapshot: AtomicBool,
-    /// The reserve is not taken back while a snapshot may need it.
+    /// A snapshot is being saved. The reserve is not restored meanwhile, because the snapshot may
+    /// need its space.
     is_saving: AtomicBool,
-    /// The last snapshot has found no room. A longer log would leave even less.
+    /// The last snapshot failed for lack of space. A longer log would leave even less.
     is_save_stuck: AtomicBool,
     free_bytes: AtomicU64,
 }
 
 impl Usage {
-    fn follow(&self, journal: &Journal) {
+    /// Copies the journal's state, so that it can be read without the lock.
+    fn update_from(&self, journal: &Journal) {
         self.is_on_reserve.store(journal.is_on_reserve(), Relaxed);
     }
 }
@@ -155,10 +167,12 @@ impl Storage {
         let (records, record_queue) = mpsc::channel();
         let (jobs, job_queue) = mpsc::channel();
         let (done, reports) = channel::unbounded_channel();
+
         let usage = Arc::new(Usage::default());
         journal.restore_reserve();
-        usage.follow(&journal);
+        usage.update_from(&journal);
         usage.free_bytes.store(snapshots.free_bytes(), Relaxed);
+
         let reader = journal.reader(index.format);
         let writer = Worker {
             journal: Arc::new(Mutex::new(journal)),
@@ -166,11 +180,13 @@ impl Storage {
             usage: Arc::clone(&usage),
             done: done.clone(),
         };
-        let (journal, other) = (Arc::downgrade(&writer.journal), writer.clone());
+        let journal = Arc::downgrade(&writer.journal);
+        let job_runner = writer.clone();
         let threads = [
-            spawn("storage", move || writer.write(&record_queue))?,
-            spawn("files", move || other.work(job_queue, reader))?,
+            spawn("storage", move || writer.append_records(&record_queue))?,
+            spawn("files", move || job_runner.run_jobs(job_queue, reader))?,
         ];
+
         let storage = Self {
             records,
             jobs,
@@ -184,32 +200,38 @@ impl Storage {
         Ok((storage, reports))
     }
 
-    /// Hands over a record for the journal; the report comes later.
+    /// Queues a record for the journal. [`Done::Appended`] reports the result.
     pub fn append(&self, record: Vec<u8>) {
-        // The thread ends only when this sender does.
+        // The thread runs until this sender is dropped.
         let _ = self.records.send(record);
     }
 
-    /// Hands over a job; the report comes later.
+    /// Queues a job. Each job except [`Job::Prune`] reports its result as a [`Done`].
     pub fn submit(&self, job: Job) {
-        // The thread ends only when this sender does.
+        // The thread runs until this sender is dropped.
         let _ = self.jobs.send(job);
     }
 
-    /// Saves a map that has everything up to `last`; the report comes later.
+    /// Starts to save a snapshot of a map that is applied up to `last`. [`Done::Saved`] reports the
+    /// result.
     ///
     /// # Errors
     /// A thread cannot be spawned.
     pub fn save(&mut self, frozen: Frozen, last: EntryId) -> io::Result<()> {
-        let (done, snapshots) = (self.done.clone(), self.snapshots.clone());
-        let (journal, usage) = (self.journal.clone(), Arc::clone(&self.usage));
+        let done = self.done.clone();
+        let snapshots = self.snapshots.clone();
+        let journal = self.journal.clone();
+        let usage = Arc::clone(&self.usage);
         usage.needs_snapshot.store(false, Relaxed);
+
         let save = move || {
             let with_journal =
-                |work: fn(&mut Journal)| journal.upgrade().map(|it| work(&mut lock(&it)));
+                |work: fn(&mut Journal)| journal.upgrade().map(|mutex| work(&mut lock(&mutex)));
             usage.is_saving.store(true, Relaxed);
             let mut saved = snapshots.save(&frozen, last);
             if saved.as_ref().is_err_and(journal::is_full) {
+                // Retry once with the space of the reserve and the spare segments. If that fails
+                // too, take the reserve back for deletions.
                 with_journal(Journal::release_space);
                 saved = snapshots.save(&frozen, last);
                 if saved.is_err() {
@@ -220,7 +242,9 @@ impl Storage {
                 .is_save_stuck
                 .store(saved.as_ref().is_err_and(journal::is_full), Relaxed);
             usage.is_saving.store(false, Relaxed);
-            // Before the report, so that the map can be merged without a copy.
+
+            // Release the frozen map before reporting, so that the engine can merge its newer
+            // changes into the map without copying it.
             drop(frozen);
             let _ = done.send(Done::Saved(saved));
         };
@@ -228,15 +252,18 @@ impl Storage {
         Ok(())
     }
 
-    /// Frees a map and then loads a snapshot, so that the node never holds both. The report comes later.
+    /// Frees the `old` map and then loads a snapshot, so that the node never holds both.
+    /// [`Done::Loaded`] reports the result.
     ///
     /// # Errors
     /// The file cannot be opened, or a thread cannot be spawned.
     pub fn load(&mut self, snapshot: &Snapshot, old: Store) -> io::Result<()> {
         let source = self.snapshots.open(snapshot)?;
-        let (done, saver) = (self.done.clone(), self.saver.take());
+        let done = self.done.clone();
+        let saver = self.saver.take();
         let usage = Arc::clone(&self.usage);
         let load = move || {
+            // A save in progress shares the old map's memory, so wait for it to end.
             drop((saver.map(JoinHandle::join), old));
             usage.is_save_stuck.store(false, Relaxed);
             let _ = done.send(Done::Loaded(source.load().map(Box::new)));
@@ -249,17 +276,19 @@ impl Storage {
         self.usage.needs_snapshot.load(Relaxed) || self.usage.is_save_stuck.load(Relaxed)
     }
 
-    /// The free space of the disk, a moment ago.
+    /// The free space of the disk at the last measurement.
     pub fn free_bytes(&self) -> u64 {
         self.usage.free_bytes.load(Relaxed)
     }
 
-    /// Whether the disk is too full for the reserve or for a snapshot. What is left is kept for deletions.
+    /// Whether the disk is too full for the reserve or for a snapshot. The remaining space is kept
+    /// for deletions.
     pub fn is_on_reserve(&self) -> bool {
         self.usage.is_on_reserve.load(Relaxed) || self.usage.is_save_stuck.load(Relaxed)
     }
 
-    /// Stores why the node must not run as this member again, so that its next start is refused.
+    /// Stores the reason why the node must not run as this member again, so that its next start is
+    /// refused.
     pub fn retire(&self, reason: &str) {
         let mut folder = self.snapshots.folder();
         if let Err(error) = node_io::file::store(&mut folder, layout::AMNESIA, reason.as_bytes()) {
@@ -274,19 +303,20 @@ impl Storage {
         &self.snapshots
     }
 
-    /// How much room the data directory takes.
+    /// The total size of the files in the data directory.
     pub fn bytes_on_disk(&self) -> u64 {
         self.snapshots.bytes_on_disk()
     }
 
-    /// Finishes what was handed over and closes the journal.
+    /// Waits for the queued records and jobs, and closes the journal.
     pub fn close(self) {
+        // Each thread ends when its queue is closed and empty.
         drop((self.records, self.jobs));
         let _ = self.threads.map(JoinHandle::join);
     }
 }
 
-/// What the two threads share.
+/// The state that the two storage threads share.
 #[derive(Clone)]
 struct Worker {
     journal: Arc<Mutex<Journal>>,
@@ -301,14 +331,15 @@ impl Worker {
         let _ = self.done.send(done);
     }
 
-    fn write(self, queue: &mpsc::Receiver<Vec<u8>>) {
+    /// The loop of the thread that appends to the journal. It also checks the reserve periodically.
+    fn append_records(self, queue: &mpsc::Receiver<Vec<u8>>) {
         let mut checked = Instant::now();
         loop {
             match queue.recv_timeout(RESERVE_INTERVAL) {
                 Ok(record) => {
                     let mut journal = lock(&self.journal);
                     let stored = journal.append(&record);
-                    self.usage.follow(&journal);
+                    self.usage.update_from(&journal);
                     self.report(Done::Appended(record, stored));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -321,6 +352,8 @@ impl Worker {
         }
     }
 
+    /// Measures the free space, and tries to restore a missing reserve. If there is no room for it,
+    /// asks the engine for a snapshot.
     fn check_reserve(&self) {
         self.usage
             .free_bytes
@@ -331,10 +364,11 @@ impl Worker {
             let is_full = journal.is_on_reserve();
             self.usage.needs_snapshot.store(is_full, Relaxed);
         }
-        self.usage.follow(&journal);
+        self.usage.update_from(&journal);
     }
 
-    fn work(self, queue: mpsc::Receiver<Job>, mut reader: Reader) {
+    /// The loop of the thread that runs jobs.
+    fn run_jobs(self, queue: mpsc::Receiver<Job>, mut reader: Reader) {
         let mut incoming = Incoming::default();
         for job in queue {
             match job {
@@ -349,15 +383,17 @@ impl Worker {
                     latest,
                 } => {
                     self.snapshots.delete_older(&latest, &first);
-                    // Spare segments must not take the room of the next snapshot.
-                    let is_roomy = self.snapshots.free_bytes() / 2 > latest.size;
-                    let cycle_bytes = if is_roomy { latest.size } else { 0 };
+
+                    // Dropped segments are kept for reuse, but only if they leave room for the next
+                    // snapshot.
+                    let has_room = self.snapshots.free_bytes() / 2 > latest.size;
+                    let cycle_bytes = if has_room { latest.size } else { 0 };
                     let mut journal = lock(&self.journal);
                     if let Err(error) = journal.drop_before(position, cycle_bytes) {
                         tracing::warn!("the old log stays until the next snapshot: {error}");
                     }
                     journal.restore_reserve();
-                    self.usage.follow(&journal);
+                    self.usage.update_from(&journal);
                 }
                 Job::Piece {
                     snapshot,
@@ -369,7 +405,7 @@ impl Worker {
                         .receive(&mut incoming, &snapshot, offset, &data);
                     let failure = stored.as_ref().err().and_then(anyhow::Error::downcast_ref);
                     if failure.is_some_and(node_io::Error::is_full) {
-                        // The transfer begins again, with the room of the spare segments.
+                        // The transfer will start again, so give it the spare segments' space.
                         let mut journal = lock(&self.journal);
                         journal.release_space();
                         journal.restore_reserve();

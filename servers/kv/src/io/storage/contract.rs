@@ -1,6 +1,7 @@
 //! Tests the journal and the creation of a data directory against Raft's storage contract.
 //!
-//! The conformance test keeps snapshot files in its own way.
+//! The simulator's conformance test injects a fault at each storage operation of a workload.
+//! Snapshots are kept by the simulator's own store, so kv's snapshot files are not tested here.
 
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 use simulator::contract::{
@@ -11,24 +12,27 @@ use super::Journal;
 use super::layout::{self, Layout};
 use super::tests::{create, open};
 
-struct Examined {
+/// kv's journal on simulated files, adapted to the conformance test.
+struct JournalStore {
     files: Files,
     journal: Option<Journal<Files>>,
     snapshots: contract::Journal,
 }
 
-impl Examined {
+impl JournalStore {
     fn new(reorders: bool) -> Self {
         let files = Files::new(reorders);
-        Examined {
+        JournalStore {
             snapshots: contract::Journal::new(files.clone()),
             files,
             journal: None,
         }
     }
 
+    /// Opens the journal as after a crash, and returns its records: none if the directory has not
+    /// been created completely.
     fn read(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
-        // The process that had the journal was killed, and does not close it.
+        // Simulate a killed process, which does not close its journal.
         core::mem::forget(self.journal.take());
         let mut disk = self.files.clone();
         if layout::inspect(&mut disk)? != Layout::Current {
@@ -39,18 +43,19 @@ impl Examined {
         Ok(records)
     }
 
+    /// Creates the directory with its first record.
     fn create(&mut self, record: &[u8]) -> anyhow::Result<()> {
         if self.read()?.is_empty() {
             self.journal = Some(create(self.files.clone(), record)?);
             return Ok(());
         }
-        // An earlier attempt has failed after its last step.
+        // An earlier attempt reported a failure, but had already created the directory.
         let replaced = self.journal.as_mut().unwrap().replace(record);
         replaced.map_err(|failure| anyhow::anyhow!(failure.text))
     }
 }
 
-impl Store for Examined {
+impl Store for JournalStore {
     fn open(&mut self) -> Result<Vec<Vec<u8>>, Refusal> {
         self.read()
             .map_err(|error| Refusal::Damaged(format!("{error:#}")))
@@ -83,29 +88,32 @@ impl Store for Examined {
     }
 }
 
-/// An operation that no history reaches.
+/// An operation number that no workload reaches.
 const NEVER: u64 = 1 << 60;
 
-/// Every operation of a history is struck, and the group goes on.
-fn every_operation(scripts: &[usize], blow: impl Fn(u64) -> Blow) {
-    let mut examined = Driver::new(Examined::new(true));
+/// Replays each of the simulator's workloads in `scripts` once for every storage operation, with
+/// the given fault injected at that operation.
+fn inject_at_every_operation(scripts: &[usize], fault_at: impl Fn(u64) -> Blow) {
+    let mut driver = Driver::new(JournalStore::new(true));
     let mut tried = 0;
     for history in scripts.iter().copied().map(History::Script) {
-        let before = examined.store().medium().operations();
-        let quiet = Point {
+        // A run without faults counts the operations.
+        let before = driver.store().medium().operations();
+        let fault_free = Point {
             history,
             operation: NEVER,
             blow: Blow::None,
         };
-        replay(&mut examined, quiet).unwrap();
-        let operations = examined.store().medium().operations() - before;
+        replay(&mut driver, fault_free).unwrap();
+        let operations = driver.store().medium().operations() - before;
+
         for operation in 0..operations {
             let point = Point {
                 history,
                 operation,
-                blow: blow(operation),
+                blow: fault_at(operation),
             };
-            replay(&mut examined, point).unwrap();
+            replay(&mut driver, point).unwrap();
             tried += 1;
         }
     }
@@ -114,15 +122,15 @@ fn every_operation(scripts: &[usize], blow: impl Fn(u64) -> Blow) {
 
 #[test]
 fn a_power_cut_forgets_nothing() {
-    // Other pages survive at each operation.
+    // Vary which unsynced writes survive, with a hash of the operation's number.
     let fate = |operation: u64| Fate {
         kept: operation.wrapping_mul(0x9e37_79b9_7f4a_7c15),
         torn: None,
     };
-    every_operation(&[2, 4], |operation| Blow::CrashAndGoOn(fate(operation)));
+    inject_at_every_operation(&[2, 4], |operation| Blow::CrashAndGoOn(fate(operation)));
 }
 
 #[test]
 fn a_failed_sync_forgets_nothing() {
-    every_operation(&[2], |_| Blow::Failure(Fault::Broken));
+    inject_at_every_operation(&[2], |_| Blow::Failure(Fault::Broken));
 }

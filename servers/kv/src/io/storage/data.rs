@@ -1,4 +1,9 @@
-//! A locked data directory: an existing one in either layout, or one that is being created.
+//! Opens, locks and creates data directories.
+//!
+//! An existing directory is a [`DataDirectory`], in the current layout or in that of an earlier
+//! release (called *released* in the code). A node starts by opening it, replaying its journal, and
+//! rebuilding the map from a snapshot and the log. A directory that is being created is a
+//! [`NewDirectory`].
 
 use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;
@@ -18,7 +23,7 @@ use super::{Journal, Snapshots, history};
 use crate::base::PROGRAM;
 use crate::state::store::Store;
 
-/// What the file `identity` says of a member of a group.
+/// The contents of the file `identity` for a member of a group.
 pub fn identity(group: GroupId, member: raft_core::Identity) -> Identity {
     Identity {
         program: PROGRAM.to_owned(),
@@ -28,21 +33,23 @@ pub fn identity(group: GroupId, member: raft_core::Identity) -> Identity {
     }
 }
 
-/// The directory of a node that is not running yet.
+/// The locked directory of a node that is not running yet.
 ///
-/// One of an earlier release is only read until [`into_journal`](Self::into_journal) migrates it, so
-/// that release can still run on it if the node turns out to be unable to start.
+/// A directory of an earlier release is only read until [`into_journal`](Self::into_journal)
+/// migrates it, so that release can still run on it if the node turns out to be unable to start.
 #[derive(Debug)]
 pub struct DataDirectory<D: Directory = Folder> {
     directory: D,
+    /// The directory's path, for messages.
     shown: String,
     options: Options,
     settings: Vec<u8>,
     contents: Contents<D>,
-    /// Earlier releases lock their database, not the directory.
+    /// A lock on `kv.redb`, because earlier releases lock their database, not the directory.
     released_lock: Option<File>,
 }
 
+/// The journal, in either layout.
 #[derive(Debug)]
 enum Contents<D: Directory> {
     Released(Released),
@@ -52,17 +59,17 @@ enum Contents<D: Directory> {
 /// The storage of a node that is about to run.
 #[derive(Debug)]
 pub struct Opened {
-    /// Its journal.
+    /// The open journal, ready for appends.
     pub journal: Journal,
-    /// Its snapshots.
+    /// The snapshot files.
     pub snapshots: Snapshots,
-    /// What the journal holds.
+    /// Where the log's entries are in the journal.
     pub index: Index,
-    /// The newest snapshot that counts.
+    /// The snapshot from which the map was rebuilt: the newest one that the journal confirms.
     pub snapshot: Snapshot,
 }
 
-/// The names in a directory, if it exists.
+/// The names of the files in a directory, or `None` if it does not exist.
 fn names(path: &Path) -> anyhow::Result<Option<Vec<String>>> {
     let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
     let names = fs::read_dir(path).and_then(|all| all.map(|entry| entry.map(name)).collect());
@@ -76,6 +83,7 @@ fn names(path: &Path) -> anyhow::Result<Option<Vec<String>>> {
     }
 }
 
+/// Opens a directory and takes its lock.
 fn lock(path: &Path) -> anyhow::Result<Folder> {
     Folder::open(path).map_err(|error| match error.kind() {
         ErrorKind::ResourceBusy => anyhow!(error),
@@ -83,6 +91,7 @@ fn lock(path: &Path) -> anyhow::Result<Folder> {
     })
 }
 
+/// Locks `kv.redb` if it exists, so that no earlier release runs on the directory meanwhile.
 fn lock_released(directory: &Path) -> anyhow::Result<Option<File>> {
     let path = directory.join(released::FILE);
     // Some network file systems lock only files that are open for writing.
@@ -131,7 +140,7 @@ impl DataDirectory {
         let Some(names) = names(path)? else {
             bail!("there is no directory {shown}: make one with `kv init` or `kv join`");
         };
-        // Locking creates a file, which has no place in a directory that is not a node's.
+        // Locking creates a file, so first refuse a directory that is clearly not a node's.
         layout::guess(&names).map_or(Ok(()), |layout| expect_node(layout, &shown))?;
         let folder = lock(path)?;
         let released_lock = lock_released(path)?;
@@ -141,19 +150,23 @@ impl DataDirectory {
         })
     }
 
-    /// Its snapshots.
+    /// The snapshots in this directory.
     pub fn snapshots(&self) -> Snapshots {
         Snapshots::new(self.directory.clone())
     }
 
-    /// Builds the map as of `base`, which the last record has before its window: loads the newest
-    /// snapshot, and applies the log after it. It changes no file.
+    /// Builds the map as of `base`, the point at which the recovered log window begins. Loads the
+    /// newest snapshot, applies the log from there up to `base`, and returns that snapshot with the
+    /// map. It changes no file.
     pub(crate) fn read_map(
         &self,
         index: &Index,
         base: Snapshot,
     ) -> anyhow::Result<(Snapshot, Store)> {
-        let (snapshots, context) = (self.snapshots(), unusable(&self.shown));
+        let snapshots = self.snapshots();
+        let context = unusable(&self.shown);
+
+        // If the window was compacted without a snapshot, fall back to the newest one on disk.
         let snapshot = match base.size {
             CUT_SIZE => snapshots.newest(index).context(context.clone())?,
             _ => base,
@@ -163,6 +176,8 @@ impl DataDirectory {
             0 => Store::default(),
             _ => snapshots.load(&snapshot)?,
         };
+
+        // An earlier release's journal has no entries before its window.
         if let Contents::Current(journal) = &self.contents {
             let replayed = journal
                 .reader(index.format)
@@ -182,13 +197,16 @@ impl DataDirectory {
         base: Snapshot,
         identity: Identity,
     ) -> anyhow::Result<(Opened, Store)> {
-        let (snapshots, context) = (self.snapshots(), unusable(&self.shown));
+        let snapshots = self.snapshots();
+        let context = unusable(&self.shown);
         let (snapshot, store) = self.read_map(&index, base)?;
-        // First, because a migration needs room.
+
+        // Delete the other snapshots first, because a migration needs space.
         snapshots.clean_up(&snapshot);
-        let is_migrated = matches!(self.contents, Contents::Released(_));
+        let needs_migration = matches!(self.contents, Contents::Released(_));
         let mut journal = self.into_journal(identity)?;
-        if is_migrated {
+        if needs_migration {
+            // The index is still empty, so fill it from the migrated journal.
             let read = journal.reopen(|position, record| index.push(position, record));
             read.context(context)?;
         }
@@ -205,12 +223,15 @@ impl DataDirectory {
 }
 
 impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
+    /// Reads the settings of a directory that is already locked. The journal's records are read
+    /// later, by `replay`.
     pub(super) fn load(mut directory: D, shown: String, options: Options) -> anyhow::Result<Self> {
         let layout = layout::inspect(&mut directory).with_context(|| unusable(&shown))?;
         expect_node(layout, &shown)?;
-        let read = match layout == Layout::Released {
-            true => Self::load_released(&mut directory),
-            false => Self::load_current(&mut directory, options),
+        let read = if layout == Layout::Released {
+            Self::load_released(&mut directory)
+        } else {
+            Self::load_current(&mut directory, options)
         };
         let (contents, settings) = read.with_context(|| unusable(&shown))?;
         Ok(Self {
@@ -225,6 +246,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
 
     fn load_released(directory: &mut D) -> anyhow::Result<(Contents<D>, Vec<u8>)> {
         let (released, mut settings) = Released::open(directory.clone())?;
+        // Earlier releases kept the settings' second line in a file of its own.
         settings.push(b'\n');
         settings.extend(file::read(directory, ADDRESSES)?.unwrap_or_default());
         Ok((Contents::Released(released), settings))
@@ -259,7 +281,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         }
     }
 
-    /// The node's settings.
+    /// The node's encoded settings.
     pub fn settings(&self) -> &[u8] {
         &self.settings
     }
@@ -267,7 +289,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
     /// Checks that the node was not [retired](super::Storage::retire).
     ///
     /// # Errors
-    /// The reason for which it was.
+    /// The node was retired. The message is the stored reason.
     pub fn check_not_retired(&mut self) -> anyhow::Result<()> {
         let reason = file::load(&mut self.directory, AMNESIA);
         match reason.with_context(|| unusable(&self.shown))? {
@@ -289,8 +311,9 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         Ok(())
     }
 
-    /// Gives each record of the journal to `each`, the oldest first, until that fails. The index of
-    /// an earlier release's journal is empty, since it has no log before its window.
+    /// Passes each record of the journal to `each`, oldest first, until that fails, and returns the
+    /// journal's index. The index of an earlier release's journal is empty, since that has no log
+    /// before its window.
     ///
     /// # Errors
     /// The journal is damaged or has a newer format, or `each` failed.
@@ -299,7 +322,9 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         format: &'static dyn Format,
         mut each: impl FnMut(&[u8]) -> anyhow::Result<()>,
     ) -> anyhow::Result<Index> {
-        let (mut index, mut replayed) = (Index::new(format), Ok(()));
+        let mut index = Index::new(format);
+        let mut replayed = Ok(());
+        // The readers' callbacks cannot fail, so keep the first error and skip the later records.
         let mut each = |position, record: &[u8]| {
             if replayed.is_ok() {
                 replayed = each(record);
@@ -308,6 +333,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
                 index.push(position, record);
             }
         };
+
         let read = match &mut self.contents {
             Contents::Released(released) => released.records(|record| each(None, record)),
             Contents::Current(journal) => journal
@@ -319,8 +345,9 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         Ok(index)
     }
 
-    /// The journal to append to after [`replay`](Self::replay), which has shown the node's identity.
-    /// This migrates the directory of an earlier release.
+    /// Returns the journal for appending, after [`replay`](Self::replay). `identity` is the one
+    /// that the records show, and must match the stored one. This migrates the directory of an
+    /// earlier release.
     ///
     /// # Errors
     /// The files belong to different nodes, or the disk is full or failed. Nothing is lost.
@@ -350,23 +377,25 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
 #[derive(Debug)]
 pub struct NewDirectory {
     folder: Folder,
+    /// The directory itself was created too, so `undo` removes it.
     was_missing: bool,
 }
 
 impl NewDirectory {
-    /// Locks a directory that is missing, is empty, or holds what an interrupted creation has left.
+    /// Locks a directory that is missing, is empty, or holds the remains of an interrupted
+    /// creation.
     ///
     /// # Errors
-    /// It holds something else, is in use, or cannot be written.
+    /// The directory holds something else, is in use, or cannot be written.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         let mut new = Self::open_for_joining(path)?;
         // Otherwise the first start would carry out the request of an earlier `kv restore`.
         let removed = layout::remove_all(&mut new.folder, |name| name == JOINING);
-        removed.with_context(|| new.failure())?;
+        removed.with_context(|| new.error_context())?;
         Ok(new)
     }
 
-    /// The same, but it keeps the file `joining`.
+    /// Like [`open`](Self::open), but keeps the file `joining`.
     pub(crate) fn open_for_joining(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let check = |names: &[String]| match layout::guess(names) {
@@ -378,6 +407,7 @@ impl NewDirectory {
                 Err(anyhow!("{shown} is not empty"))
             }
         };
+
         let found = names(path)?;
         check(found.as_deref().unwrap_or_default())?;
         let mut new = Self {
@@ -386,12 +416,13 @@ impl NewDirectory {
         };
         // Another process may have created a node before the lock was taken.
         check(&names(path)?.unwrap_or_default())?;
+
         let begun = layout::begin_creation(&mut new.folder).inspect_err(|_| new.undo());
         begun.with_context(|| format!("cannot make {shown}"))?;
         Ok(new)
     }
 
-    /// Its snapshots.
+    /// The snapshots in this directory.
     pub fn snapshots(&self) -> Snapshots {
         Snapshots::new(self.folder.clone())
     }
@@ -404,19 +435,20 @@ impl NewDirectory {
         self.store(history::begin_bootstrap)
     }
 
-    /// Lets `store` write a small file of the new node.
+    /// Calls `store` to write a small file of the new node, and adds the path to its error.
     pub(crate) fn store(
         &self,
         store: impl FnOnce(&mut dyn Directory) -> Result<(), Error>,
     ) -> anyhow::Result<()> {
-        store(&mut self.folder.clone()).with_context(|| self.failure())
+        store(&mut self.folder.clone()).with_context(|| self.error_context())
     }
 
-    fn failure(&self) -> String {
+    fn error_context(&self) -> String {
         format!("cannot make {}", self.folder.path().display())
     }
 
-    /// Stores the node with the first record of its journal, atomically.
+    /// Completes the creation: atomically stores the node's identity, its settings and the first
+    /// record of its journal.
     ///
     /// # Errors
     /// The disk is full or failed.
@@ -429,10 +461,11 @@ impl NewDirectory {
         let folder = self.folder.clone();
         let journal = layout::create(folder, Options::new(), (identity, settings), record);
         let closed = journal.and_then(|mut journal| Ok(journal.close()?));
-        closed.with_context(|| self.failure())
+        closed.with_context(|| self.error_context())
     }
 
-    /// Leaves the directory as it was before, as far as possible: the caller reports another error.
+    /// Restores the directory to its earlier state, as far as possible. Errors are ignored, because
+    /// the caller is already reporting one.
     pub fn undo(&self) {
         let mut folder = self.folder.clone();
         let _ = layout::undo_creation(&mut folder);

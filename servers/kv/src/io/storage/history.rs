@@ -1,15 +1,17 @@
-//! The files that decide how a node treats its peers when it starts.
+//! The small files that decide how a node treats its peers when it starts.
 //!
-//! `node-io` keeps a node's [`History`] in the file `peers`. Earlier releases had the same lines,
-//! without a checksum, in `lives`. The flag file `bootstrap` says that the node has to give the
-//! members of an earlier group time to reach it before it serves clients. The file `lineage` names
-//! the group that a restore or a recovery has replaced. Commit 639d299d has only that group's id, in
-//! hexadecimal, in `restored`.
+//! - `peers`: the node's [`History`], which `node-io` keeps. Earlier releases had the same lines,
+//!   without a checksum, in `lives`.
+//! - `bootstrap`: a flag file. The node has to give the members of an earlier group time to reach
+//!   it before it serves clients.
+//! - `lineage`: the group that a restore or a recovery has replaced. A build of commit 639d299d
+//!   stored only that group's id, in hexadecimal, in `restored`.
+//! - `pinned`: the peer address at which a recovered shard has to start first.
 
 use node_io::peer::{History, Lineage, Predecessor};
 use node_io::{ClusterId, Directory, Error, file};
 
-use super::layout::{raise, remove_all};
+use super::layout::{create_flag, remove_all};
 
 const PEERS: &str = "peers";
 const LIVES: &str = "lives";
@@ -17,29 +19,30 @@ const BOOTSTRAP: &str = "bootstrap";
 const RESTORED: &str = "restored";
 pub(super) const LINEAGE: &str = "lineage";
 const PINNED: &str = "pinned";
-/// The phase of a new group.
+/// The file that records which phase a new group is in.
 pub(crate) const FOUNDING: &str = "founding";
 
 /// What kind of start this is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
-    /// `kv init` or `kv restore` has made the directory, perhaps in the place of a wiped member's.
+    /// `kv init` or `kv restore` has created the directory, perhaps in place of a member's
+    /// directory that was wiped.
     Bootstrap,
-    /// The first one after `kv join` or `kv recover`. The operator has given the node its address,
-    /// whichever group had it before.
+    /// The first start after `kv join` or `kv recover`. The operator has given the node its
+    /// address, whichever group had that address before.
     First,
-    /// Any other.
+    /// Any other start.
     Later,
 }
 
-/// Migrates the file `lives`, and says what kind of start this is.
+/// Migrates the file `lives` to `peers`, and returns what kind of start this is.
 ///
 /// # Errors
 /// A file is damaged, or the disk is full or failed. Nothing is lost.
 pub fn prepare(directory: &mut dyn Directory) -> Result<Start, Error> {
     let mut has_history = History::load(directory)?.is_some();
     if let Some(lives) = file::read(directory, LIVES)? {
-        // Otherwise a crash has come between the two steps.
+        // If both files exist, a crash interrupted the migration before it removed `lives`.
         if !has_history {
             let history = str::from_utf8(&lives).ok().and_then(History::parse);
             let history = history.ok_or_else(|| Error::damaged(LIVES, 0, "a line is invalid"));
@@ -48,6 +51,7 @@ pub fn prepare(directory: &mut dyn Directory) -> Result<Start, Error> {
         }
         remove_all(directory, |name| stem(name) == LIVES)?;
     }
+
     let flag = directory.len(BOOTSTRAP).map_err(Error::io(BOOTSTRAP))?;
     Ok(match (flag, has_history) {
         (Some(_), _) => Start::Bootstrap,
@@ -61,10 +65,10 @@ pub fn prepare(directory: &mut dyn Directory) -> Result<Start, Error> {
 /// # Errors
 /// The disk is full or failed.
 pub fn begin_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
-    raise(directory, BOOTSTRAP)
+    create_flag(directory, BOOTSTRAP)
 }
 
-/// Records that no earlier group has claimed the node.
+/// Removes the flag file, once no earlier group has claimed the node.
 ///
 /// # Errors
 /// The disk has failed.
@@ -75,14 +79,15 @@ pub fn end_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
 /// The group that a restore or a recovery replaces.
 #[derive(Clone, Debug)]
 pub struct Succession {
-    /// That group, and its members' peer addresses.
+    /// The replaced group, and its members' peer addresses.
     pub predecessor: Predecessor,
-    /// Whether its members are also stopped from new addresses.
+    /// Whether the new group stops the old members even if it runs at other addresses. Otherwise a
+    /// group at new addresses is a copy, and stops none.
     pub is_explicit: bool,
 }
 
 impl Succession {
-    /// Stores the lineage of the new group. That comes before the group's first record.
+    /// Stores the lineage of the new `group`. This must precede the group's first record.
     ///
     /// # Errors
     /// The disk is full or failed.
@@ -96,8 +101,9 @@ impl Succession {
     }
 }
 
-/// Makes a recovered shard start first at this peer address, or frees it. At another address it may
-/// be a copy, which the other shards would take for the shard itself.
+/// Requires a recovered shard to start first at this peer address, or lifts that requirement. At
+/// another address the node may be a copy, which the other shards would mistake for the shard
+/// itself.
 ///
 /// # Errors
 /// The disk is full or failed.
@@ -117,7 +123,7 @@ pub fn pinned(directory: &mut dyn Directory) -> Result<Option<String>, Error> {
     Ok(address.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// The group whose backup the node began with, if commit 639d299d has restored it.
+/// The group whose backup the node was restored from, if a build of commit 639d299d restored it.
 ///
 /// # Errors
 /// The file is damaged, or the disk has failed.
@@ -130,11 +136,13 @@ pub fn predecessor(directory: &mut dyn Directory) -> Result<Option<ClusterId>, E
     Ok(group.map(ClusterId::new))
 }
 
-/// Whether a file is one of these, which a node of a new group must not inherit.
+/// Whether a file belongs to the node's current group, so that a node of a new group must not
+/// inherit it.
 pub(super) fn is_own(name: &str) -> bool {
     [PEERS, LIVES, BOOTSTRAP, RESTORED, FOUNDING].contains(&stem(name))
 }
 
+/// A file's name without the suffix of a temporary file.
 pub(super) fn stem(name: &str) -> &str {
     name.strip_suffix(".tmp").unwrap_or(name)
 }
@@ -147,7 +155,8 @@ mod tests {
 
     const TEXT: &str = "own a\nown b\nnode 2 7 c\n";
 
-    fn released(text: &str) -> SimulatedDirectory {
+    /// A directory in which an earlier release has left the file `lives`.
+    fn with_lives(text: &str) -> SimulatedDirectory {
         let mut disk = SimulatedDirectory::new();
         file::replace(&mut disk, LIVES, text.as_bytes()).unwrap();
         disk
@@ -155,14 +164,16 @@ mod tests {
 
     #[test]
     fn lives_is_migrated_whole_whichever_operation_is_interrupted() {
-        let mut whole = released(TEXT).fork();
+        let mut whole = with_lives(TEXT).fork();
         let before = whole.operations();
         prepare(&mut whole).unwrap();
         let operations = whole.operations() - before;
         assert!(operations >= 5, "{operations}");
         for operation in 0..operations {
-            for (fault, seed) in (0..8).flat_map(|it| [(Fault::PowerCut, it), (Fault::Error, it)]) {
-                let mut disk = released(TEXT);
+            for (fault, seed) in
+                (0..8).flat_map(|seed| [(Fault::PowerCut, seed), (Fault::Error, seed)])
+            {
+                let mut disk = with_lives(TEXT);
                 disk.inject(operation, fault);
                 assert!(prepare(&mut disk).is_err(), "{operation} {fault:?}");
                 disk.power_cycle(seed);
@@ -176,19 +187,19 @@ mod tests {
 
     #[test]
     fn the_file_restored_keeps_its_format() {
-        let specimen = include_bytes!("../../../tests/specimens/restored-1");
+        let fixture = include_bytes!("../../../tests/specimens/restored-1");
         let mut disk = SimulatedDirectory::new();
-        file::replace(&mut disk, RESTORED, specimen).unwrap();
+        file::replace(&mut disk, RESTORED, fixture).unwrap();
         let group = predecessor(&mut disk).unwrap();
         assert_eq!(group, Some(ClusterId::new(0x0123_4567_89ab_cdef)));
     }
 
     #[test]
     fn a_damaged_file_lives_is_named_and_kept() {
-        let mut disk = released("own a\nown");
+        let mut disk = with_lives("own a\nown");
         let before = disk.files();
-        let said = prepare(&mut disk).unwrap_err().to_string();
-        assert!(said.contains("lives is damaged"), "{said}");
+        let message = prepare(&mut disk).unwrap_err().to_string();
+        assert!(message.contains("lives is damaged"), "{message}");
         assert_eq!(disk.files(), before);
     }
 }

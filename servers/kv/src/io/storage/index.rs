@@ -1,11 +1,13 @@
-//! Where the entries of the log are in the journal, for either protocol.
+//! An in-memory index of where the log's entries are in the journal, for either protocol.
 //!
-//! The window in memory is emptied by a *cut*: the protocol compacts it without a snapshot, and
-//! writes a full record, which needs no earlier one. The earlier records stay, and hold the log up to
-//! the cut. A snapshot is always that of a cut, and counts once its file and that record are durable.
+//! A node keeps only the end of its log in memory, the *window*. The window is emptied by a *cut*:
+//! the protocol compacts it without a snapshot, and writes a full record, which depends on no
+//! earlier one. The earlier records stay on disk, and hold the log up to the cut. A snapshot is
+//! always taken at a cut, and becomes valid once both its file and the cut's record are durable.
 //!
-//! Entries are numbered from 1, so the Paxos slot `n` has the index `n + 1`. Of the records that hold
-//! a committed index, the last one has the committed entry.
+//! Entries are numbered from 1, so the Paxos slot `n` has the index `n + 1`. An uncommitted entry
+//! may be overwritten, so several records can hold the same index. For a committed index, the last
+//! of them has the committed entry.
 
 use core::fmt::Debug;
 use std::collections::{BTreeMap, VecDeque};
@@ -13,34 +15,34 @@ use std::collections::{BTreeMap, VecDeque};
 use node_io::journal::{BLOCK_BYTES, Position};
 use raft_core::Snapshot;
 
-/// The size of the snapshot that a cut names if it was made without one.
+/// A sentinel for a snapshot's size, which marks a cut that was made without a snapshot.
 pub const CUT_SIZE: u64 = u64::MAX;
-/// Bounds the reads for one plan where each entry has a batch of its own.
+/// The most spans in a plan. It bounds the number of reads when each entry has a batch of its own.
 const SPANS_MAX: usize = 2048;
 
-/// How to read the records of a protocol, which has checked them already.
+/// Decodes the journal records of one protocol. The protocol has already validated them.
 pub trait Format: Debug + Sync {
     /// Where the window begins, if the record says so. The first record with a new base is full.
     fn base(&self, record: &[u8]) -> Option<Base>;
 
-    /// Shows the index and the encoding of each entry of a record, in ascending order.
+    /// Calls `each` with the index and the encoding of every entry in a record, in ascending order.
     fn entries<'a>(&self, record: &'a [u8], each: &mut dyn FnMut(u64, &'a [u8]));
 
-    /// Shows the operations in an encoded entry.
+    /// Calls `each` with every operation in an encoded entry.
     fn operations<'a>(&self, entry: &'a [u8], each: &mut dyn FnMut(&'a [u8]));
 }
 
-/// What precedes a window.
+/// The state just before a window's first entry.
 #[derive(Clone, Debug, Default)]
 pub struct Base {
-    /// The snapshot, or one of [`CUT_SIZE`].
+    /// The snapshot of that state, or a placeholder whose size is [`CUT_SIZE`].
     pub snapshot: Snapshot,
     /// The members at that point, if the protocol sends them with a snapshot.
     pub configuration: Vec<u8>,
 }
 
 impl Base {
-    /// The last entry before the window.
+    /// The index of the last entry before the window.
     pub fn index(&self) -> u64 {
         self.snapshot.last.index.value()
     }
@@ -49,12 +51,14 @@ impl Base {
 #[derive(Debug)]
 struct Cut {
     base: Base,
+    /// The position of the cut's full record.
     position: Position,
-    /// [`Index::end`] after its record, whose entries were mostly written before.
+    /// The value of [`Index::end`] after that record. The record is not counted as growth since the
+    /// cut, because most of its entries were written before.
     offset: u64,
 }
 
-/// Entries in a row that are in one batch, and in no later one.
+/// The consecutive entries `first..=last`, whose latest copies are in the batch at `position`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) first: u64,
@@ -62,7 +66,7 @@ pub(super) struct Span {
     pub(super) position: Position,
 }
 
-/// Where to read some entries. It has no gap, and may end earlier than was asked for.
+/// The batches to read for a range of entries. It has no gaps, but may end before the range does.
 #[derive(Debug)]
 pub struct Plan(pub(super) Vec<Span>);
 
@@ -70,10 +74,11 @@ pub struct Plan(pub(super) Vec<Span>);
 #[derive(Debug)]
 pub struct Index {
     pub(super) format: &'static dyn Format,
-    /// By their last index. They do not overlap.
+    /// The spans by their last index. They do not overlap.
     spans: BTreeMap<u64, Span>,
+    /// The cuts, oldest first.
     cuts: VecDeque<Cut>,
-    /// About how many bytes on disk all records so far have taken.
+    /// The approximate number of bytes on disk that all records so far have taken.
     end: u64,
 }
 
@@ -90,6 +95,7 @@ impl Index {
     /// Adds the next durable record.
     pub fn push(&mut self, position: Position, record: &[u8]) {
         self.end += (record.len() as u64).next_multiple_of(BLOCK_BYTES);
+        // Only the first record with a new base is a cut.
         if let Some(base) = self.format.base(record)
             && (self.cuts.is_empty() || base.index() > self.last_cut())
         {
@@ -100,6 +106,8 @@ impl Index {
                 offset,
             });
         }
+
+        // A record's indexes may have gaps, so split them into consecutive runs.
         let mut runs: Vec<Span> = Vec::new();
         self.format
             .entries(record, &mut |index, _| match runs.last_mut() {
@@ -113,11 +121,13 @@ impl Index {
         runs.into_iter().for_each(|run| self.insert(run));
     }
 
+    /// Adds a span, which supersedes the parts of older spans that it overlaps.
     fn insert(&mut self, new: Span) {
         while let Some((_, &old)) = self.spans.range(new.first..).next()
             && old.first <= new.last
         {
             self.spans.remove(&old.last);
+            // Keep the parts of the old span on either side of the new one.
             if old.first < new.first {
                 let last = new.first - 1;
                 self.spans.insert(last, Span { last, ..old });
@@ -135,17 +145,17 @@ impl Index {
         self.cuts.iter().rev().map(|cut| &cut.base)
     }
 
-    /// The cut after this entry, if there is one.
+    /// The cut that directly follows the entry at `index`, if there is one.
     pub fn cut(&self, index: u64) -> Option<&Base> {
         self.find(index).map(|cut| &cut.base)
     }
 
-    /// The entry that the newest cut follows.
+    /// The index of the entry that the newest cut follows, or 0 if there is no cut.
     pub fn last_cut(&self) -> u64 {
         self.cuts().next().map_or(0, Base::index)
     }
 
-    /// The bytes on disk since the cut after this entry.
+    /// The bytes written since the cut at `index`, or 0 if there is no such cut.
     pub fn bytes_since(&self, index: u64) -> u64 {
         self.find(index).map_or(0, |cut| self.end - cut.offset)
     }
@@ -157,16 +167,18 @@ impl Index {
         self.cuts.get(found.ok()?)
     }
 
-    /// Forgets all before the cut after this entry, and says where the journal may then begin.
+    /// Forgets the cuts and entries before the cut at `index`. Returns the position at which the
+    /// journal may now begin, or `None` if there is no such cut.
     pub fn drop_until(&mut self, index: u64) -> Option<Position> {
         let position = self.find(index)?.position;
         self.cuts.retain(|cut| cut.base.index() >= index);
         let kept = self.spans.split_off(&(index + 1));
+        // There may be many old spans, so they are freed on another thread.
         crate::state::store::discard(core::mem::replace(&mut self.spans, kept));
         Some(position)
     }
 
-    /// Where the entries from `first` to `last` are, which must be committed.
+    /// Plans the reads for the entries `first..=last`, which must be committed.
     pub fn plan(&self, mut first: u64, last: u64) -> Plan {
         let spans = self.spans.range(first..).map_while(|(_, span)| {
             let part = Span {
@@ -175,6 +187,7 @@ impl Index {
                 ..*span
             };
             first = part.last + 1;
+            // Stop at a gap before this span, or after the last requested entry.
             (span.first..=last).contains(&part.first).then_some(part)
         });
         Plan(spans.take(SPANS_MAX).collect())

@@ -1,4 +1,8 @@
-//! The journal of a running node: each write of the engine is one batch, with one sync.
+//! The journal (write-ahead log) of a running node: each write of the engine is one batch, with one
+//! sync.
+//!
+//! This wraps the journal of `node-io`. It adds the node's identity, and retries a write that finds
+//! the disk full after releasing the *reserve*, a file that only sets space aside.
 
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
 use node_io::{Directory, Error, Folder, Identity, file};
@@ -10,7 +14,7 @@ use super::reader::Reader;
 use super::watched::Watched;
 use super::{history, layout};
 
-/// The stream of all records: a node runs one group.
+/// The journal stream of all records. One is enough, because a node runs one group.
 pub(super) const STREAM: u32 = 0;
 /// A file that is written only to find out whether the disk has room.
 const PROBE: &str = "probe.tmp";
@@ -18,9 +22,9 @@ const PROBE: &str = "probe.tmp";
 /// A write that failed.
 #[derive(Debug)]
 pub struct Failure {
-    /// The cause and the cure.
+    /// A message with the cause and the remedy.
     pub text: String,
-    /// Whether it is useless to try again, so that the process has to end.
+    /// Whether a retry cannot help, so that the process has to exit.
     pub is_final: bool,
 }
 
@@ -35,7 +39,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Whether an error of the system says that the disk is full.
+/// Whether an I/O error means that the disk is full.
 pub(super) fn is_full(error: &std::io::Error) -> bool {
     Error::io("")(error.kind().into()).is_full()
 }
@@ -45,8 +49,10 @@ pub(super) fn is_full(error: &std::io::Error) -> bool {
 pub struct Journal<D: Directory = Folder> {
     journal: node_io::Journal<Watched<D>>,
     identity: Identity,
+    /// The batch that is being written. Its buffer is reused.
     batch: Batch,
-    /// A write in place has found the disk full, and the journal has to be opened again.
+    /// A write into an existing segment found the disk full, so the journal has to recover before
+    /// the next write.
     is_interrupted: bool,
     is_on_reserve: bool,
 }
@@ -62,7 +68,8 @@ impl<D: Directory> Journal<D> {
         }
     }
 
-    /// `node-io` logs an end that it drops.
+    /// Opens the journal, and passes each record to `each`. If `node-io` drops an incomplete tail,
+    /// it logs that itself.
     pub(super) fn recover(&mut self, mut each: impl FnMut(Position, &[u8])) -> Result<(), Error> {
         let recovered = self
             .journal
@@ -70,25 +77,26 @@ impl<D: Directory> Journal<D> {
         recovered.map(drop)
     }
 
-    /// Reads a journal that is open.
+    /// Closes an open journal and recovers it, to pass its records to `each`.
     pub(super) fn reopen(&mut self, each: impl FnMut(Position, &[u8])) -> Result<(), Error> {
         self.journal.close()?;
         self.recover(each)
     }
 
     /// Checks the stored identity against the one that the records show.
-    pub(super) fn confirm(&mut self, shown: Identity) -> Result<(), Error> {
-        if self.identity.cluster.is_none() && self.identity.node == shown.node {
-            // `begin_group` was interrupted, and the records decide.
-            return self.store_identity(shown);
+    pub(super) fn confirm(&mut self, from_records: Identity) -> Result<(), Error> {
+        if self.identity.cluster.is_none() && self.identity.node == from_records.node {
+            // `begin_group` was interrupted, so the records decide which group the node is in.
+            return self.store_identity(from_records);
         }
-        match self.identity == shown {
-            true => Ok(()),
-            false => Err(Error::damaged(
+        if self.identity == from_records {
+            Ok(())
+        } else {
+            Err(Error::damaged(
                 "identity",
                 0,
                 "it belongs to another node or group than the other files",
-            )),
+            ))
         }
     }
 
@@ -98,7 +106,7 @@ impl<D: Directory> Journal<D> {
         Ok(())
     }
 
-    /// Whose journal it is.
+    /// The node and group that the journal belongs to.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
@@ -106,12 +114,13 @@ impl<D: Directory> Journal<D> {
     /// Stores a record, which is durable when this returns. On a full disk it uses the reserve.
     ///
     /// # Errors
-    /// Whether the record is stored is unknown. Unless the failure is final, write it again.
+    /// The write failed, and the record may or may not be stored. Unless the failure is final,
+    /// write it again.
     pub fn append(&mut self, record: &[u8]) -> Result<Position, Failure> {
         self.write(record, node_io::Journal::append)
     }
 
-    /// Stores a record in the place of all earlier ones, atomically.
+    /// Atomically replaces all earlier records with this one.
     ///
     /// # Errors
     /// As for [`append`](Self::append).
@@ -119,8 +128,11 @@ impl<D: Directory> Journal<D> {
         self.write(record, node_io::Journal::replace).map(drop)
     }
 
-    /// Drops the records before a full one. Segments of `cycle_bytes` are kept for reuse, because the
-    /// log grows back to that length, and a new segment is written twice.
+    /// Drops the records before `position`, which must be that of a full record.
+    ///
+    /// An extra `cycle_bytes` of dropped segments are kept for reuse, because the log will grow
+    /// back to that length, and a new segment is written twice: first with zeros, then with
+    /// records.
     pub(super) fn drop_before(
         &mut self,
         position: Position,
@@ -149,21 +161,26 @@ impl<D: Directory> Journal<D> {
         settings: &[u8],
         record: &[u8],
     ) -> Result<(), Failure> {
+        // Clear the stored group first. If a crash follows, `confirm` takes it from the records.
         self.store_identity(Identity {
             cluster: None,
             ..self.identity.clone()
         })?;
-        // Before the record, so that no node of the old group ever believes that it is alone.
+        // The settings precede the record, so that no node of the old group ever believes that it
+        // is alone.
         file::store(self.journal.directory(), layout::SETTINGS, settings)?;
         self.replace(record)?;
         self.store_identity(identity)?;
-        // The new group has no acknowledgement that the node could have forgotten, and no peers yet.
+
+        // The new group has no acknowledgement that the node could have forgotten, and no peers
+        // yet.
         let removed = layout::remove_all(self.journal.directory(), |name| {
             name == layout::AMNESIA || history::is_own(name)
         });
         Ok(removed?)
     }
 
+    /// Writes a record with `store`. If the disk is full, releases the reserve and tries once more.
     fn write<T>(
         &mut self,
         record: &[u8],
@@ -180,6 +197,8 @@ impl<D: Directory> Journal<D> {
         Ok(stored?)
     }
 
+    /// Calls `store` once, after recovering the journal if an earlier write was interrupted.
+    ///
     /// On a file system that copies on write, such as Btrfs or ZFS, even a write into a zeroed
     /// segment can find the disk full. `node-io` then takes no more writes until it has recovered.
     fn attempt<T>(
@@ -190,6 +209,8 @@ impl<D: Directory> Journal<D> {
             .resume()
             .and_then(|()| store(&mut self.journal, &mut self.batch));
         match stored {
+            // Report a full disk as an error that can be retried. After a failed sync it stays
+            // final, because recovery could read data that will never be stored.
             Err(Error::Failed(Some(source)))
                 if is_full(&source) && !self.journal.directory().has_sync_failed =>
             {
@@ -200,9 +221,11 @@ impl<D: Directory> Journal<D> {
         }
     }
 
+    /// Recovers the journal after an interrupted write, if the disk has room again.
     fn resume(&mut self) -> Result<(), Error> {
         if self.is_interrupted {
-            // Recovery reads the whole journal, which is in vain while there is no room.
+            // Recovery reads the whole journal, which is pointless while the disk is still full. So
+            // first try to write one block.
             let directory = self.journal.directory();
             let probed = directory.write(PROBE, 0, &[0; BLOCK_BYTES as usize]);
             let _ = directory.remove(PROBE);
@@ -218,8 +241,9 @@ impl<D: Directory> Journal<D> {
         self.journal.release_space();
     }
 
-    /// Sets the reserve aside again if it is missing and the disk has room.
+    /// Creates the reserve again if it is missing and the disk has room.
     pub(super) fn restore_reserve(&mut self) {
+        // If there is no room, free the spare segments and try again.
         let is_restored = self.journal.restore_reserve() || {
             self.journal.release_space();
             self.journal.restore_reserve()
@@ -236,12 +260,12 @@ impl<D: Directory> Journal<D> {
         self.is_on_reserve = is_on_reserve;
     }
 
-    /// Whether the disk has no room but what was the reserve.
+    /// Whether the disk is full except for the space of the released reserve.
     pub(super) fn is_on_reserve(&self) -> bool {
         self.is_on_reserve
     }
 
-    /// From now on records how long each sync takes.
+    /// Records the duration of every later sync in `sync_time`.
     pub fn measure(&mut self, sync_time: Histogram) {
         self.journal.directory().sync_time = Some(sync_time);
     }
@@ -249,7 +273,7 @@ impl<D: Directory> Journal<D> {
 
 impl<D: Directory> Drop for Journal<D> {
     fn drop(&mut self) {
-        // The other errors say that it was never opened, or had failed before.
+        // Other errors mean that the journal was never opened, or had already failed.
         if let Err(error @ Error::Failed(Some(_))) = self.journal.close() {
             error!("cannot close the journal: {error}");
         }

@@ -1,12 +1,14 @@
 //! The files of a data directory, and the order in which they are created or migrated.
 //!
 //! `identity`, `settings`, the journal and the snapshots have the formats of `node-io`. Earlier
-//! releases kept the settings and the journal in the database `kv.redb`. Scripts test for that name,
-//! so a short note has taken its place, which those releases refuse to open.
+//! releases kept the settings and the journal in the database `kv.redb`. Operators' scripts test
+//! for that name, so the file still exists, but holds only a short text, the *note*. Those releases
+//! refuse to open it.
 //!
-//! Giving the note its name is the one step that completes a creation or a migration. Until then
-//! a flag file, `creating` or `migrating`, says that the new files do not count, and the next attempt
-//! discards them. So an earlier release may run on a directory whose migration was interrupted.
+//! Renaming the note to `kv.redb` is the one atomic step that completes a creation or a migration.
+//! Until then a flag file, `creating` or `migrating`, marks the new files as invalid, and the next
+//! attempt discards them. So an earlier release may run on a directory whose migration was
+//! interrupted.
 
 use anyhow::{Context, bail};
 use node_io::journal::{Batch, Options};
@@ -20,9 +22,9 @@ pub(super) const SETTINGS: &str = "settings";
 /// The part of the settings that earlier releases kept outside their database.
 pub(super) const ADDRESSES: &str = "addresses";
 pub(super) const CREATING: &str = "creating";
-/// Says why the node must not run as this member again.
+/// The file that says why the node must not run as this member again.
 pub(crate) const AMNESIA: &str = "amnesia";
-/// What a node needs to join its restored group at its first start.
+/// The file with the details that a node needs to join its restored group at its first start.
 pub(crate) const JOINING: &str = "joining";
 const MIGRATING: &str = "migrating";
 const IDENTITY: &str = "identity";
@@ -31,7 +33,7 @@ const NOTE: &[u8] =
     b"This is not a database any more: the node's data is in the other files of this \
     directory.\nReleases of kv that kept their journal in kv.redb cannot run on it. To go back to \
     one, remove\nthe node from its group, and let it join again with an empty directory.\n";
-/// Every database is longer.
+/// A `kv.redb` of at most this size is not an intact database.
 const NOTE_BYTES_MAX: u64 = 4096;
 /// Old records are copied in batches of about this size.
 const BATCH_BYTES: usize = 1 << 20;
@@ -40,18 +42,20 @@ const BATCH_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Layout {
     Empty,
-    /// Files, but no node.
+    /// Files that are not those of a node.
     Foreign,
-    /// What an interrupted `kv init`, `kv join` or `kv restore` has left.
+    /// The remains of an interrupted `kv init`, `kv join` or `kv restore`.
     Unfinished,
     /// A node of an earlier release.
     Released,
+    /// A node in the format of this release.
     Current,
 }
 
-/// What a directory with files of these names holds, if they tell. It needs no lock.
+/// Determines the layout from the file names alone, which needs no lock. Returns `None` if
+/// `kv.redb` exists, because that may be a database or the note.
 pub(super) fn guess(names: &[String]) -> Option<Layout> {
-    let has = |name: &str| names.iter().any(|it| it == name);
+    let has = |name: &str| names.iter().any(|file| file == name);
     // The root of a new ext4 volume has `lost+found`.
     let is_harmless =
         |name: &String| ["lock", "lost+found", JOINING].contains(&history::stem(name));
@@ -68,16 +72,19 @@ pub(super) fn guess(names: &[String]) -> Option<Layout> {
     }
 }
 
+/// Determines the layout of a locked directory.
 pub(super) fn inspect(directory: &mut dyn Directory) -> anyhow::Result<Layout> {
     let names = directory.names().map_err(Error::io("the directory"))?;
     if let Some(layout) = guess(&names) {
         return Ok(layout);
     }
-    let has = |name: &str| names.iter().any(|it| it == name);
-    let is_migrated = !has(MIGRATING) && names.iter().any(|name| is_rebuilt(name));
+
+    let has = |name: &str| names.iter().any(|file| file == name);
+    let is_migrated = !has(MIGRATING) && names.iter().any(|name| is_built_file(name));
     let len = directory.len(released::FILE);
     let is_short = len.map_err(Error::io(released::FILE))? <= Some(NOTE_BYTES_MAX);
     match (is_short, is_migrated) {
+        // The note may be damaged, but `finish` restores it.
         (true, true) => Ok(Layout::Current),
         (true, false) if has_note(directory)? => Ok(Layout::Current),
         (_, false) => Ok(Layout::Released),
@@ -95,7 +102,7 @@ fn has_note(directory: &mut dyn Directory) -> Result<bool, Error> {
 }
 
 /// Whether [`build`] writes a file of this name.
-fn is_rebuilt(name: &str) -> bool {
+fn is_built_file(name: &str) -> bool {
     let stem = name.strip_suffix(".tmp").unwrap_or(name);
     [IDENTITY, SETTINGS, "journal", "segment", "reserve"].contains(&stem)
         || name.starts_with("segment-")
@@ -103,18 +110,20 @@ fn is_rebuilt(name: &str) -> bool {
         || name == NOTE_DRAFT
 }
 
+/// Durably removes all files whose names `should_remove` accepts.
 pub(super) fn remove_all(
     directory: &mut dyn Directory,
-    is_due: impl Fn(&str) -> bool,
+    should_remove: impl Fn(&str) -> bool,
 ) -> Result<(), Error> {
     let names = directory.names().map_err(Error::io("the directory"))?;
-    for name in names.iter().filter(|name| is_due(name)) {
+    for name in names.iter().filter(|name| should_remove(name)) {
         directory.remove(name).map_err(Error::io(name))?;
     }
     directory.sync_names().map_err(Error::io("the directory"))
 }
 
-pub(super) fn raise(directory: &mut dyn Directory, flag: &str) -> Result<(), Error> {
+/// Durably creates an empty flag file.
+pub(super) fn create_flag(directory: &mut dyn Directory, flag: &str) -> Result<(), Error> {
     directory.write(flag, 0, &[]).map_err(Error::io(flag))?;
     directory.sync(flag).map_err(Error::io(flag))?;
     directory.sync_names().map_err(Error::io(flag))
@@ -122,14 +131,15 @@ pub(super) fn raise(directory: &mut dyn Directory, flag: &str) -> Result<(), Err
 
 /// Marks an empty or unfinished directory as unfinished, and removes the files of a node from it.
 pub(super) fn begin_creation(directory: &mut dyn Directory) -> Result<(), Error> {
-    raise(directory, CREATING)?;
+    create_flag(directory, CREATING)?;
     remove_node(directory)
 }
 
-/// Removes all that a creation has written, whether it is complete or not.
+/// Removes all files that a creation has written, whether it is complete or not.
 pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> {
-    // Without the flag, a crash in between leaves a directory that is refused as damaged.
-    let _ = raise(directory, CREATING);
+    // Go on even if the flag cannot be created. A crash during the removal then leaves a directory
+    // that is refused as damaged.
+    let _ = create_flag(directory, CREATING);
     remove_all(directory, |name| name == released::FILE)?;
     remove_node(directory)?;
     remove_all(directory, |name| name == CREATING)
@@ -138,11 +148,11 @@ pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> 
 fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| {
         let is_lineage = history::stem(name) == LINEAGE;
-        is_lineage || is_rebuilt(name) || super::snapshots::is_own(name) || history::is_own(name)
+        is_lineage || is_built_file(name) || super::snapshots::is_own(name) || history::is_own(name)
     })
 }
 
-/// Completes what [`begin_creation`] has begun, and returns the open journal.
+/// Completes the creation that [`begin_creation`] has started, and returns the open journal.
 pub(super) fn create<D: Directory>(
     directory: D,
     options: Options,
@@ -165,17 +175,20 @@ pub(super) fn migrate<D: Directory + Clone>(
     node: (&Identity, &[u8]),
     released: &Released,
 ) -> anyhow::Result<Journal<D>> {
-    let begun = raise(&mut directory, MIGRATING);
-    let begun = begun.and_then(|()| remove_all(&mut directory, is_rebuilt));
+    // Set the flag, and discard the files of any earlier attempt.
+    let begun = create_flag(&mut directory, MIGRATING);
+    let begun = begun.and_then(|()| remove_all(&mut directory, is_built_file));
     let built = begun
         .map_err(anyhow::Error::from)
         .and_then(|()| build(directory.clone(), options, node, |to| copy(released, to)));
     let built = built.inspect_err(|_| {
-        // They would keep a full disk full. The flag goes only when they are gone for good.
-        if remove_all(&mut directory, is_rebuilt).is_ok() {
+        // Remove the new files, which would keep a full disk full. The flag is removed only once
+        // they are durably gone.
+        if remove_all(&mut directory, is_built_file).is_ok() {
             let _ = directory.remove(MIGRATING);
         }
     });
+
     let mut journal = built.context(
         "cannot migrate kv.redb, which is unchanged, so the earlier release still runs on it",
     )?;
@@ -183,8 +196,10 @@ pub(super) fn migrate<D: Directory + Clone>(
     Ok(journal)
 }
 
+/// Appends all records of the old database to the new journal.
 fn copy<D: Directory>(from: &Released, to: &mut Journal<D>) -> anyhow::Result<()> {
-    let (mut batch, mut copied) = (Batch::new(), Ok(()));
+    let mut batch = Batch::new();
+    let mut copied = Ok(());
     from.records(|record| {
         if copied.is_ok() && !batch.is_empty() && batch.len() + record.len() > BATCH_BYTES {
             copied = to.append(&mut batch).map(drop);
@@ -197,14 +212,15 @@ fn copy<D: Directory>(from: &Released, to: &mut Journal<D>) -> anyhow::Result<()
     Ok(to.append(&mut batch).map(drop)?)
 }
 
-/// Writes all files of a node, and the note as a draft.
+/// Writes all files of a node, with the note under its temporary name. `fill` writes the journal's
+/// first records.
 fn build<D: Directory>(
     mut directory: D,
     options: Options,
     (identity, settings): (&Identity, &[u8]),
     fill: impl FnOnce(&mut Journal<D>) -> anyhow::Result<()>,
 ) -> anyhow::Result<Journal<D>> {
-    // The small files come first, because the journal takes what room is left.
+    // The small files come first, because the journal may take all the remaining space.
     let drafted = directory.write(NOTE_DRAFT, 0, NOTE);
     drafted.map_err(Error::io(NOTE_DRAFT))?;
     identity.store(&mut directory)?;
@@ -214,12 +230,13 @@ fn build<D: Directory>(
     Ok(journal)
 }
 
+/// Completes a creation or a migration by renaming the note, and then cleans up.
 fn commit(directory: &mut dyn Directory) -> Result<(), Error> {
     file::publish(directory, NOTE_DRAFT, released::FILE)?;
     finish(directory)
 }
 
-/// Removes what a completed creation or migration has left, and restores a lost or damaged note.
+/// Removes the leftovers of a completed creation or migration, and restores a lost or damaged note.
 pub(super) fn finish(directory: &mut dyn Directory) -> Result<(), Error> {
     // A killed process may have renamed the note without making that durable.
     directory.sync_names().map_err(Error::io("the directory"))?;

@@ -1,4 +1,5 @@
-//! Tests of the log before the window: overwritten entries, cuts, and power cuts at every operation.
+//! Tests of the log before the in-memory window: overwritten entries, cuts (see `index`), and power
+//! failures at every operation.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use raft_core::LogIndex;
 use super::tests::{create, member_of, options};
 use super::{Base, DataDirectory, Format, Index, Journal};
 
-/// A record is its base, then an index and a value for each entry, all of one byte.
+/// A record format for tests: the base's index, then an index and a value for each entry. Each of
+/// these is one byte.
 #[derive(Debug)]
 pub(super) struct Numbered;
 
@@ -21,7 +23,7 @@ impl Format for Numbered {
     }
 
     fn entries<'a>(&self, record: &'a [u8], each: &mut dyn FnMut(u64, &'a [u8])) {
-        // Other tests have long records that mean nothing.
+        // Other tests write long records of filler bytes, so read only the first few entries.
         for entry in record.get(1..).unwrap_or_default().chunks_exact(2).take(32) {
             each(entry[0].into(), &entry[1..]);
         }
@@ -38,13 +40,14 @@ fn open(disk: &SimulatedDirectory) -> (Journal<SimulatedDirectory>, Index) {
     (directory.into_journal(member_of(1)).unwrap(), index)
 }
 
-fn blank() -> SimulatedDirectory {
+/// A directory with a new node, whose log is empty.
+fn new_node() -> SimulatedDirectory {
     let disk = SimulatedDirectory::new();
     create(disk.clone(), &[0]).unwrap();
     disk
 }
 
-/// The values after an index, up to the first gap.
+/// The values of the entries after index `after`, up to the first gap.
 fn values(journal: &Journal<SimulatedDirectory>, index: &Index, after: u8) -> Vec<u8> {
     let plan = index.plan(u64::from(after) + 1, 255);
     let loan = journal.reader(&Numbered).lend(&plan, after.into(), 255);
@@ -58,7 +61,8 @@ proptest! {
     fn the_last_record_with_an_index_counts_and_no_gap_is_passed_over(
         records in prop::collection::vec(prop::collection::btree_set(1u8..16, 0..12), 1..8),
     ) {
-        let ((mut journal, mut index), mut model) = (open(&blank()), BTreeMap::new());
+        let (mut journal, mut index) = open(&new_node());
+        let mut model = BTreeMap::new();
         for (value, indexes) in (0u8..).zip(records) {
             let mut record = vec![0];
             record.extend(indexes.iter().flat_map(|index| [*index, value]));
@@ -66,14 +70,17 @@ proptest! {
             model.extend(indexes.into_iter().map(|index| (index, value)));
         }
         for after in 0..16 {
-            let expected = Vec::from_iter((after + 1..).map_while(|it| model.get(&it).copied()));
+            let expected = Vec::from_iter((after + 1..).map_while(|at| model.get(&at).copied()));
             prop_assert_eq!(values(&journal, &index, after), expected);
         }
     }
 }
 
-/// Writes up to entry 14 or the first failure, with a cut at every third entry and a snapshot of the cut
-/// before. Each record also has a wrong next entry. Returns the snapshot and the last acknowledged entry.
+/// Writes up to entry 14 or the first failure. There is a cut at every third entry, and the journal
+/// is dropped up to the previous cut, as if that had a snapshot. Each record also holds a wrong
+/// value for the next entry, which the next record overwrites.
+///
+/// Takes and returns the indexes of the snapshot and of the last acknowledged entry.
 fn run(
     journal: &mut Journal<SimulatedDirectory>,
     index: &mut Index,
@@ -98,17 +105,20 @@ fn run(
 
 #[test]
 fn a_power_cut_at_any_operation_keeps_the_log_after_the_snapshot() {
-    let start = blank();
+    let start = new_node();
     for operation in 0.. {
         let disk = start.fork();
         let (mut journal, mut index) = open(&disk);
         disk.inject(operation, Fault::PowerCut);
         let mut reached = run(&mut journal, &mut index, (0, 0));
         if reached.1 == 14 {
+            // The run ended before the power failure, so every operation has been tried.
             return assert!(operation > 30, "{operation}");
         }
-        // The second round reads what the first one has written after the recovery.
+
+        // The second round reads the records that the first one wrote after its recovery.
         for seed in [operation, !operation] {
+            // A process that loses power does not close its journal.
             core::mem::forget(journal);
             disk.power_cycle(seed);
             (journal, index) = open(&disk);
