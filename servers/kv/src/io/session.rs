@@ -6,11 +6,11 @@ use resp::Protocol;
 use resp::encode::Encoder;
 use server_kit::password::{self, Password};
 
-/// What this server calls itself in `HELLO`. Clients compare the version with what they need of Redis,
-/// whose commands of that version the server follows.
+/// The version that this server reports in `HELLO`. Clients compare it with the Redis version that
+/// they need, and this server's commands follow that version.
 pub const REDIS_VERSION: &str = "7.0.0";
 
-/// The library name of a node that forwards the requests of a client.
+/// The library name by which a node identifies itself when it forwards a client's requests.
 pub const FORWARDER: &[u8] = b"kv-forward";
 
 /// What the connection does next.
@@ -18,21 +18,21 @@ pub const FORWARDER: &[u8] = b"kv-forward";
 pub enum Next {
     /// Reads the next request.
     Continue,
-    /// Sends what is written and closes.
+    /// Sends the buffered replies, and closes.
     Close,
 }
 
 /// How reads on a connection are answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// By the leader, after it made sure that it still leads.
+    /// By the leader, after it has confirmed its leadership.
     #[default]
     Linearizable,
-    /// By this node from what it has applied, possibly old: the client said `READONLY`.
+    /// By this node from its applied state, which may be stale. The client has sent `READONLY`.
     Local,
 }
 
-/// What is known about one client.
+/// The state of one client connection.
 #[derive(Debug)]
 pub struct ClientSession {
     id: u64,
@@ -43,17 +43,19 @@ pub struct ClientSession {
     consistency: Consistency,
     trust: Trust,
     is_forwarder: bool,
+    /// The state of `MULTI` and `WATCH`.
     pub(crate) transaction: Transaction,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trust {
-    Stranger,
+    Unauthenticated,
     Authenticated,
 }
 
 impl ClientSession {
-    /// A client that has just connected; it is trusted at once where no password is set.
+    /// The session of a client that has just connected. If the server has no password, the client
+    /// counts as authenticated at once.
     pub fn new(id: u64, password: Option<&Password>) -> Self {
         Self {
             id,
@@ -64,29 +66,29 @@ impl ClientSession {
             consistency: Consistency::default(),
             trust: match password {
                 None => Trust::Authenticated,
-                Some(_) => Trust::Stranger,
+                Some(_) => Trust::Unauthenticated,
             },
             is_forwarder: false,
             transaction: Transaction::default(),
         }
     }
 
-    /// Its id.
+    /// The client's id, as `CLIENT ID` reports it.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// The version to answer in.
+    /// The RESP version of the replies.
     pub fn protocol(&self) -> Protocol {
         self.protocol
     }
 
-    /// How its reads are answered.
+    /// How the client's reads are answered.
     pub fn consistency(&self) -> Consistency {
         self.consistency
     }
 
-    /// Whether it may do more than `AUTH`, `HELLO`, `QUIT` and `RESET`.
+    /// Whether the client may send commands other than `AUTH`, `HELLO`, `QUIT` and `RESET`.
     pub fn is_authenticated(&self) -> bool {
         self.trust == Trust::Authenticated
     }
@@ -101,7 +103,7 @@ impl ClientSession {
         &self.name
     }
 
-    /// What the client calls itself, as `CLIENT LIST` shows it.
+    /// The client's name, library and protocol, formatted as fields of `CLIENT LIST`.
     pub fn names(&self) -> String {
         let [name, library, version] = [&self.name, &self.library, &self.library_version]
             .map(|text| String::from_utf8_lossy(text));
@@ -114,8 +116,8 @@ impl ClientSession {
         encoder.error("NOAUTH Authentication required.");
     }
 
-    /// Answers a command that concerns this connection only. `out` is where its replies go, `password`
-    /// what the server was started with.
+    /// Executes a command that concerns only this connection, and appends its reply to `out`.
+    /// `password` is the server's password, if it has one.
     pub fn answer(
         &mut self,
         command: &Session<'_>,
@@ -123,14 +125,15 @@ impl ClientSession {
         out: &mut Vec<u8>,
     ) -> Next {
         let mut encoder = Encoder::new(out, self.protocol);
-        let open = matches!(
+        let needs_no_auth = matches!(
             command,
             Session::Auth(_) | Session::Hello { .. } | Session::Quit | Session::Reset
         );
-        if !open && !self.is_authenticated() {
+        if !needs_no_auth && !self.is_authenticated() {
             Self::refuse(&mut encoder);
             return Next::Continue;
         }
+
         match command {
             Session::Ping(None) => encoder.simple("PONG"),
             Session::Ping(Some(text)) | Session::Echo(text) => encoder.bulk(text),
@@ -154,6 +157,7 @@ impl ClientSession {
                 encoder.ok();
             }
             Session::SetLibrary(name) => {
+                // The flag is sticky: a later library name does not clear it.
                 self.is_forwarder |= *name == FORWARDER;
                 self.library = name.to_vec();
                 encoder.ok();
@@ -184,7 +188,7 @@ impl ClientSession {
         password: Option<&Password>,
         encoder: &mut Encoder<'_>,
     ) {
-        match check(credentials, password) {
+        match check_credentials(credentials, password) {
             Ok(()) => {
                 self.trust = Trust::Authenticated;
                 encoder.ok();
@@ -193,6 +197,8 @@ impl ClientSession {
         }
     }
 
+    /// `HELLO`: authenticates, sets the protocol and the name, and describes the server. Nothing
+    /// changes if authentication fails.
     fn hello(
         &mut self,
         protocol: Option<Protocol>,
@@ -202,7 +208,7 @@ impl ClientSession {
         out: &mut Vec<u8>,
     ) {
         let mut encoder = Encoder::new(out, self.protocol);
-        match credentials.map(|credentials| check(&credentials, password)) {
+        match credentials.map(|credentials| check_credentials(&credentials, password)) {
             Some(Err(text)) => return encoder.error(text),
             Some(Ok(())) => self.trust = Trust::Authenticated,
             None if self.is_authenticated() => {}
@@ -214,10 +220,13 @@ impl ClientSession {
                 );
             }
         }
+
         self.protocol = protocol.unwrap_or(self.protocol);
         if let Some(name) = name {
             self.name = name.to_vec();
         }
+
+        // The reply is already in the new protocol.
         let mut encoder = Encoder::new(out, self.protocol);
         encoder.map(7);
         for (key, value) in [
@@ -238,7 +247,10 @@ impl ClientSession {
     }
 }
 
-fn check(credentials: &Credentials<'_>, password: Option<&Password>) -> Result<(), &'static str> {
+fn check_credentials(
+    credentials: &Credentials<'_>,
+    password: Option<&Password>,
+) -> Result<(), &'static str> {
     password::check(credentials.user, credentials.password, password)
 }
 
@@ -274,8 +286,8 @@ mod tests {
     #[test]
     fn hello_changes_the_protocol_and_answers_in_the_new_one() {
         let mut session = ClientSession::new(7, None);
-        let three = hello(Some(Protocol::Resp3), None);
-        let text = answer(&mut session, three, None);
+        let hello_resp3 = hello(Some(Protocol::Resp3), None);
+        let text = answer(&mut session, hello_resp3, None);
         assert!(text.starts_with("%7\r\n$6\r\nserver\r\n"), "{text}");
         assert!(
             text.contains("$5\r\nproto\r\n:3\r\n$2\r\nid\r\n:7\r\n"),
@@ -287,13 +299,13 @@ mod tests {
     }
 
     #[test]
-    fn strangers_may_only_authenticate_or_leave() {
+    fn unauthenticated_clients_may_only_authenticate_or_leave() {
         let password = Some(&Password::new("secret"));
         let mut session = ClientSession::new(1, password);
         let refused = "-NOAUTH Authentication required.\r\n";
         assert_eq!(answer(&mut session, Session::Ping(None), password), refused);
-        let three = hello(Some(Protocol::Resp3), None);
-        assert!(answer(&mut session, three, password).starts_with("-NOAUTH HELLO"));
+        let hello_resp3 = hello(Some(Protocol::Resp3), None);
+        assert!(answer(&mut session, hello_resp3, password).starts_with("-NOAUTH HELLO"));
         assert_eq!(session.protocol(), Protocol::Resp2);
         for wrong in ["", "secre", "secret2", "sEcret"] {
             let wrong = Session::Auth(credentials(wrong));

@@ -1,8 +1,9 @@
 //! A node's stored settings: its id, and the addresses that it listens on and announces.
 //!
-//! They are stored as two lines. The first has the values from creation: the id, two listen
-//! addresses, and for Paxos the group and incarnation. The second is empty unless the node was
-//! moved, or announces addresses other than those that it listens on.
+//! They are stored as two lines of words. The first has the id and the two listen addresses, and
+//! for Paxos the word `paxos`, the group and the incarnation. The second is empty unless the node
+//! was moved, or announces addresses other than those that it listens on. It then has the two
+//! listen addresses, which override the first line's, and the two announced ones (`-` for none).
 
 use core::net::SocketAddr;
 use std::hash::{BuildHasher, RandomState};
@@ -17,7 +18,8 @@ use crate::base::protection::Protection;
 use crate::base::watch;
 use crate::io::transport::FRAME_BYTES_MAX;
 
-/// By what the group of a node agrees, and what such a node was made with besides.
+/// The consensus protocol of a node's group. For Paxos, the settings also hold the group's id and
+/// the node's incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Raft,
@@ -27,30 +29,31 @@ pub(crate) enum Kind {
 /// A node's settings. Its id never changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Its id in the group.
+    /// The node's id in its group.
     pub id: u64,
-    /// Where it serves clients.
+    /// The address on which it listens for clients.
     pub listen: SocketAddr,
-    /// Where it listens for other nodes.
+    /// The address on which it listens for other nodes.
     pub peer_listen: SocketAddr,
-    /// Where clients reach it, if not there.
+    /// The address that clients are told to use, if it differs from `listen`.
     pub announce: Option<Endpoint>,
-    /// Where other nodes reach it, if not there.
+    /// The address that other nodes are told to use, if it differs from `peer_listen`.
     pub peer_announce: Option<Endpoint>,
-    /// Whether the operator has changed its addresses, or announces others than it listens on.
+    /// Whether the operator has changed the node's addresses, or the node announces addresses other
+    /// than those that it listens on.
     pub is_moved: bool,
 }
 
-/// Changes to a node's addresses.
+/// Changes to a node's addresses. A field that is `None` keeps its stored value.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
-    /// Where it serves clients.
+    /// The new address on which to listen for clients.
     pub listen: Option<SocketAddr>,
-    /// Where it listens for other nodes.
+    /// The new address on which to listen for other nodes.
     pub peer_listen: Option<SocketAddr>,
-    /// Where clients reach it.
+    /// The new address to announce to clients.
     pub announce: Option<Endpoint>,
-    /// Where other nodes reach it.
+    /// The new address to announce to other nodes.
     pub peer_announce: Option<Endpoint>,
 }
 
@@ -68,13 +71,13 @@ impl Changes {
 }
 
 impl Settings {
-    /// Where clients reach it.
+    /// The address at which clients reach the node.
     pub fn client(&self) -> String {
         let announced = self.announce.as_ref().map(Endpoint::to_string);
         announced.unwrap_or_else(|| self.listen.to_string())
     }
 
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach the node.
     pub fn peer(&self) -> String {
         let announced = self.peer_announce.as_ref().map(Endpoint::to_string);
         announced.unwrap_or_else(|| self.peer_listen.to_string())
@@ -83,15 +86,16 @@ impl Settings {
     /// Checks that the node is not exposed unintentionally, and that others can reach it.
     ///
     /// # Errors
-    /// What is wrong with which address.
+    /// An address is unusable. The message names its command-line option.
     pub fn check(&self, protection: &Protection) -> anyhow::Result<()> {
         for (name, address, announced) in [
             ("listen", self.listen, &self.announce),
             ("peer-listen", self.peer_listen, &self.peer_announce),
         ] {
             let announce = name.replace("listen", "announce");
-            let is_vague = address.ip().is_unspecified() && announced.is_none();
-            if is_vague || address.port() == 0 {
+            // A wildcard address or port 0 can be listened on, but cannot be dialled.
+            let is_wildcard = address.ip().is_unspecified() && announced.is_none();
+            if is_wildcard || address.port() == 0 {
                 bail!(
                     "--{name} {address}: name the address and port that others reach this node at, here or with \
                      --{announce}"
@@ -109,23 +113,28 @@ impl Settings {
     }
 
     pub(crate) fn encode(&self, kind: Kind) -> Vec<u8> {
-        let (id, listen, peer_listen) = (self.id, self.listen, self.peer_listen);
+        let id = self.id;
+        let listen = self.listen;
+        let peer_listen = self.peer_listen;
         let mut text = format!("{id} {listen} {peer_listen}");
         if let Kind::Paxos { group, life } = kind {
             text += &format!(" paxos {group} {life}");
         }
         text.push('\n');
+
         if self.is_moved || self.announce.is_some() || self.peer_announce.is_some() {
             let word = |endpoint: &Option<Endpoint>| match endpoint {
                 Some(endpoint) => endpoint.to_string(),
                 None => "-".to_owned(),
             };
-            let (client, peer) = (word(&self.announce), word(&self.peer_announce));
+            let client = word(&self.announce);
+            let peer = word(&self.peer_announce);
             text += &format!("{listen} {peer_listen} {client} {peer}\n");
         }
         text.into_bytes()
     }
 
+    /// Parses stored settings. Returns `None` if they are malformed.
     pub(crate) fn decode(bytes: &[u8]) -> Option<(Self, Kind)> {
         let text = core::str::from_utf8(bytes).ok()?;
         let (first, addresses) = text.split_once('\n').unwrap_or((text, ""));
@@ -146,14 +155,16 @@ impl Settings {
             },
             Some(_) => return None,
         };
+
         if !addresses.is_empty() {
-            settings.read(addresses.trim_end())?;
+            settings.decode_addresses(addresses.trim_end())?;
             settings.is_moved = true;
         }
         words.next().is_none().then_some((settings, kind))
     }
 
-    fn read(&mut self, text: &str) -> Option<()> {
+    /// Takes all four addresses from the second line of the stored settings.
+    fn decode_addresses(&mut self, text: &str) -> Option<()> {
         let mut words = text.split(' ');
         self.listen = words.next()?.parse().ok()?;
         self.peer_listen = words.next()?.parse().ok()?;
@@ -166,7 +177,7 @@ impl Settings {
         words.next().is_none().then_some(())
     }
 
-    /// The same with some changes.
+    /// A copy of the settings with `changes` applied.
     pub(crate) fn with(&self, changes: &Changes) -> Self {
         Self {
             id: self.id,
@@ -181,8 +192,10 @@ impl Settings {
         }
     }
 
+    /// The node's Raft configuration.
     pub(crate) fn config(&self, timing: Timing) -> anyhow::Result<Config> {
-        // Every release holds as many members and has frames as long. Only windows differ.
+        // Every release has the same limits on the number of members and on the frame size. Only
+        // the size of the log window differs between nodes.
         let builder = Config::builder(NodeId::new(self.id)).members_alike();
         let mut builder = builder.frame_bytes_max(FRAME_BYTES_MAX).lending();
         let timeout = timing.election_timeout;
@@ -194,7 +207,7 @@ impl Settings {
     }
 }
 
-/// The options of one run that concern time. They are not stored.
+/// The timing options of one run of the server. They are not stored.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     /// The bound on every member's clock drift in parts per million, if lease reads may rely on it.
@@ -213,7 +226,8 @@ impl Timing {
 
     /// By how much the election timeout exceeds the default.
     pub(crate) fn extra_wait(self) -> Duration {
-        (self.election_timeout).saturating_sub(Self::DEFAULT.election_timeout)
+        self.election_timeout
+            .saturating_sub(Self::DEFAULT.election_timeout)
     }
 
     /// Refuses lease reads if this machine's clock does not allow them.
@@ -225,7 +239,7 @@ impl Timing {
     }
 }
 
-/// A number that differs at every start.
+/// A random number, which differs at every call and every start.
 pub(crate) fn seed() -> u64 {
     RandomState::new().hash_one(std::process::id())
 }
@@ -236,16 +250,16 @@ mod tests {
 
     #[test]
     fn changed_addresses_are_stored_and_count() {
-        let (made, kind) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2 paxos 8 9").unwrap();
+        let (created, kind) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2 paxos 8 9").unwrap();
         assert_eq!(kind, Kind::Paxos { group: 8, life: 9 });
         let stored = |settings: &Settings| Settings::decode(&settings.encode(kind)).unwrap();
-        assert_eq!(stored(&made), (made.clone(), kind));
+        assert_eq!(stored(&created), (created.clone(), kind));
         let changes = Changes {
             listen: Some("0.0.0.0:7".parse().unwrap()),
             announce: Some("n1.example:70".parse().unwrap()),
             ..Changes::default()
         };
-        let moved = made.with(&changes);
+        let moved = created.with(&changes);
         let (read, _) = stored(&moved);
         assert!(read.is_moved);
         assert_eq!(
@@ -264,20 +278,20 @@ mod tests {
     }
 
     #[test]
-    fn others_have_to_be_told_where_to_come() {
+    fn a_wildcard_address_needs_an_announced_one() {
         let open = Protection {
             trust: crate::base::protection::Trust::Network,
             ..Protection::default()
         };
         let mut settings = Settings::decode(b"1 0.0.0.0:1 127.0.0.1:2").unwrap().0;
-        let said = settings.check(&open).unwrap_err().to_string();
+        let message = settings.check(&open).unwrap_err().to_string();
         assert!(
-            said.contains("--listen 0.0.0.0:1") && said.contains("--announce"),
-            "{said}"
+            message.contains("--listen 0.0.0.0:1") && message.contains("--announce"),
+            "{message}"
         );
         settings.announce = Some("0.0.0.0:1".parse().unwrap());
-        let said = settings.check(&open).unwrap_err().to_string();
-        assert!(said.starts_with("--announce 0.0.0.0:1"), "{said}");
+        let message = settings.check(&open).unwrap_err().to_string();
+        assert!(message.starts_with("--announce 0.0.0.0:1"), "{message}");
         settings.announce = Some("n1:1".parse().unwrap());
         settings.check(&open).unwrap();
         assert!(

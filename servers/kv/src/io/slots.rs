@@ -15,12 +15,12 @@ use resp::encode::Encoder;
 /// Whether clients should read from a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Health {
-    /// They may.
+    /// Clients may read from the node.
     #[default]
     Online,
-    /// It has not caught up since it started, or is loading a snapshot.
+    /// The node has not caught up since it started, or is loading a snapshot.
     Loading,
-    /// It does not answer, or cannot store what it is sent.
+    /// The node does not answer, or cannot store the entries that it receives.
     Failed,
 }
 
@@ -37,16 +37,16 @@ pub struct Node {
     pub health: Health,
 }
 
-/// All nodes and who leads them, as this node knows it.
+/// The members of one group and its leader, as this node knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topology {
     /// The group's id.
     pub group: u64,
-    /// The node that answers.
+    /// The id of the node that has this view.
     pub own_id: u64,
     /// The leader, if one is known.
     pub leader: Option<u64>,
-    /// Who led last, as far as known.
+    /// The most recent leader that the node knows of.
     pub last_leader: Option<u64>,
     /// The leader's term.
     pub term: u64,
@@ -55,7 +55,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// The leader, if that is known.
+    /// The leader, if it and its address are known.
     fn master(&self) -> Option<&Node> {
         self.find(self.leader?)
     }
@@ -64,14 +64,17 @@ impl Topology {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// The node that clients are told the slots belong to. There always is one: many clients cannot connect without, though they
-    /// could read from the other nodes while there is no leader.
+    /// The node that is reported as the owner of the group's slots: the leader, or else the last
+    /// leader, or else the first node.
+    ///
+    /// An owner is reported even while there is no leader, because many clients cannot connect
+    /// without one, although they could read from the other nodes.
     pub(crate) fn owner(&self) -> Option<&Node> {
         let last = || self.find(self.last_leader?);
         self.master().or_else(last).or_else(|| self.nodes.first())
     }
 
-    /// The owner of the slots, then the others.
+    /// All nodes with their Redis roles: first the owner of the slots, then the replicas.
     fn master_first(&self) -> impl Iterator<Item = (&Node, &'static str)> {
         let owner = self.owner();
         let replicas = self.nodes.iter();
@@ -82,12 +85,12 @@ impl Topology {
             .chain(replicas.map(|node| (node, "replica")))
     }
 
-    /// The 40 hexadecimal digits by which clients tell nodes apart: half of them the group's.
+    /// A node's id in Redis Cluster: 40 hexadecimal digits, 20 for the group and 20 for the node.
     pub(crate) fn name(&self, id: u64) -> String {
         format!("{:020x}{id:020x}", self.group)
     }
 
-    /// `MOVED` to the leader, or that there is none to go to just now.
+    /// The error that redirects a client: `MOVED` to the leader, or `CLUSTERDOWN` if there is none.
     pub fn redirection(&self, slot: u16) -> String {
         match self.master() {
             Some(node) => format!("MOVED {slot} {}:{}", node.host, node.port),
@@ -95,7 +98,8 @@ impl Topology {
         }
     }
 
-    fn tell_range(&self, slots: Slots, encoder: &mut Encoder<'_>) {
+    /// Encodes one element of the reply to `CLUSTER SLOTS`: a range, and the nodes that serve it.
+    fn encode_range(&self, slots: Slots, encoder: &mut Encoder<'_>) {
         // As in Redis, a master is always listed, and a replica only while it is online.
         let listed = || {
             let nodes = self.master_first();
@@ -113,7 +117,8 @@ impl Topology {
         }
     }
 
-    fn tell_shard(&self, ranges: &[Slots], encoder: &mut Encoder<'_>) {
+    /// Encodes this group's element of the reply to `CLUSTER SHARDS`.
+    fn encode_shard(&self, ranges: &[Slots], encoder: &mut Encoder<'_>) {
         encoder.map(2);
         encoder.bulk(b"slots");
         encoder.array(2 * ranges.len());
@@ -121,6 +126,7 @@ impl Topology {
             encoder.integer(slots.first.into());
             encoder.integer(slots.last.into());
         }
+
         encoder.bulk(b"nodes");
         encoder.array(self.nodes.len());
         for (node, role) in self.master_first() {
@@ -146,33 +152,35 @@ impl Topology {
         }
     }
 
+    /// This group's lines of `CLUSTER NODES`. The node with `own_id` is marked as `myself`.
     fn nodes_text(&self, ranges: &[Slots], own_id: Option<u64>) -> String {
         let line = |(node, role): (&Node, &str)| {
             let Node { id, host, port, .. } = node;
             let myself = if Some(*id) == own_id { "myself," } else { "" };
             // The bus port is fictitious: nodes talk to each other elsewhere.
             let bus_port = u32::from(*port) + 10_000;
-            let (role, of, slots) = match (role, self.owner()) {
+            let (role, master_name, slots) = match (role, self.owner()) {
                 ("master", _) | (_, None) => {
                     let ranges = ranges.iter().map(|slots| " ".to_owned() + &spell(*slots));
                     ("master", "-".to_owned(), ranges.collect())
                 }
                 (_, Some(owner)) => ("slave", self.name(owner.id), String::new()),
             };
-            let (name, term) = (self.name(*id), self.term);
+            let name = self.name(*id);
+            let term = self.term;
             let (fail, link) = match node.health {
                 Health::Failed => (",fail", "disconnected"),
                 Health::Online | Health::Loading => ("", "connected"),
             };
             format!(
-                "{name} {host}:{port}@{bus_port} {myself}{role}{fail} {of} 0 0 {term} {link}{slots}\n"
+                "{name} {host}:{port}@{bus_port} {myself}{role}{fail} {master_name} 0 0 {term} {link}{slots}\n"
             )
         };
         self.master_first().map(line).collect()
     }
 }
 
-/// A range as `CLUSTER NODES` writes it.
+/// Formats a range of slots as in `CLUSTER NODES`: `7` or `0-16383`.
 pub(crate) fn spell(slots: Slots) -> String {
     match slots.count() {
         1 => slots.first.to_string(),
@@ -183,11 +191,13 @@ pub(crate) fn spell(slots: Slots) -> String {
 /// All shards and their slots, as one node knows them.
 #[derive(Debug)]
 pub(crate) struct Map {
-    /// The shard of that node.
+    /// The id of the node's own shard.
     pub(crate) own: u16,
+    /// The node's shard serves nothing, because it may have forgotten slot moves.
     pub(crate) is_recovering: bool,
+    /// The group of each shard, by the shard's id.
     pub(crate) shards: BTreeMap<u16, Topology>,
-    /// All slots in ascending order, each range with one of the shards.
+    /// All slots as ranges in ascending order, each with the id of the shard that owns it.
     pub(crate) runs: Vec<(Slots, u16)>,
 }
 
@@ -203,6 +213,7 @@ impl From<Topology> for Map {
 }
 
 impl Map {
+    /// The ranges whose shard has at least one known node.
     fn served(&self) -> impl Iterator<Item = &(Slots, u16)> {
         self.runs
             .iter()
@@ -216,20 +227,23 @@ impl Map {
             .collect()
     }
 
+    /// Encodes the reply to `CLUSTER SLOTS`.
     pub(crate) fn slots(&self, encoder: &mut Encoder<'_>) {
         encoder.array(self.served().count());
         for (slots, id) in self.served() {
-            self.shards[id].tell_range(*slots, encoder);
+            self.shards[id].encode_range(*slots, encoder);
         }
     }
 
+    /// Encodes the reply to `CLUSTER SHARDS`.
     pub(crate) fn shards(&self, encoder: &mut Encoder<'_>) {
         encoder.array(self.shards.len());
         for (id, shard) in &self.shards {
-            shard.tell_shard(&self.ranges(*id), encoder);
+            shard.encode_shard(&self.ranges(*id), encoder);
         }
     }
 
+    /// The reply to `CLUSTER NODES`.
     pub(crate) fn nodes_text(&self) -> String {
         let text = |(id, shard): (&u16, &Topology)| {
             shard.nodes_text(&self.ranges(*id), (*id == self.own).then_some(shard.own_id))
@@ -237,20 +251,24 @@ impl Map {
         self.shards.iter().map(text).collect()
     }
 
-    /// The state is that of the node's own shard, because ioredis does not connect while it is `fail`.
+    /// The reply to `CLUSTER INFO`. The state is that of the node's own shard alone, because
+    /// ioredis does not connect while it is `fail`.
     pub(crate) fn info_text(&self) -> String {
         let own = &self.shards[&self.own];
-        let state = match own.master().is_some() && !self.is_recovering {
-            true => "ok",
-            false => "fail",
-        };
+        let is_serving = own.master().is_some() && !self.is_recovering;
+        let state = if is_serving { "ok" } else { "fail" };
         let nodes: usize = self.shards.values().map(|shard| shard.nodes.len()).sum();
         let has_slots = |id: &&u16| self.runs.iter().any(|(_, owner)| owner == *id);
-        let (size, term) = (self.shards.keys().filter(has_slots).count(), own.term);
-        let has_failed =
-            |id| (self.shards[id].owner()).is_some_and(|it| it.health == Health::Failed);
+        let size = self.shards.keys().filter(has_slots).count();
+        let term = own.term;
+        let has_failed = |id| {
+            self.shards[id]
+                .owner()
+                .is_some_and(|node| node.health == Health::Failed)
+        };
         let failed = self.runs.iter().filter(|(_, id)| has_failed(id));
         let failed: usize = failed.map(|(slots, _)| slots.count()).sum();
+
         [
             format!("cluster_state:{state}"),
             format!("cluster_slots_assigned:{SLOTS}"),
@@ -273,7 +291,8 @@ mod tests {
     use crate::state::store::slot_of as key_slot;
     use resp::Protocol;
 
-    fn trio(leader: Option<u64>) -> Topology {
+    /// A group of the nodes 1 and 2, as node 1 sees it.
+    fn two_nodes(leader: Option<u64>) -> Topology {
         let node = |id: u64| Node {
             id,
             host: "127.0.0.1".into(),
@@ -290,9 +309,16 @@ mod tests {
         }
     }
 
-    fn answer(leader: Option<u64>, tell: fn(&Map, &mut Encoder<'_>), protocol: Protocol) -> String {
+    fn answer(
+        leader: Option<u64>,
+        encode: fn(&Map, &mut Encoder<'_>),
+        protocol: Protocol,
+    ) -> String {
         let mut out = Vec::new();
-        tell(&trio(leader).into(), &mut Encoder::new(&mut out, protocol));
+        encode(
+            &two_nodes(leader).into(),
+            &mut Encoder::new(&mut out, protocol),
+        );
         String::from_utf8(out).unwrap().replace("\r\n", " ")
     }
 
@@ -341,24 +367,24 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_told_in_the_format_of_redis() {
-        let text = Map::from(trio(Some(2))).nodes_text();
+    fn nodes_are_listed_in_the_format_of_redis() {
+        let text = Map::from(two_nodes(Some(2))).nodes_text();
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].ends_with(" 127.0.0.1:7002@17002 master - 0 0 5 connected 0-16383"));
         let replica = format!(
             " 127.0.0.1:7001@17001 myself,slave {} 0 0 5 connected",
-            trio(None).name(2)
+            two_nodes(None).name(2)
         );
         assert!(lines[1].ends_with(&replica), "{}", lines[1]);
     }
 
     #[test]
     fn a_replica_that_loads_has_no_slots_and_has_not_failed() {
-        let mut map = Map::from(trio(Some(2)));
+        let mut map = Map::from(two_nodes(Some(2)));
         map.shards.get_mut(&1).unwrap().nodes[0].health = Health::Loading;
-        let [slots, shards] = [Map::slots, Map::shards].map(|tell| {
+        let [slots, shards] = [Map::slots, Map::shards].map(|encode| {
             let mut out = Vec::new();
-            tell(&map, &mut Encoder::new(&mut out, Protocol::Resp2));
+            encode(&map, &mut Encoder::new(&mut out, Protocol::Resp2));
             String::from_utf8(out).unwrap()
         });
         assert!(!slots.contains(":7001") && shards.ends_with("loading\r\n"));
@@ -367,26 +393,30 @@ mod tests {
 
     #[test]
     fn slots_keep_their_owner_while_nobody_leads() {
-        let mut vacant = trio(None);
+        let mut leaderless = two_nodes(None);
         let owner = |topology: &Topology| topology.owner().map(|node| node.id);
-        assert_eq!(owner(&vacant), Some(1), "somebody");
-        vacant.last_leader = Some(2);
-        assert_eq!(owner(&vacant), Some(2));
-        let vacant = Map::from(vacant);
-        let text = vacant.nodes_text();
+        assert_eq!(owner(&leaderless), Some(1), "somebody");
+        leaderless.last_leader = Some(2);
+        assert_eq!(owner(&leaderless), Some(2));
+        let leaderless = Map::from(leaderless);
+        let text = leaderless.nodes_text();
         assert!(
             text.contains(":7002@17002 master - 0 0 5 connected 0-16383\n"),
             "{text}"
         );
-        assert!(vacant.info_text().starts_with("cluster_state:fail\r\n"));
+        assert!(leaderless.info_text().starts_with("cluster_state:fail\r\n"));
     }
 
     #[test]
-    fn clients_are_sent_to_the_leader_or_told_that_there_is_none() {
+    fn clients_are_redirected_only_if_there_is_a_leader() {
         assert_eq!(
-            trio(Some(2)).redirection(12182),
+            two_nodes(Some(2)).redirection(12182),
             "MOVED 12182 127.0.0.1:7002"
         );
-        assert!(trio(None).redirection(12182).starts_with("CLUSTERDOWN "));
+        assert!(
+            two_nodes(None)
+                .redirection(12182)
+                .starts_with("CLUSTERDOWN ")
+        );
     }
 }

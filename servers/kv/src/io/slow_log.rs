@@ -1,4 +1,5 @@
-//! `SLOWLOG`: the latest requests and log entries that kept this node's thread busy for long.
+//! `SLOWLOG`: the latest requests and log entries that kept this node's thread busy for a long
+//! time.
 //!
 //! As in Redis, waiting for the network, the disk or other nodes does not count.
 
@@ -12,27 +13,34 @@ use resp::encode::Encoder;
 use crate::base::watch::wall_clock;
 use crate::state::command;
 
-/// These are Redis's defaults and bounds.
+/// The number of entries that are kept. This and the following values are Redis's defaults and
+/// limits.
 pub(crate) const LEN_MAX: usize = 128;
 const THRESHOLD_MICROS: i64 = 10_000;
+/// The most arguments that an entry records, including the command's name.
 const WORDS_MAX: usize = 32;
+/// A longer argument is truncated.
 const WORD_BYTES_MAX: usize = 128;
 
 /// The slow log of a node.
 #[derive(Debug, Default)]
 pub struct SlowLog {
-    /// The latest one first.
+    /// The entries, newest first.
     entries: RefCell<VecDeque<Entry>>,
     next_id: Cell<usize>,
+    /// The threshold, if a client has set one.
     threshold_micros: Cell<Option<i64>>,
 }
 
 #[derive(Debug)]
 struct Entry {
     id: usize,
+    /// The wall-clock time at which the entry was added.
     at: Duration,
     took: Duration,
+    /// The command and its arguments, shortened.
     words: Vec<Vec<u8>>,
+    /// The client's address. Like its name, this is empty for a log entry.
     address: String,
     name: Vec<u8>,
 }
@@ -42,12 +50,16 @@ impl SlowLog {
         self.threshold_micros.get().unwrap_or(THRESHOLD_MICROS)
     }
 
+    /// Whether work that took this long belongs in the slow log. A negative threshold disables it.
     pub(crate) fn is_slow(&self, took: Duration) -> bool {
-        u64::try_from(self.threshold_micros()).is_ok_and(|it| took >= Duration::from_micros(it))
+        u64::try_from(self.threshold_micros())
+            .is_ok_and(|micros| took >= Duration::from_micros(micros))
     }
 
-    /// Adds the request of a client with this address and name, or else an entry of the log.
+    /// Records a slow request of the `client` with this address and name, or a slow entry of the
+    /// replicated log if there is no client.
     pub(crate) fn add(&self, took: Duration, words: &[&[u8]], client: Option<(SocketAddr, &[u8])>) {
+        // If there are too many arguments, the last slot says how many were left out.
         let shown = if words.len() > WORDS_MAX {
             WORDS_MAX - 1
         } else {
@@ -56,6 +68,7 @@ impl SlowLog {
         let (shown, more) = words.split_at(shown);
         let more =
             (!more.is_empty()).then(|| format!("... ({} more arguments)", more.len()).into());
+
         let mut entries = self.entries.borrow_mut();
         entries.truncate(LEN_MAX - 1);
         entries.push_front(Entry {
@@ -106,6 +119,7 @@ impl Entry {
     }
 }
 
+/// Truncates an argument to `WORD_BYTES_MAX`, and notes how many bytes were left out.
 fn shorten(word: &[u8]) -> Vec<u8> {
     match word.split_at(word.len().min(WORD_BYTES_MAX)) {
         (whole, []) => whole.to_vec(),

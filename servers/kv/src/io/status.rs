@@ -1,4 +1,4 @@
-//! Reads another node's answer to `RAFT.STATUS`.
+//! Requests and parses another node's reply to `RAFT.STATUS`.
 
 use std::collections::BTreeMap;
 
@@ -8,31 +8,33 @@ use resp::reply::Reply;
 use super::access::Access;
 use crate::base::endpoint::Endpoint;
 
-/// What a node answers to `RAFT.STATUS`.
+/// A node's parsed reply to `RAFT.STATUS`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     pub(crate) fields: BTreeMap<String, String>,
     pub(crate) members: Vec<Member>,
 }
 
-/// A member, as another one sees it.
+/// A member of the group, as the replying node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) id: String,
+    /// The member's role in the configuration, such as `Voter`.
     pub(crate) standing: String,
     pub(crate) fields: BTreeMap<String, String>,
 }
 
 impl Status {
-    /// Asks a node.
+    /// Requests the status of the node at `address`.
     ///
     /// # Errors
-    /// It does not answer, or is no kv node.
+    /// The node does not answer, or is not a kv node.
     pub async fn of(address: &Endpoint, access: &Access) -> anyhow::Result<Self> {
         let answer = access.ask(address, &[b"RAFT.STATUS"], Self::parse).await?;
         answer.with_context(|| format!("{address} does not report its status"))
     }
 
+    /// Parses a flat array of names and values. The one value that is an array lists the members.
     pub(crate) fn parse(reply: &Reply<'_>) -> anyhow::Result<Self> {
         let text = |reply: &Reply<'_>| match reply {
             Reply::Bulk(text) => Ok(String::from_utf8_lossy(text).into_owned()),
@@ -43,6 +45,7 @@ impl Status {
             Reply::Error(text) => bail!("{}", String::from_utf8_lossy(text)),
             _ => bail!("it is not a kv node"),
         };
+
         let mut status = Self::default();
         for [name, value] in pairs {
             match value {
@@ -71,12 +74,14 @@ impl Status {
         voters.filter_map(|member| Some((&*member.id, member.field("client")?.parse().ok()?)))
     }
 
+    /// A field's value, if it is present and a number.
     pub(crate) fn number(&self, name: &str) -> Option<u64> {
         self.field(name)?.parse().ok()
     }
 }
 
 impl Member {
+    /// Parses a member's line: its id, its role, and then pairs of a name and a value.
     pub(crate) fn parse(line: &str) -> anyhow::Result<Self> {
         let mut words = line.split(' ').map(str::to_owned);
         let (Some(id), Some(standing)) = (words.next(), words.next()) else {
