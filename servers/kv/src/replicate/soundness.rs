@@ -1,7 +1,9 @@
-//! Judges which voters are sound, in the meaning of [`node_io::health`].
+//! Judges which voters are sound, in the meaning of [`node_io::health`]: their recent progress
+//! shows that they store and apply the log.
 //!
-//! The leader counts a member that [reports](super::health) itself online and keeps up with the
-//! log. It sends that list with its own report, so all nodes of a group show the same health.
+//! The leader counts a member as sound if it is connected, [reports](super::health) itself online,
+//! and keeps up with the log. The leader sends that list with its own report, so all nodes of a
+//! group show the same health.
 
 use std::collections::BTreeMap;
 
@@ -11,54 +13,73 @@ use quorum::NodeId;
 use super::info::RaftFacts;
 use crate::io::slots::Health;
 
-/// The leader's commit index is sampled this often. A member must have reached the sample before last.
+/// The ticks between two samples of the leader's commit index. A member keeps up if it has reached
+/// the sample before last.
 const SAMPLE_TICKS: u32 = 15;
-/// A leader whose commit index stands still for longer, although entries wait, is not ready.
+/// A leader is not ready once entries have waited for more than this many ticks without any commit.
 const STALL_TICKS_MAX: u32 = 30;
-/// The guards ignore shorter spells, as after an election.
+/// A member that is unsound for at most this many ticks, as after an election, does not prevent the
+/// removal of a voter.
 const DOUBT_TICKS_MAX: u32 = 20;
 
+/// One node's judgement of the voters of its group.
 #[derive(Debug, Default)]
 pub(super) struct Soundness {
+    /// The verdict on each voter, as of the latest tick.
     pub(super) health: GroupHealth,
-    /// The members that the leader has last called sound. One of commit 639d299d names none.
+    /// The sound voters in the leader's latest report. A leader that runs commit 639d299d sends no
+    /// such list.
     pub(super) from_leader: Option<Vec<u64>>,
+    /// The last two samples of the commit index, the older one first.
     commit_samples: [u64; 2],
+    /// The ticks since the latest sample.
     ticks: u32,
-    /// At the leader: its commit index, and for how many ticks entries have waited behind it.
-    waiting: (u64, u32),
+    /// The commit index at the previous tick.
+    previous_commit: u64,
+    /// At the leader: for how many ticks entries have waited while the commit index stood still.
+    stalled_ticks: u32,
     /// At the leader: for how many ticks each other member has been unsound.
-    doubts: BTreeMap<u64, u32>,
+    unsound_ticks: BTreeMap<u64, u32>,
 }
 
 impl Soundness {
-    /// Called ten times a second. `has_verdicts` says that the leader's report is recent.
+    /// Judges all voters again. Called ten times a second.
+    ///
+    /// `is_ready` says that this node can serve clients, and `has_verdicts` that the leader's
+    /// report is recent.
     pub(super) fn tick(&mut self, facts: &RaftFacts, is_ready: bool, has_verdicts: bool) {
         self.ticks = (self.ticks + 1) % SAMPLE_TICKS;
         if self.ticks == 0 {
             self.commit_samples = [self.commit_samples[1], facts.commit];
         }
+
         let is_waiting =
-            facts.is_leader() && facts.last > facts.commit && self.waiting.0 == facts.commit;
-        let waited = if is_waiting {
-            self.waiting.1.saturating_add(1)
+            facts.is_leader() && facts.last > facts.commit && self.previous_commit == facts.commit;
+        self.stalled_ticks = if is_waiting {
+            self.stalled_ticks.saturating_add(1)
         } else {
             0
         };
-        self.waiting = (facts.commit, waited);
+        self.previous_commit = facts.commit;
 
         let is_sound = |id: u64| {
             let peer = facts.peers.iter().find(|peer| peer.id == id);
             match (peer, &self.from_leader) {
+                // The id is not a peer's, so it is this node's own, or unknown.
                 (None, _) => is_ready && id == facts.id,
+                // Only the leader knows how far each peer's log reaches.
                 (Some(peer), _) if facts.is_leader() => {
                     let keeps_up = peer.matched() >= Some(self.commit_samples[0]);
                     peer.is_connected && peer.health == Health::Online && keeps_up
                 }
+                // A follower adopts the leader's verdicts while they are recent.
                 (Some(_), Some(sound)) => has_verdicts && sound.contains(&id),
+                // Without a list from the leader, it goes by the peer's health alone.
                 (Some(peer), None) => peer.is_connected && peer.health == Health::Online,
             }
         };
+
+        // Without a sound leader nothing commits, so no voter counts as sound.
         let has_leader = facts.leader.is_some_and(is_sound);
         let others = facts
             .peers
@@ -69,19 +90,21 @@ impl Soundness {
         self.health =
             GroupHealth::new(voters.map(|id| (NodeId::new(id), has_leader && is_sound(id))));
 
+        // Count how long each peer has been unsound. The count is dropped when the peer recovers,
+        // or when this node stops leading.
         let unsound = facts
             .peers
             .iter()
             .filter(|peer| facts.is_leader() && !is_sound(peer.id));
         let age = |id| {
-            self.doubts
+            self.unsound_ticks
                 .get(&id)
                 .map_or(1, |ticks| ticks.saturating_add(1))
         };
-        self.doubts = unsound.map(|peer| (peer.id, age(peer.id))).collect();
+        self.unsound_ticks = unsound.map(|peer| (peer.id, age(peer.id))).collect();
     }
 
-    /// What a leader reports.
+    /// The ids of the sound voters, which a leader sends with its report.
     pub(super) fn sound_voters(&self) -> Vec<u64> {
         let sound = self
             .health
@@ -91,16 +114,19 @@ impl Soundness {
         sound.map(|(voter, _)| voter.value()).collect()
     }
 
+    /// Whether this node leads, and has not been able to commit its entries for too long.
     pub(super) fn is_commit_stalled(&self) -> bool {
-        self.waiting.1 > STALL_TICKS_MAX
+        self.stalled_ticks > STALL_TICKS_MAX
     }
 
-    /// At the leader: why a voter must not lose its vote now, if so.
+    /// At the leader: the error for a command that would remove or demote the voter `id`, if the
+    /// sound voters that remain would be no majority.
     pub(super) fn objection_to_removal(&self, id: u64) -> Option<String> {
         let voters = || self.health.voters().iter().map(|(voter, _)| voter.value());
-        let is_unsound = |voter: &u64| self.doubts.get(voter) > Some(&DOUBT_TICKS_MAX);
+        let is_unsound = |voter: &u64| self.unsound_ticks.get(voter) > Some(&DOUBT_TICKS_MAX);
         let remaining: Vec<u64> = voters().filter(|voter| *voter != id).collect();
         let unsound: Vec<u64> = remaining.iter().copied().filter(is_unsound).collect();
+
         let is_unsafe = !unsound.is_empty() && 2 * unsound.len() >= remaining.len();
         (is_unsafe && voters().any(|voter| voter == id)).then(|| {
             format!(

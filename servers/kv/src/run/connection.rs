@@ -9,6 +9,7 @@
 //! authenticates in time. Otherwise any host that reaches the port could exhaust connections and
 //! memory.
 
+mod requests;
 mod waiting;
 
 use core::future::poll_fn;
@@ -18,7 +19,6 @@ use core::task::{Context, Poll};
 use core::time::Duration;
 use std::io;
 use std::rc::Rc;
-use std::time::Instant;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
@@ -30,7 +30,7 @@ use crate::base::port::Ticket;
 use crate::base::stream::{self, Stream};
 use crate::io::clients::Client;
 use crate::io::pubsub::Subscriber;
-use crate::io::session::{ClientSession, Next};
+use crate::io::session::ClientSession;
 use crate::replicate::blocking::{Blocked, Progress};
 use crate::run::forward::Forwarder;
 use crate::run::node::Node;
@@ -39,30 +39,29 @@ use crate::run::serve::{Served, Service};
 use crate::run::wait::Wait;
 use crate::state::store::STRING_BYTES_MAX;
 use crate::state::transaction::Watching;
-use resp::decode::{Decoder, Limits, ProtocolError};
-use resp::encode::Encoder;
-use server_kit::http;
+use resp::decode::{Decoder, Limits};
 
 /// The most requests of one client that may be unanswered.
 pub const WAITING_MAX: usize = 1024;
-/// What a client may ask the server to hold in memory; as many arguments as others take, and fewer bytes.
+/// The limits on a request of an authenticated client. They allow as many arguments as other
+/// servers do, but fewer bytes.
 const LIMITS: Limits = Limits {
     args_max: 1024 * 1024,
     bulk_len_max: STRING_BYTES_MAX,
     request_len_max: STRING_BYTES_MAX + Limits::TRUSTED.request_len_max,
 };
-/// As [`KEPT_BYTES_MAX`], for a client that has not given the password yet.
+/// Replaces [`KEPT_BYTES_MAX`] for a client that has not authenticated yet.
 const UNAUTHENTICATED_KEPT_BYTES_MAX: usize = 16 * 1024;
 /// How long a client may take to give the password.
 const UNAUTHENTICATED_TIME_MAX: Duration = Duration::from_secs(10);
-/// The buffer at first, and again when a large request is done.
+/// The initial size of the read buffer, to which it returns after a large request.
 const BUFFER_BYTES: usize = 16 * 1024;
 
-/// What is said to a client that does not speak TLS where it should.
+/// The reply to a plaintext client where TLS is required.
 pub const NO_TLS: &[u8] =
     b"-ERR this port takes only TLS, as with redis-cli --tls --cacert FILE\r\n";
 
-/// Serves a client until it goes.
+/// Serves a client until its connection ends.
 pub(crate) async fn run(
     node: Rc<Node>,
     routing: Rc<Routing>,
@@ -70,7 +69,7 @@ pub(crate) async fn run(
     address: SocketAddr,
     ticket: Ticket,
 ) {
-    let id = node.number_client();
+    let id = node.next_client_id();
     let session = ClientSession::new(id, node.password());
     let mut connection = Connection::new(session, stream, Rc::clone(&routing));
     if routing.forward.is_some() {
@@ -78,16 +77,20 @@ pub(crate) async fn run(
         let forwarder = Forwarder::new(&routing, &connection.outbox, share);
         connection.forwarder = Some(Box::new(forwarder));
     }
+
     let own_address = node.look(|engine| engine.settings().listen);
     let client = node
         .clients
         .add(id, [address, own_address], &connection.outbox);
-    // Without a password there is nothing that a client could prove.
+    // While the connection holds its ticket, the port may close it to make room for another.
+    // Without a password there is no authentication to wait for.
     connection.ticket = connection.auth_timeout.is_some().then_some(ticket);
     connection.share = node.backlog.share();
     connection.outbox.join(&node.backlog);
-    let _counted = Counted::new(&node, id);
-    // However it ends, there is nobody left to be told.
+    let _guard = ClientGuard::new(&node, id);
+
+    // At shutdown the connection takes no more requests, but still sends the pending replies. An
+    // error is not reported, because the client that it concerns is gone.
     let ended = tokio::select! {
         biased;
         ended = poll_fn(|context| connection.poll(&node, &client, context)) => ended,
@@ -96,31 +99,40 @@ pub(crate) async fn run(
             poll_fn(|context| connection.poll(&node, &client, context)).await
         }
     };
+
     connection.outbox.close();
     connection.forwarder = None;
     client.subscriber.take();
+    // Closing with unread input would reset the connection, and discard the last replies.
     if let Ok(()) = ended {
         stream::linger(connection.stream).await;
     }
 }
 
-/// One of the clients, also if it has to make room for another.
-struct Counted(Rc<Node>, u64);
+/// Counts a client while it lives, and unregisters it when dropped. That also covers a task that is
+/// cancelled to make room for another client.
+struct ClientGuard {
+    node: Rc<Node>,
+    id: u64,
+}
 
-impl Counted {
+impl ClientGuard {
     fn new(node: &Rc<Node>, id: u64) -> Self {
         node.with_engine(|engine| {
             engine.count_clients(engine.clients() + 1);
             engine.metrics().connections.inc();
         });
-        Self(Rc::clone(node), id)
+        Self {
+            node: Rc::clone(node),
+            id,
+        }
     }
 }
 
-impl Drop for Counted {
+impl Drop for ClientGuard {
     fn drop(&mut self) {
-        self.0.clients.remove(self.1);
-        self.0
+        self.node.clients.remove(self.id);
+        self.node
             .with_engine(|engine| engine.count_clients(engine.clients() - 1));
     }
 }
@@ -128,23 +140,23 @@ impl Drop for Counted {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Open,
-    /// No more is taken; what is owed is still sent.
+    /// No more requests are taken, but pending replies are still sent.
     Closing,
 }
 
 /// Why no more requests are taken for now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pause {
-    /// All that has arrived is taken.
+    /// No complete request is left to take.
     NothingLeft,
-    /// Replies have to leave first.
-    Owed,
-    /// The log has no room.
+    /// Too many requests are unanswered, or too many replies unread.
+    Backlogged,
+    /// The engine cannot take the next request now, for example because its log is full.
     NoRoom,
-    /// This node has to catch up.
+    /// The next request waits for this node to apply more of the log.
     Behind,
-    /// A request that may wait for streams is on its way.
-    Asked,
+    /// A blocking request holds back the later ones, and no more input is read for now.
+    Blocked,
     /// The next request waits for earlier replies.
     Later,
 }
@@ -154,24 +166,27 @@ struct Connection {
     session: ClientSession,
     decoder: Decoder,
     outbox: Rc<Outbox>,
-    /// What has arrived and is not taken lies from `start` to `end`.
+    /// The read buffer. `start..end` holds the bytes that have arrived and are not yet served.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
     state: State,
     /// Runs until the client has authenticated.
     auth_timeout: Option<Pin<Box<Sleep>>>,
-    /// Held as long.
+    /// Held until the client has authenticated. Meanwhile the port may evict the connection.
     ticket: Option<Ticket>,
+    /// The bytes of this client's long requests, counted in the backlog of all clients.
     share: Share,
-    /// The request that waits for entries of streams, if there is one.
+    /// The blocking read or pop that waits for data, if there is one.
     blocked: Option<Box<Blocked>>,
     /// The client has closed its side.
     has_input_ended: bool,
+    /// The `WAIT` command in progress, if there is one.
     wait: Option<Wait>,
     routing: Rc<Routing>,
+    /// Present if the node runs with `--forward`.
     forwarder: Option<Box<Forwarder>>,
-    has_said_farewell: bool,
+    has_sent_farewell: bool,
 }
 
 impl Connection {
@@ -194,11 +209,11 @@ impl Connection {
             wait: None,
             routing,
             forwarder: None,
-            has_said_farewell: false,
+            has_sent_farewell: false,
         }
     }
 
-    /// Does what is possible; `Ready` when the connection is over.
+    /// Reads, serves and replies until it has to wait. `Ready` when the connection has ended.
     fn poll(
         &mut self,
         node: &Node,
@@ -206,6 +221,8 @@ impl Connection {
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         self.outbox.register(context.waker());
+
+        // A client that has killed itself is closing already, and still gets its reply.
         if client.is_killed() && (self.state == State::Open || client.is_dismissed()) {
             debug!("a client was cut off by CLIENT KILL");
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
@@ -213,7 +230,9 @@ impl Connection {
         if self.outbox.is_closed() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
-        if self.try_again(node, client) == Some(Pause::NoRoom) {
+
+        // An aborted script must run again before any later request is taken.
+        if self.retry_script(node, client) == Some(Pause::NoRoom) {
             node.stall(context.waker());
             return Poll::Pending;
         }
@@ -221,32 +240,39 @@ impl Connection {
             debug!("cut off a client that did not give the password in time");
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
+
         if client.is_dismissed() || self.has_left_while_blocked(context)? {
             self.state = State::Closing;
         }
         if let Some(subscriber) = &mut *client.subscriber.borrow_mut() {
             subscriber.drop_moved();
         }
+
         loop {
             let pause = match self.state {
                 State::Open if !self.is_blocked() => self.take_requests(node, client),
                 State::Open | State::Closing => Pause::NothingLeft,
             };
             let pause = match self.poll_waiting(node, context) {
+                // The blocking request has ended, so the requests behind it can be taken.
                 Some(Progress::Done) => continue,
                 Some(Progress::NoRoom) => Pause::NoRoom,
-                Some(Progress::Asked) => Pause::Asked,
-                // Reading on shows when the client has gone, as long as there is room for what it sends.
-                Some(Progress::Waiting) if self.end - self.start >= KEPT_BYTES_MAX => Pause::Asked,
+                Some(Progress::Asked) => Pause::Blocked,
+                // Reading goes on while a request waits, to notice a client that leaves. It stops
+                // when too much input is buffered.
+                Some(Progress::Waiting) if self.end - self.start >= KEPT_BYTES_MAX => {
+                    Pause::Blocked
+                }
                 Some(Progress::Waiting) | None => pause,
             };
-            self.recognise();
-            self.say_farewell();
+
+            self.lift_limits_if_authenticated();
+            self.send_farewell();
             let stream = &mut self.stream;
             let sent = self.outbox.poll_send(context, |context, bytes| {
                 Pin::new(&mut *stream).poll_write(context, bytes)
             });
-            // Encryption may hold back what it was given.
+            // TLS may buffer the bytes that it was given.
             let sent = match sent {
                 Poll::Ready(Ok(())) => Pin::new(&mut self.stream).poll_flush(context),
                 unsent => unsent,
@@ -259,6 +285,7 @@ impl Connection {
                 .borrow()
                 .iter()
                 .for_each(Subscriber::weigh);
+
             let has_pending = sent.is_pending() || self.outbox.waiting() > 0 || self.is_blocked();
             match (self.state, pause) {
                 (State::Closing, _) if has_pending => return Poll::Pending,
@@ -271,15 +298,17 @@ impl Connection {
                     node.postpone(context.waker());
                     return Poll::Pending;
                 }
-                (State::Open, Pause::Asked) => return Poll::Pending,
-                (State::Open, Pause::Owed) if self.is_backlogged() => return Poll::Pending,
-                // An outbox that is cut off has woken this task, to end it.
+                (State::Open, Pause::Blocked) => return Poll::Pending,
+                (State::Open, Pause::Backlogged) if self.is_backlogged() => return Poll::Pending,
+                // An outbox that was cut off has woken this task, whose next poll ends it.
                 (State::Open, Pause::Later) if has_pending || self.outbox.is_closed() => {
                     return Poll::Pending;
                 }
-                (State::Open, Pause::Owed | Pause::Later) => continue,
+                // The replies that held back the next request have just been sent.
+                (State::Open, Pause::Backlogged | Pause::Later) => continue,
                 (State::Open, Pause::NothingLeft) => {}
             }
+
             match self.poll_read(context) {
                 Poll::Ready(Ok(0)) => self.state = State::Closing,
                 Poll::Ready(Ok(_)) => {}
@@ -289,8 +318,8 @@ impl Connection {
         }
     }
 
-    /// Runs the script again that did not take place, if there is one.
-    fn try_again(&mut self, node: &Node, client: &Client) -> Option<Pause> {
+    /// Runs a script again that was aborted because a key had changed, if there is one.
+    fn retry_script(&mut self, node: &Node, client: &Client) -> Option<Pause> {
         let job = self.outbox.job()?;
         let served = node.with_engine(|engine| {
             let mut service = Service {
@@ -300,21 +329,23 @@ impl Connection {
                 session: &mut self.session,
                 outbox: &self.outbox,
                 client,
-                latest: "eval",
+                latest_command: "eval",
             };
             service.run(&job, None, &Watching::default())
         });
         if let Served::NoRoom = served {
             return Some(Pause::NoRoom);
         }
+
         self.outbox.finish_job();
         None
     }
 
-    /// Who has given the password once has all the time, and keeps its place.
-    fn recognise(&mut self) {
+    /// Once the client has authenticated, cancels its timeout and protects it from eviction.
+    fn lift_limits_if_authenticated(&mut self) {
         if self.session.is_authenticated() {
-            (self.auth_timeout, self.ticket) = (None, None);
+            self.auth_timeout = None;
+            self.ticket = None;
         }
     }
 
@@ -326,6 +357,7 @@ impl Connection {
         }
     }
 
+    /// Whether so much is buffered for this client that its next request has to wait.
     fn is_backlogged(&mut self) -> bool {
         let load = self.outbox.load();
         if !self.session.is_authenticated() {
@@ -334,12 +366,15 @@ impl Connection {
         if load.waiting >= WAITING_MAX || load.held >= KEPT_BYTES_MAX {
             return true;
         }
-        !self.weigh() && load.unread > KEPT_BYTES_MAX
+
+        // Many clients send a whole pipeline before they read, so unread replies stop a client only
+        // when the shared backlog is full.
+        !self.update_share() && load.unread > KEPT_BYTES_MAX
     }
 
-    /// Counts its requests among those of all clients, and says whether there is room for more.
-    /// The outbox counts its replies by itself.
-    fn weigh(&mut self) -> bool {
+    /// Counts this client's long transaction and long request in the shared backlog, and returns
+    /// whether that has room for more. The outbox counts the replies itself.
+    fn update_share(&mut self) -> bool {
         let queued = self
             .session
             .transaction
@@ -353,21 +388,28 @@ impl Connection {
         self.share.backlog().has_room()
     }
 
+    /// Makes room in the buffer, and reads once. `Ok(0)` means that the input has ended.
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if self.start == self.end {
-            (self.start, self.end) = (0, 0);
+            // The buffer is empty: start at its front, and free the memory of a large request.
+            self.start = 0;
+            self.end = 0;
             if self.buffer.len() > BUFFER_BYTES {
                 self.buffer = vec![0; BUFFER_BYTES];
-                self.weigh();
+                self.update_share();
             }
         } else if self.end == self.buffer.len() {
+            // The buffer is full: move the unserved bytes to its front.
             self.buffer.copy_within(self.start..self.end, 0);
-            (self.start, self.end) = (0, self.end - self.start);
-            // The decoder refuses a request before the buffer would have to be larger than its limit.
+            self.end -= self.start;
+            self.start = 0;
+            // Double the buffer if that freed too little. The growth is bounded, because the
+            // decoder refuses a request that exceeds its limit.
             if self.end > self.buffer.len() / 2 {
                 self.buffer.extend_from_within(..);
             }
         }
+
         let room = self.buffer.get_mut(self.end..).unwrap_or_default();
         let mut room = ReadBuf::new(room);
         match Pin::new(&mut self.stream).poll_read(context, &mut room) {
@@ -381,107 +423,14 @@ impl Connection {
             Poll::Pending => Poll::Pending,
         }
     }
-
-    /// Takes the requests that have arrived, as many as may be outstanding.
-    fn take_requests(&mut self, node: &Node, client: &Client) -> Pause {
-        if self.start == self.end {
-            return Pause::NothingLeft;
-        }
-        let mut latest = "NULL";
-        let (mut taken, mut since) = (0, Instant::now());
-        let pause = node.with_engine(|engine| {
-            let pause = loop {
-                if self.is_backlogged() {
-                    break Pause::Owed;
-                }
-                let arrived = self.buffer.get(self.start..self.end).unwrap_or_default();
-                let request = match self.decoder.decode(arrived) {
-                    Ok(Some(request)) if http::must_close(&request) => {
-                        self.state = State::Closing;
-                        break Pause::NothingLeft;
-                    }
-                    Ok(Some(request)) => request,
-                    Ok(None)
-                        if arrived.len() <= Limits::TRUSTED.request_len_max
-                            || node.backlog.has_room() =>
-                    {
-                        break Pause::NothingLeft;
-                    }
-                    unfit => {
-                        let protocol = self.session.protocol();
-                        let text = describe(unfit.err(), &limits(&self.session));
-                        self.outbox
-                            .reply(|out| Encoder::new(out, protocol).error(&text));
-                        self.state = State::Closing;
-                        break Pause::NothingLeft;
-                    }
-                };
-                let consumed = request.consumed;
-                let bytes = arrived.get(..consumed).unwrap_or_default();
-                let mut service = Service {
-                    engine: &mut *engine,
-                    node,
-                    routing: &self.routing,
-                    session: &mut self.session,
-                    outbox: &self.outbox,
-                    client,
-                    latest,
-                };
-                let served = service.serve(request.args, bytes, self.forwarder.as_deref_mut());
-                latest = service.latest;
-                let began = core::mem::replace(&mut since, Instant::now());
-                if !matches!(served, Served::NoRoom | Served::Behind | Served::Later) {
-                    service.note_time(request.args, since - began);
-                }
-                match served {
-                    Served::Yes(Next::Continue) => {}
-                    Served::Yes(Next::Close) => self.state = State::Closing,
-                    Served::Blocked(blocked) => self.blocked = Some(blocked),
-                    Served::Waiting(wait) => self.wait = Some(wait),
-                    // The decoder starts over with the same request.
-                    Served::NoRoom => break Pause::NoRoom,
-                    Served::Behind => break Pause::Behind,
-                    Served::Later => break Pause::Later,
-                }
-                self.start += consumed;
-                taken += 1;
-                self.decoder.limit(limits(&self.session));
-                if self.state == State::Closing || self.is_blocked() {
-                    break Pause::NothingLeft;
-                }
-            };
-            engine.metrics().commands.inc_by(taken);
-            pause
-        });
-        if pause == Pause::NothingLeft {
-            client.waiting_since.set(None);
-        }
-        client.note(latest, &self.session);
-        pause
-    }
 }
 
-/// What is said to a client before the connection is closed.
-fn describe(error: Option<ProtocolError>, limits: &Limits) -> String {
-    let Some(error) = error else {
-        return "TRYAGAIN there is no room for so long a request now".into();
-    };
-    let limit = match error {
-        ProtocolError::ArgumentCount => Some(("arguments", limits.args_max)),
-        ProtocolError::BulkLength => Some(("bytes in an argument", limits.bulk_len_max)),
-        ProtocolError::RequestLength => Some(("bytes", limits.request_len_max)),
-        _ => None,
-    };
-    match limit {
-        Some((what, max)) => format!("ERR {error} (there may be at most {max} {what})"),
-        None => format!("ERR {error}"),
-    }
-}
-
+/// The decoder's limits for a client, which are low until it has authenticated.
 fn limits(session: &ClientSession) -> Limits {
-    match session.is_authenticated() {
-        true => LIMITS,
-        false => Limits::STRANGER,
+    if session.is_authenticated() {
+        LIMITS
+    } else {
+        Limits::STRANGER
     }
 }
 

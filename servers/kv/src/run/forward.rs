@@ -1,8 +1,9 @@
 //! Forwards a client's requests to the leader, for `kv serve --forward`.
 //!
-//! Each client gets its own connection to the leader's client port. So the leader keeps its order,
-//! its `WATCH` and its blocking reads, and applies its bounds, as for any client. The connection
-//! names itself, and a node never forwards what arrives on such a one, so there are no loops.
+//! Each client gets its own connection to the leader's client port. So the leader keeps the
+//! client's order, its `WATCH` and its blocking reads, and applies the same limits as to any
+//! client. The connection identifies itself as a forwarder's, and a node never forwards requests
+//! that arrive on such a connection, so there are no loops.
 //!
 //! A request keeps its slot in the client's outbox until it is answered, which bounds the queue. If
 //! this node is elected meanwhile, it forwards the rest of the queue to itself.
@@ -30,38 +31,41 @@ pub(super) use queue::{FAREWELL, Kind, Request, Watch};
 
 /// How long requests wait for a leader that takes them.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(10);
-/// The pause between two attempts to find one.
+/// The shortest pause between two attempts to reach a leader.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(50);
 /// How often a client with requests in flight checks the leadership and the timeouts.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a former leader may be silent about the requests that it has.
+/// How long a former leader may be silent while it has unanswered requests.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(3);
-/// The same for the current leader, unless the request blocks.
+/// How long the current leader may be silent, unless the request blocks.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 const NO_LEADER: &str = "CLUSTERDOWN this node cannot reach a leader; its log says more";
 const NO_ROOM: &str = "TRYAGAIN there is no room for the leader's reply now";
 
+/// The state of the connection to the leader.
 enum Upstream {
     None,
+    /// Connecting to the node with this id.
     Dialing(u64, Dial),
     Open(Link),
 }
 
-/// The forwarding of one client.
+/// Forwards the requests of one client, and puts the replies into its outbox.
 pub(crate) struct Forwarder {
     routing: Rc<Routing>,
     outbox: Rc<Outbox>,
     queue: Queue,
     upstream: Upstream,
-    /// The only unanswered request, if this node has taken it as the leader.
+    /// A copy of the client's only unanswered request, if this node has taken it as the leader. It
+    /// is forwarded if this node loses its leadership and refuses the request.
     fallback: Option<Request>,
     /// Since when requests have waited for a leader, and when to try again.
     search: Option<(Instant, Instant)>,
     alarm: Pin<Box<Sleep>>,
-    /// Counts an incomplete reply.
+    /// Counts the bytes of an incomplete reply in the shared backlog.
     share: Share,
-    /// When the client sent its last request.
+    /// When the client's connection began to close.
     closed_at: Option<Instant>,
 }
 
@@ -84,7 +88,7 @@ impl Forwarder {
         self.queue.len() == 0
     }
 
-    /// Whether the client waits in a blocking request. No further one may be taken then.
+    /// Whether the client waits in a blocking request. No further request may be taken then.
     pub(super) fn is_blocked(&self) -> bool {
         self.queue.blocking().is_some()
     }
@@ -108,22 +112,24 @@ impl Forwarder {
         self.push(transaction);
     }
 
-    /// Names the request to forward if the next reply in the outbox is a redirection.
+    /// Sets the request to forward if the next reply in the outbox is a redirection.
     pub(super) fn set_fallback(&mut self, request: Option<Request>) {
         self.fallback = request;
     }
 
-    /// The client has sent its last request, so none is to block any longer.
+    /// Ends any blocking request early, because the client's connection is closing.
     pub(super) fn give_up(&mut self) {
         self.closed_at.get_or_insert_with(Instant::now);
     }
 
-    /// Does what is possible. Replies go to the outbox, which wakes the connection.
+    /// Connects, sends and receives until it has to wait. Replies go to the outbox, which wakes the
+    /// client's connection.
     pub(super) fn poll(&mut self, node: &Node, context: &mut Context<'_>) {
         self.fall_back(context);
         if self.is_idle() && matches!(self.upstream, Upstream::None) {
             return;
         }
+
         let leader = node.look(live_leader);
         loop {
             if self.closed_at.is_some() {
@@ -135,20 +141,25 @@ impl Forwarder {
                 self.upstream = Upstream::None;
                 self.share.set(0);
                 self.queue.handle_closed();
+                // A repeated request would find no room for its reply either.
                 if error.downcast_ref() == Some(&NO_ROOM) {
                     self.queue.fail(NO_ROOM);
                 }
                 continue;
             }
+
             if self.is_idle() {
                 self.search = None;
                 return;
             }
-            let next = tokio::time::Instant::now()
-                + match self.upstream {
-                    Upstream::None | Upstream::Dialing(..) => SEARCH_INTERVAL,
-                    Upstream::Open(_) => CHECK_INTERVAL,
-                };
+
+            // The socket does not wake this task for a timeout or a change of leader, so a timer
+            // has to.
+            let interval = match self.upstream {
+                Upstream::None | Upstream::Dialing(..) => SEARCH_INTERVAL,
+                Upstream::Open(_) => CHECK_INTERVAL,
+            };
+            let next = tokio::time::Instant::now() + interval;
             if self.alarm.is_elapsed() || next < self.alarm.deadline() {
                 self.alarm.as_mut().reset(next);
             }
@@ -158,36 +169,43 @@ impl Forwarder {
         }
     }
 
-    /// Takes a redirection back out of the outbox, and forwards its request.
+    /// If this node has refused the fallback request, removes that refusal from the outbox before
+    /// the client sees it, and forwards the request.
     fn fall_back(&mut self, context: &mut Context<'_>) {
         let Some(mut request) = self.fallback.take_if(|_| self.outbox.load().unread > 0) else {
             return;
         };
+
+        // The closure acts as the socket: `Pending` leaves the reply for the client, and `Ready`
+        // consumes its line.
         let _ = self.outbox.poll_send(context, |_, bytes| {
             if request.is_repeated || !request.is_refused_by(bytes) {
                 return Poll::Pending;
             }
             request.is_repeated = true;
-            Poll::Ready(Ok(
-                memchr::memchr(b'\n', bytes).map_or(bytes.len(), |end| end + 1)
-            ))
+            let line_len = memchr::memchr(b'\n', bytes).map_or(bytes.len(), |end| end + 1);
+            Poll::Ready(Ok(line_len))
         });
         if request.is_repeated {
             self.push(request);
         }
     }
 
-    /// Works towards an open connection while requests wait.
+    /// Dials the leader while requests wait, and fails them if none is reached in time.
     fn connect(&mut self, node: &Node, leader: Option<u64>, context: &mut Context<'_>) {
         if self.is_idle() || matches!(self.upstream, Upstream::Open(_)) {
             return;
         }
+
         let now = Instant::now();
         let (since, next) = self.search.get_or_insert((now, now));
         if now - *since > SEARCH_TIME_MAX {
             self.upstream = Upstream::None;
             return self.queue.fail(NO_LEADER);
         }
+
+        // Dial unless a dial to the current leader is in progress. The pause between attempts grows
+        // with the duration of the search.
         let is_dialing = matches!(self.upstream, Upstream::Dialing(to, _) if Some(to) == leader);
         if !is_dialing
             && now >= *next
@@ -197,6 +215,7 @@ impl Forwarder {
             *next = now + SEARCH_INTERVAL.max((now - *since) / 8);
             self.upstream = Upstream::Dialing(leader, dial);
         }
+
         if let Upstream::Dialing(_, dial) = &mut self.upstream
             && let Poll::Ready(dialed) = dial.as_mut().poll(context)
         {
@@ -207,21 +226,26 @@ impl Forwarder {
         }
     }
 
-    /// Receives and sends on the open connection. After an error that has to be closed.
+    /// Receives replies and sends requests on the open connection, if there is one. After an error
+    /// the caller must close the connection.
     fn exchange(
         &mut self,
         node: &Node,
         leader: Option<u64>,
         context: &mut Context<'_>,
     ) -> anyhow::Result<()> {
-        let (Upstream::Open(link), queue) = (&mut self.upstream, &mut self.queue) else {
+        let Upstream::Open(link) = &mut self.upstream else {
             return Ok(());
         };
-        let (now, unanswered) = (Instant::now(), queue.len());
+        let queue = &mut self.queue;
+        let now = Instant::now();
+        let unanswered = queue.len();
+
         // Reading first notices a closed connection before a write is lost on it.
         loop {
             let is_full = !node.backlog.has_room();
             if is_full && self.outbox.load().unread >= KEPT_BYTES_MAX {
+                // The client has to read first. That pause is not the leader's silence.
                 link.heard_at = now;
                 break;
             }
@@ -231,10 +255,14 @@ impl Forwarder {
                 break;
             }
             self.share.set(link.buffered());
+            // An answered request shows that the search for a leader has succeeded.
             if queue.len() < unanswered {
                 self.search = None;
             }
         }
+
+        // A node that takes no more requests keeps its connection only until it has answered those
+        // in flight, or has been silent for too long.
         let leads = leader == Some(link.node);
         let takes_more = leads && !link.is_finishing && !queue.is_refused();
         if queue.in_flight() == 0 {
@@ -247,26 +275,33 @@ impl Forwarder {
         }
         let draining = silence.min(now.saturating_duration_since(link.led_at));
         ensure!(draining < DRAIN_TIME_MAX, "the former leader is silent");
+
         if takes_more {
             link.load(queue);
         }
+
+        // The leader may be silent about a blocking request until that is due to end.
         match queue.blocking().filter(|_| queue.len() == 1) {
             Some(request) => {
+                // A refusal would have arrived by now, so the leader has taken the request.
                 if leads && silence >= CHECK_INTERVAL {
                     self.search = None;
                 }
                 let end = self.closed_at.or(request.deadline);
-                let owed = end.and_then(|end| now.checked_duration_since(end));
-                // The leader counts the timeout of a repeated request from the repetition.
+                let overdue = end.and_then(|end| now.checked_duration_since(end));
+                // Closing the sending side ends the request at the leader. A repeated request needs
+                // that, because the leader counts its timeout from the repetition.
                 link.is_finishing |=
-                    self.closed_at.is_some() || (request.is_repeated && owed.is_some());
+                    self.closed_at.is_some() || (request.is_repeated && overdue.is_some());
+                // `overdue` is `None` before the request's end, which passes this check.
                 ensure!(
-                    owed.min(Some(silence)) < Some(SILENCE_MAX),
+                    overdue.min(Some(silence)) < Some(SILENCE_MAX),
                     "the leader is silent"
                 );
             }
             None => ensure!(silence < SILENCE_MAX, "the leader is silent"),
         }
+
         link.send(context)
     }
 }

@@ -30,21 +30,21 @@ use crate::io::access::Access;
 use crate::io::ok_to_stop;
 use crate::run::node::Node;
 
-/// The most connections at a time.
+/// The limit on concurrent connections.
 pub const CONNECTIONS_MAX: usize = 64;
 /// The reply to a plaintext client where TLS is required.
 pub const NO_TLS: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\ncontent-length: 36\r\n\
     connection: close\r\n\r\nthis port takes only TLS: use https\n";
-/// How long one may last.
+/// How long a connection may last.
 const TIME_MAX: Duration = Duration::from_secs(10);
-/// How long the head of a request may be.
+/// The limit on the head of a request.
 const HEAD_BYTES_MAX: usize = 8 * 1024;
 
 const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const EXPOSITION: HeaderValue = HeaderValue::from_static(prometheus::TEXT_FORMAT);
 
-/// Serves a connection to its end, or until another needs its place.
+/// Serves one connection until it ends, times out, or is evicted to make room for another.
 pub async fn run(
     node: Rc<Node>,
     access: Access,
@@ -59,6 +59,7 @@ pub async fn run(
         .keep_alive(false)
         .max_buf_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), service);
+
     match timeout(TIME_MAX, connection).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => debug!("a request for metrics failed: {error}"),
@@ -79,6 +80,7 @@ async fn answer(
         refused.headers_mut().insert(ALLOW, allowed);
         return refused;
     }
+
     match request.uri().path() {
         "/livez" => plain(StatusCode::OK, "ok\n"),
         "/readyz" => match node.obstacle() {
@@ -100,6 +102,7 @@ async fn answer(
     }
 }
 
+/// Asks whether this node may be stopped, by connecting to its own client port.
 async fn ask_ok_to_stop(node: &Node, access: &Access, query: Option<&str>) -> anyhow::Result<()> {
     let small_groups = server_kit::health::small_groups(query).map_err(anyhow::Error::msg)?;
     let own = node.look(|engine| engine.settings().client()).parse();
@@ -108,6 +111,7 @@ async fn ask_ok_to_stop(node: &Node, access: &Access, query: Option<&str>) -> an
         tls: node.tls().map(|tls| tls.for_nodes().1.into()),
         ..access.clone()
     };
+
     let id = Some(node.id().value());
     ok_to_stop::ask(&own, &access, id, small_groups)
         .await

@@ -1,5 +1,9 @@
 //! The state that a server's tasks share, and the event loop that drives the engine.
 //!
+//! The *engine* is the node's replica, on Raft or Multi-Paxos. Client and peer tasks pass their
+//! input to it directly, and then wake the loop in [`Node::run`]. One iteration of that loop is a
+//! *turn*: the engine does all the work that is due, and connections that wait for it are woken.
+//!
 //! Everything runs on one thread, and no borrow is held across an await, so a task never finds the
 //! engine borrowed.
 
@@ -8,6 +12,7 @@ mod expire;
 pub mod incoming;
 pub mod network;
 mod outgoing;
+mod peers;
 mod turns;
 
 use core::cell::{Cell, RefCell};
@@ -16,7 +21,6 @@ use core::task::{Poll, Waker};
 use std::pin::pin;
 use std::rc::Rc;
 
-use node_io::peer;
 use node_io::peer::Security;
 use node_io::tls::Tls;
 use quorum::NodeId;
@@ -30,12 +34,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::base::backlog::Backlog;
 use crate::base::memory;
 use crate::base::protection::Password;
-use crate::base::version::Version;
 use crate::io::clients::Clients;
 use crate::io::script::{Ahead, Scripts};
 use crate::io::storage::{Done, Storage};
-use crate::io::transport::Link;
-use crate::io::transport::handshake::Hello;
 use crate::replicate::blocking::Demands;
 use crate::replicate::gate;
 use crate::replicate::health;
@@ -59,41 +60,49 @@ pub struct Node {
     group: GroupId,
     password: Option<Password>,
     network: Network,
+    /// The engine has had input since its last turn, or has work left.
     is_due: Cell<bool>,
-    turner: RefCell<Option<Waker>>,
+    /// Wakes the event loop.
+    loop_waker: RefCell<Option<Waker>>,
     /// Connections whose request found no room.
     stalled: RefCell<Vec<Waker>>,
     /// Connections whose request waits for this node to catch up. Room does not help them.
     postponed: RefCell<Vec<Waker>>,
+    /// The first fatal error, with which the event loop ends.
     failure: RefCell<Option<anyhow::Error>>,
     next_client: Cell<u64>,
-    /// Who is connected to the port for clients.
+    /// The connected clients.
     pub(crate) clients: Clients,
-    /// The scripts that they know.
+    /// The scripts that clients have loaded.
     pub(crate) scripts: RefCell<Scripts>,
-    /// What these see besides the map.
+    /// The writes in flight, which scripts see on top of the applied map.
     pub(crate) ahead: RefCell<Ahead>,
+    /// The time that slow requests have taken since the last turn.
     pub(crate) effort: Effort,
-    /// What they have not read yet.
+    /// The memory of unread replies and long requests, for all clients together.
     pub(crate) backlog: Backlog,
-    /// What those that wait for streams are asking for.
+    /// The needs of the clients that are blocked in a read or pop.
     pub(crate) demands: Demands,
-    /// How much they may store.
+    /// The limit on the map's memory.
     pub(crate) quota: Rc<Quota>,
     pub(super) sharding: Sharding,
     is_ending: watch::Sender<bool>,
-    dismissal: Notify,
+    /// Notified when this node has been removed from its group.
+    removal: Notify,
 }
 
 impl Node {
-    /// A node around its engine.
+    /// Creates the node that drives `engine`.
     pub fn new(engine: Box<dyn Replica>, password: Option<Password>, network: Network) -> Rc<Self> {
-        let (id, group) = (engine.identity().node, engine.group());
-        // From now on a leap of the wall clock is noticed.
+        let id = engine.identity().node;
+        let group = engine.group();
+
+        // Read the clock once, so that a later jump of the wall clock is noticed.
         engine.time();
         engine.common().health.begin(&engine.raft_facts());
         engine.hub().skip_to(engine.applied());
         engine.hub().follow(engine.applied(), engine.store());
+
         Rc::new(Self {
             engine: RefCell::new(engine),
             id,
@@ -101,7 +110,7 @@ impl Node {
             password,
             network,
             is_due: Cell::new(true),
-            turner: RefCell::default(),
+            loop_waker: RefCell::default(),
             stalled: RefCell::default(),
             postponed: RefCell::default(),
             failure: RefCell::default(),
@@ -115,16 +124,16 @@ impl Node {
             quota: Rc::default(),
             sharding: Sharding::default(),
             is_ending: watch::Sender::new(false),
-            dismissal: Notify::new(),
+            removal: Notify::new(),
         })
     }
 
-    /// Its id.
+    /// This node's id within its group.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Its group.
+    /// The id of this node's group.
     pub fn group(&self) -> GroupId {
         self.group
     }
@@ -134,17 +143,18 @@ impl Node {
         self.password.as_ref()
     }
 
-    /// What its peer connections share.
+    /// The state that the node's peer connections share.
     pub fn network(&self) -> &Network {
         &self.network
     }
 
-    /// Its metrics, as Prometheus reads them.
+    /// The node's metrics, in the text format of Prometheus.
     ///
     /// # Errors
-    /// A name that Prometheus does not allow, which is a mistake of this program.
+    /// A metric has a name that Prometheus does not allow, which is a bug in this program.
     pub fn metrics(&self) -> prometheus::Result<String> {
         self.look(|engine| {
+            // The peer layer counts refusals itself, so bring the metric up to its count.
             let refusals = &engine.metrics().refusals;
             refusals.inc_by(self.network.peers().refusals() - refusals.get());
             engine.metrics().text(&engine.facts(), &self.usage(engine))
@@ -159,7 +169,7 @@ impl Node {
         }
     }
 
-    /// What the map and the clients take.
+    /// The memory use and other figures for `INFO` and the metrics.
     pub(crate) fn usage(&self, engine: &dyn Replica) -> Usage {
         Usage {
             map: engine.store().used_memory(),
@@ -174,28 +184,29 @@ impl Node {
         }
     }
 
-    /// A number for a new client.
-    pub fn number_client(&self) -> u64 {
+    /// Allocates the id of a new client.
+    pub fn next_client_id(&self) -> u64 {
         self.next_client.replace(self.next_client.get() + 1)
     }
 
-    /// Lets `work` use the engine, which then takes a turn.
+    /// Calls `work` with the engine, and schedules a turn.
     pub fn with_engine<T>(&self, work: impl FnOnce(&mut dyn Replica) -> T) -> T {
-        let done = work(&mut **self.engine.borrow_mut());
+        let result = work(&mut **self.engine.borrow_mut());
         self.notify();
-        done
+        result
     }
 
-    /// Lets `look` see the engine.
+    /// Calls `look` with read access to the engine. This schedules no turn.
     pub fn look<T>(&self, look: impl FnOnce(&dyn Replica) -> T) -> T {
         look(&**self.engine.borrow())
     }
 
-    /// Why no clients should be sent here now, if so.
+    /// The reason why clients should not be sent to this node now, if there is one.
     pub fn obstacle(&self) -> Option<String> {
-        match *self.is_ending.borrow() {
-            true => Some("this node is ending".into()),
-            false => self.look(health::obstacle),
+        if *self.is_ending.borrow() {
+            Some("this node is ending".into())
+        } else {
+            self.look(health::obstacle)
         }
     }
 
@@ -204,32 +215,36 @@ impl Node {
         self.is_ending.send_replace(true);
     }
 
-    /// Waits until no requests are to be taken any more.
+    /// Waits until [`end`](Self::end) has been called.
     pub async fn ending(&self) {
         // The sender lives as long as this node.
-        let _ = self.is_ending.subscribe().wait_for(|is| *is).await;
+        let _ = self
+            .is_ending
+            .subscribe()
+            .wait_for(|is_ending| *is_ending)
+            .await;
     }
 
     /// Waits until this node has been removed from the group.
-    pub async fn dismissed(&self) {
-        self.dismissal.notified().await;
+    pub async fn removed(&self) {
+        self.removal.notified().await;
     }
 
-    /// Makes the engine take a turn after all that is ready now.
+    /// Schedules a turn of the engine, after the tasks that are ready now.
     pub fn notify(&self) {
         if !self.is_due.replace(true)
-            && let Some(waker) = self.turner.borrow().as_ref()
+            && let Some(waker) = self.loop_waker.borrow().as_ref()
         {
             waker.wake_by_ref();
         }
     }
 
-    /// Wakes a connection when there may be room for its request.
+    /// Registers a task to be woken when there may be room for its request.
     pub fn stall(&self, waker: &Waker) {
         self.stalled.borrow_mut().push(waker.clone());
     }
 
-    /// Wakes a connection when this node may have caught up.
+    /// Registers a task to be woken when this node may have caught up.
     pub(crate) fn postpone(&self, waker: &Waker) {
         self.postponed.borrow_mut().push(waker.clone());
     }
@@ -240,130 +255,19 @@ impl Node {
 
     pub(super) fn wake_stalled(&self) {
         let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
-        // The first one may take all the room again, so each is the first in turn.
-        let turn = stalled.len().min(1);
-        stalled.rotate_left(turn);
+        // The first task to be woken may take all the room again, so rotate the order.
+        let shift = stalled.len().min(1);
+        stalled.rotate_left(shift);
         stalled.into_iter().for_each(Waker::wake);
     }
 
-    fn fail(&self, done: anyhow::Result<()>) {
-        if let Err(failure) = done {
+    /// If `result` is an error, makes the event loop end with it. The first error wins.
+    fn record_failure(&self, result: anyhow::Result<()>) {
+        if let Err(failure) = result {
             self.failure.borrow_mut().get_or_insert(failure);
             self.notify();
         }
     }
-
-    // ----- for the transport -----
-
-    /// Hands on whole frames of a peer, each behind its length.
-    pub fn receive(&self, peer: NodeId, frames: &[u8]) {
-        let mut engine = self.engine.borrow_mut();
-        let mut is_heard = false;
-        // A report of health does not show that its sender still leads or follows.
-        for frame in peer::frames(frames) {
-            match health::hear(&**engine, peer, frame) {
-                Ok(false) => {}
-                Ok(true) => continue,
-                Err(contradicted) => return self.fail(Err(contradicted)),
-            }
-            if !core::mem::replace(&mut is_heard, true) {
-                engine.links().find(peer).inspect(|link| link.hear());
-            }
-            if !frame.is_empty() {
-                self.fail(engine.receive(peer, frame));
-            }
-        }
-        drop(engine);
-        self.notify();
-    }
-
-    /// More of an unfinished frame has arrived from a peer.
-    pub fn receive_part(&self, peer: NodeId) {
-        let mut engine = self.engine.borrow_mut();
-        if let Some(link) = engine.links().find(peer) {
-            link.note_contact(peer::Contact::Sending);
-        }
-        engine.receive_part(peer);
-    }
-
-    /// The link to a peer, if there is one.
-    pub fn link(&self, peer: NodeId) -> Option<Rc<Link>> {
-        self.engine.borrow_mut().links().find(peer).cloned()
-    }
-
-    /// Makes the loop end before its next turn if a peer has stopped this node.
-    pub fn check_stop(&self) {
-        if let Some(stop) = self.network.peers().stop() {
-            self.fail(Err(
-                self.look(|engine| self.network.conclude(stop, engine.settings()))
-            ));
-        }
-    }
-
-    /// The connection to a peer broke.
-    pub fn unreachable(&self, peer: NodeId) {
-        self.fail(self.with_engine(|engine| engine.unreachable(peer)));
-    }
-
-    /// A peer connected: from now on it can be answered. Returns the link to it, if there was none.
-    pub fn greet(&self, hello: &Hello) -> Option<Rc<Link>> {
-        let mut engine = self.engine.borrow_mut();
-        let members = engine.members().len();
-        let added = engine.links().add_stranger(hello.from.node, members);
-        engine.greet(hello);
-        added
-    }
-
-    /// Whether a node is a member of the group, as far as known here.
-    pub fn is_member(&self, peer: NodeId) -> bool {
-        self.look(|engine| engine.members().contains(&peer))
-    }
-
-    /// Gives up the link to a peer.
-    pub fn give_up(&self, peer: NodeId) {
-        self.engine.borrow_mut().links().remove(peer);
-    }
-
-    /// The version of operations that a peer must support to be sent anything.
-    pub fn log_version(&self) -> Version {
-        self.engine.borrow_mut().links().version()
-    }
-
-    /// A peer's address, and the hello to send it.
-    pub fn introduction(&self, peer: NodeId, attempt: usize) -> Option<(Box<str>, Vec<u8>)> {
-        let mut engine = self.engine.borrow_mut();
-        let address = engine.peer_address(peer, attempt)?;
-        let settings = engine.settings();
-        Some((
-            address,
-            Hello::encode(&settings.client(), settings.is_moved),
-        ))
-    }
-
-    /// Tells the connections who the members are. The released handshake ends for good once all of
-    /// them have spoken today's, and a node that is catching up may see the members of long ago. So
-    /// it leaves itself out, and such a list ends nothing.
-    fn publish_members(&self, has_caught_up: bool) {
-        let mut members = self.look(|engine| engine.members());
-        members.retain(|member| has_caught_up || *member != self.id);
-        self.network.peers().set_members(members);
-    }
-
-    /// The links to members that had none.
-    pub(crate) fn add_links(&self) -> Vec<(NodeId, Rc<Link>)> {
-        let mut engine = self.engine.borrow_mut();
-        let mut members = engine.members();
-        members.retain(|member| *member != self.id);
-        let links = engine.links();
-        let added = members
-            .into_iter()
-            .map(|member| (member, links.add(member)));
-        added
-            .filter_map(|(member, link)| Some((member, link?)))
-            .collect()
-    }
-
-    // ----- the loop -----
 
     /// Runs the engine until it fails.
     ///
@@ -377,34 +281,39 @@ impl Node {
         loop {
             let deadline = self.look(|engine| engine.deadline()).map(Instant::from_std);
             let deadline = deadline.unwrap_or_else(|| Instant::now() + IDLE_TIME);
-            // Moving the alarm costs more than waking once too often.
+            // Resetting the timer costs more than waking too early, so a later deadline leaves it.
             if deadline < alarm.deadline() || alarm.is_elapsed() {
                 alarm.as_mut().reset(deadline);
             }
+
+            // Wait for input to the engine, a report of the storage thread, or the deadline.
             poll_fn(|context| {
-                let mut turner = self.turner.borrow_mut();
-                if !turner
+                let mut loop_waker = self.loop_waker.borrow_mut();
+                if !loop_waker
                     .as_ref()
                     .is_some_and(|known| known.will_wake(context.waker()))
                 {
-                    *turner = Some(context.waker().clone());
+                    *loop_waker = Some(context.waker().clone());
                 }
                 let mut is_due = self.is_due.get();
                 while let Poll::Ready(Some(done)) = reports.poll_recv(context) {
-                    self.fail(self.engine.borrow_mut().report(done));
+                    self.record_failure(self.engine.borrow_mut().report(done));
                     is_due = true;
                 }
                 is_due |= alarm.as_mut().poll(context).is_ready();
-                match is_due {
-                    true => Poll::Ready(()),
-                    false => Poll::Pending,
+                if is_due {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
                 }
             })
             .await;
+
             self.is_due.set(false);
             if let Some(failure) = self.failure.borrow_mut().take() {
                 return Err(failure);
             }
+
             self.look(|engine| engine.metrics().turns.inc());
             let pumped = self.engine.borrow_mut().pump();
             let has_room = pumped?;
@@ -413,25 +322,30 @@ impl Node {
             self.look(gate::follow);
             let applied = self.look(|engine| engine.applied());
             self.ahead.borrow_mut().settle(applied);
+
+            // Slow requests get a new time budget for each turn.
             let is_exhausted = !self.effort.has_time();
             if is_exhausted {
-                // The peers are heard and sent to before clients have the thread again.
+                // Let the peer tasks receive and send before clients take the thread again.
                 yield_now().await;
             }
             self.effort.renew();
             self.backlog.begin_turn();
+
             let has_applied = core::mem::replace(&mut applied_before, applied) != applied;
             if has_applied {
                 self.wake_postponed();
             }
-            // A commit makes room too: no more may wait for it than the smallest window of a voter takes.
+            // A commit makes room too, because the uncommitted entries are limited to the smallest
+            // log window of any voter.
             if has_room || is_exhausted || has_applied || has_advanced {
                 self.wake_stalled();
             }
+
             let (is_behind, have_members_changed) = {
                 let mut engine = self.engine.borrow_mut();
                 if engine.is_removed() {
-                    self.dismissal.notify_one();
+                    self.removal.notify_one();
                 }
                 (engine.is_behind(), engine.take_members_changed())
             };
@@ -441,6 +355,8 @@ impl Node {
                 self.publish_members(has_caught_up);
                 self.dial_members();
             }
+
+            // Work is left, so take another turn as soon as the other tasks have run.
             if is_behind || has_advanced {
                 self.is_due.set(true);
                 yield_now().await;
@@ -448,7 +364,7 @@ impl Node {
         }
     }
 
-    /// What is to be closed, once no task uses the node any more.
+    /// Returns the storage, so that it can be closed. `None` if a task still holds the node.
     pub fn into_storage(self: Rc<Self>) -> Option<Storage> {
         let node = Rc::try_unwrap(self).ok()?;
         Some(node.engine.into_inner().into_storage())

@@ -32,12 +32,13 @@ const REDIRECT_TICKS: u32 = 30;
 /// How long a load balancer or a Sentinel may still send new connections to a former leader.
 const DISCOVERY_LAG_MAX: Duration = Duration::from_secs(10);
 
-/// How the clients of one node get to the leader.
+/// The settings that decide how a node's clients reach the leader.
 pub(crate) struct Routing {
     /// How to connect to the leader, if requests are forwarded.
     pub(super) forward: Option<Access>,
-    /// What Sentinel clients call the group.
+    /// The name by which Sentinel clients know the group.
     pub(super) sentinel_name: String,
+    /// Logs failures to reach the leader, without flooding the log.
     pub(super) complaints: Complaints,
 }
 
@@ -45,16 +46,20 @@ pub(crate) struct Routing {
 pub(super) fn live_leader(engine: &dyn Replica) -> Option<u64> {
     let is_heard = |peer: &PeerFacts| peer.contact.is_some_and(|ago| ago <= SILENCE_MAX);
     if engine.leads() {
-        // A Paxos leader stays one until it hears of another.
+        // A Paxos leader stays leader until it hears of another, so check that it and the voters
+        // that it hears are a majority.
         let facts = engine.raft_facts();
         let others = facts.peers.iter().filter(|peer| peer.is_voter);
         let heard = others.clone().filter(|peer| is_heard(peer)).count();
         return (2 * heard >= others.count()).then_some(facts.id);
     }
+
     let leader = engine.other_leader()?.value();
     // A learner never campaigns, so it remembers a leader that is long gone.
-    let is_it = |peer: &PeerFacts| peer.id == leader && is_heard(peer);
-    (engine.obstacle().is_none() || engine.raft_facts().peers.iter().any(is_it)).then_some(leader)
+    let is_heard_leader = |peer: &PeerFacts| peer.id == leader && is_heard(peer);
+    let is_live =
+        engine.obstacle().is_none() || engine.raft_facts().peers.iter().any(is_heard_leader);
+    is_live.then_some(leader)
 }
 
 impl Routing {
@@ -66,15 +71,17 @@ impl Routing {
         })
     }
 
-    /// Runs as long as the node does.
+    /// Checks the leadership and the health of the group at every tick, as long as the node runs.
     pub(super) async fn follow(self: Rc<Self>, node: Rc<Node>) {
-        let (mut master, mut led_until) = (None, None);
+        let mut master = None;
+        let mut led_until = None;
         let mut leaderless_ticks = 0u32;
         loop {
             sleep(TICK).await;
             node.look(health::tick);
             let leader = node.look(live_leader);
             node.look(|engine| engine.common().gate.is_cut_off.set(leader.is_none()));
+
             let Some(leader) = leader else {
                 leaderless_ticks = leaderless_ticks.saturating_add(1);
                 if leaderless_ticks >= LEADERLESS_TICKS {
@@ -82,11 +89,14 @@ impl Routing {
                 }
                 continue;
             };
+
             leaderless_ticks = 0;
             node.look(|engine| self.announce(engine, leader, &mut master));
             if leader == node.id().value() {
                 led_until = Some(Instant::now());
             } else if let (Some(until), None) = (led_until, &self.forward) {
+                // This node has led before, and does not forward. Clients that cannot follow
+                // `MOVED` would be stuck here.
                 let count = node.clients.dismiss(|client| {
                     client.tick_misplaced(until, DISCOVERY_LAG_MAX) > REDIRECT_TICKS
                 });
@@ -97,6 +107,7 @@ impl Routing {
         }
     }
 
+    /// Disconnects all subscribers, and tells the watchers that they may have missed changes.
     fn dismiss_subscribers(node: &Node) {
         let count = node.clients.dismiss(Client::is_subscriber);
         if count > 0 {
@@ -109,8 +120,8 @@ impl Routing {
         }
     }
 
-    /// If the leader's address has changed, publishes what Sentinel does after a failover.
-    /// node-redis hears only `+slave`.
+    /// If the leader's address has changed, publishes the events that Sentinel publishes after a
+    /// failover. node-redis listens only for `+slave`. `master` is the leader that was last seen.
     fn announce(&self, engine: &dyn Replica, leader: u64, master: &mut Option<slots::Node>) {
         let topology = engine.topology();
         if let Some(new) = topology.find(leader)
@@ -118,7 +129,8 @@ impl Routing {
             && (&old.host, old.port) != (&new.host, new.port)
         {
             let name = &self.sentinel_name;
-            let (host, port) = (old.host, old.port);
+            let host = old.host;
+            let port = old.port;
             let new = format!("{} {}", new.host, new.port);
             let switch = format!("{name} {host} {port} {new}");
             engine.hub().announce(b"+switch-master", switch.as_bytes());

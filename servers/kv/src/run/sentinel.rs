@@ -19,15 +19,22 @@ pub(super) fn answer(
     engine: &dyn Replica,
     encoder: &mut Encoder<'_>,
 ) {
-    let (topology, facts) = (engine.topology(), engine.raft_facts());
+    let topology = engine.topology();
+    let facts = engine.raft_facts();
     let leader = live_leader(engine).and_then(|id| topology.find(id));
+    // Without a live leader, some member is still named as the master, and flagged as down.
     let master = leader.or_else(|| topology.owner());
-    let tell = |encoder: &mut Encoder<'_>, node: &Node, role: &str, more: &[(&str, String)]| {
+
+    // Writes the fields of one node. `more` are the fields of its role, and begin with `name`.
+    let describe = |encoder: &mut Encoder<'_>, node: &Node, role: &str, more: &[(&str, String)]| {
         let is_down = match role {
             "master" => leader.is_none(),
             "slave" if node.health != Health::Online => true,
             _ if node.health == Health::Failed => true,
-            _ => (facts.peers.iter()).any(|peer| peer.id == node.id && !peer.is_connected),
+            _ => facts
+                .peers
+                .iter()
+                .any(|peer| peer.id == node.id && !peer.is_connected),
         };
         let health = if is_down { ",s_down,disconnected" } else { "" };
         let common = [
@@ -44,6 +51,7 @@ pub(super) fn answer(
             encoder.bulk(value.as_bytes());
         }
     };
+
     let others = |id| topology.nodes.iter().filter(move |node| node.id != id);
     match (*question, master) {
         (Sentinel::MyId, _) => encoder.bulk(topology.name(topology.own_id).as_bytes()),
@@ -77,7 +85,7 @@ pub(super) fn answer(
                 ("num-other-sentinels", count),
                 ("quorum", quorum.to_string()),
             ];
-            tell(encoder, master, "master", &fields);
+            describe(encoder, master, "master", &fields);
         }
         (Sentinel::Replicas(_), Some(master)) => {
             encoder.array(others(master.id).count());
@@ -89,13 +97,13 @@ pub(super) fn answer(
                     ("master-host", master.host.clone()),
                     ("master-port", master.port.to_string()),
                 ];
-                tell(encoder, node, "slave", &fields);
+                describe(encoder, node, "slave", &fields);
             }
         }
         (Sentinel::Sentinels(_), _) => {
             encoder.array(others(topology.own_id).count());
             for node in others(topology.own_id) {
-                tell(
+                describe(
                     encoder,
                     node,
                     "sentinel",

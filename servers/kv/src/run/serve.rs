@@ -1,4 +1,9 @@
-//! Serves requests one after the other: each is answered at once, or as soon as the engine knows the answer.
+//! Serves one request of a client: parses it, checks it, and dispatches it.
+//!
+//! A command that concerns only this node or this connection is answered at once. Writes and
+//! linearizable reads go to the engine, which puts the reply into the client's outbox later. A
+//! request that cannot be taken now stays in the connection's buffer, and [`Served`] says when to
+//! try it again.
 
 mod admit;
 mod forward;
@@ -6,18 +11,16 @@ mod inspect;
 mod route;
 mod script;
 mod subscribe;
+mod transaction;
 
 use std::rc::Rc;
 
-use crate::base::backlog::KEPT_BYTES_MAX;
-use crate::base::budget::{EXCEEDED, STEPS_MAX};
-use crate::base::outbox::{Cause, Job, Outbox};
+use crate::base::outbox::{Cause, Outbox};
 use crate::base::watch::wall_clock;
 use crate::io::clients::Client;
 use crate::io::session::{ClientSession, Consistency, Next};
 use crate::replicate::blocking::Blocked;
 use crate::replicate::common::LOADING;
-use crate::replicate::gate;
 use crate::replicate::replica::{Replica, Taken};
 use crate::run::forward::Forwarder;
 use crate::run::node::Node;
@@ -25,37 +28,34 @@ use crate::run::routing::Routing;
 use crate::run::sentinel;
 use crate::run::shard::operate;
 use crate::run::wait::{Wait, replicas_with};
-use crate::state::answer::{self, Inquiry, Reply};
+use crate::state::answer::{self, Inquiry};
 use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
-use crate::state::store::STRING_BYTES_MAX;
-use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
-use hashring::handoff::Access;
 use resp::Protocol;
 use resp::decode::Args;
 use resp::encode::Encoder;
 
-/// What became of a request.
+/// The result of an attempt to serve a request.
 pub(crate) enum Served {
-    /// It is answered, or will be.
+    /// The request is answered, or will be.
     Yes(Next),
-    /// There is no room for it now: hand it over again later.
+    /// There is no room for the request now. Try it again after a turn of the engine.
     NoRoom,
-    /// This node has to catch up first: hand it over again then.
+    /// This node has to catch up first. Try the request again when it has applied more.
     Behind,
     /// The client waits for entries of streams, or for an item to pop.
     Blocked(Box<Blocked>),
     /// The client waits for followers.
     Waiting(Wait),
-    /// Earlier replies come first: hand it over again when one is known, or has left.
+    /// Earlier replies come first. Try the request again when one is known, or has been sent.
     Later,
 }
 
 const PROCEED: Served = Served::Yes(Next::Continue);
 
-/// A client, and all that it takes to serve it.
+/// One client's state and the node's, borrowed for as long as it takes to serve a request.
 pub(crate) struct Service<'a> {
     pub(crate) engine: &'a mut dyn Replica,
     pub(crate) node: &'a Node,
@@ -64,52 +64,58 @@ pub(crate) struct Service<'a> {
     pub(crate) outbox: &'a Rc<Outbox>,
     pub(crate) client: &'a Client,
     /// The name of the command that was served last.
-    pub(crate) latest: &'static str,
+    pub(crate) latest_command: &'static str,
 }
 
 impl Service<'_> {
-    /// Serves a request, which came as these bytes.
+    /// Serves a request. `args` are its decoded arguments, and `request` its bytes.
     pub(crate) fn serve(
         &mut self,
         args: Args<'_>,
         request: &[u8],
         mut forwarder: Option<&mut Forwarder>,
     ) -> Served {
+        // A fallback is valid only while its request is the client's latest.
         if let Some(forwarder) = &mut forwarder {
             forwarder.set_fallback(None);
         }
         if args.is_empty() {
             return PROCEED;
         }
+        // Clients have used this turn's budget, and must not keep the peers waiting.
         if self.node.backlog.is_turn_over() {
             return self.pause();
         }
-        let row = match command::find(args) {
-            Ok(row) => row,
+
+        let specification = match command::find(args) {
+            Ok(specification) => specification,
             Err(error) => return self.refuse(&error.to_string()),
         };
-        self.latest = row.name;
-        let command = match row.understand(args) {
+        self.latest_command = specification.name;
+        let command = match specification.understand(args) {
             Ok(command) => command,
             Err(error) => return self.refuse(&error.to_string()),
         };
+
         if !self.session.is_authenticated() && !matches!(command, Command::Session(_)) {
-            return self.tell(ClientSession::refuse);
+            return self.reply(ClientSession::refuse);
         }
         if let Some(text) = admit::excess(&command, args, request) {
             return self.refuse(&text);
         }
         if self.client.is_subscriber()
             && self.session.protocol() == Protocol::Resp2
-            && let Some(served) = self.restrict(&command)
+            && let Some(served) = self.restrict_subscriber(&command)
         {
             return served;
         }
+
+        // Decide where the request is served: at another shard, at the leader, or here.
         if self.is_misdirected(&command) {
             return self.redirect(None);
         }
         self.note_needs(&command);
-        if let Some(served) = self.route(row, args, &command) {
+        if let Some(served) = self.route(specification, args, &command) {
             return served;
         }
         if let Some(forwarder) = forwarder.filter(|_| self.forwards())
@@ -117,7 +123,10 @@ impl Service<'_> {
         {
             return served;
         }
+
         match command {
+            // As in Redis, `UNWATCH` after `MULTI` is queued like an ordinary command, while `QUIT`
+            // and `RESET` are not.
             Command::Transaction(command)
                 if command != Transaction::Unwatch || self.session.transaction.queue.is_none() =>
             {
@@ -125,6 +134,8 @@ impl Service<'_> {
             }
             Command::Session(Session::Quit | Session::Reset) => self.answer_now(&command),
             command if self.session.transaction.queue.is_some() => self.queue(&command, request),
+            // A local read on a node that still lacks its data does not block. It gets `LOADING`
+            // from the ordinary read below.
             Command::Read(Read::Follow(follow, Some(block)))
                 if self.session.consistency() != Consistency::Local
                     || !self.engine.common().is_unfilled() =>
@@ -136,7 +147,8 @@ impl Service<'_> {
                 self.block(blocked)
             }
             Command::Write(Write::Blocking(key, change, block)) => {
-                let (session, demands) = (&*self.session, &self.node.demands);
+                let session = &*self.session;
+                let demands = &self.node.demands;
                 self.block(Blocked::pop(args, (key, change), block, session, demands))
             }
             Command::Write(write) => self.write(&write),
@@ -150,6 +162,7 @@ impl Service<'_> {
             Command::PubSub(PubSub::Unsubscribe(audience, names)) => {
                 self.unsubscribe(audience, names)
             }
+            // `WAIT` covers the client's earlier writes, so these have to commit first.
             Command::Wait(..) if self.outbox.waiting() > 0 => Served::Later,
             Command::Wait(..) if !self.engine.leads() => self.redirect(None),
             Command::Wait(replicas, block) => {
@@ -175,18 +188,19 @@ impl Service<'_> {
         }
     }
 
-    fn tell(&self, reply: impl FnOnce(&mut Encoder<'_>)) -> Served {
+    /// Answers the request with a reply that is known now.
+    fn reply(&self, reply: impl FnOnce(&mut Encoder<'_>)) -> Served {
         self.outbox.answer(self.session.protocol(), reply);
         PROCEED
     }
 
-    /// Answers with an error, after which an open transaction cannot take place.
+    /// Answers with an error, which also aborts an open transaction.
     fn refuse(&mut self, text: &str) -> Served {
         self.session.transaction.refuse();
-        self.tell(|encoder| encoder.error(text))
+        self.reply(|encoder| encoder.error(text))
     }
 
-    /// The same for what another node has to do.
+    /// Answers with a redirection to the leader, which also aborts an open transaction.
     fn redirect(&mut self, key: Option<&[u8]>) -> Served {
         self.session.transaction.refuse();
         let protocol = self.session.protocol();
@@ -204,28 +218,30 @@ impl Service<'_> {
         let engine = &*self.engine;
         let key = read.first_key();
         match self.session.consistency() {
-            // Without a key there is nothing by which a client could be sent elsewhere.
+            // A follower answers a read without a key itself, because a redirection needs a slot.
             Consistency::Linearizable if key.is_some() || engine.leads() => {
                 let question = Inquiry::One(args.to_owned());
                 served(self.admission().read(question, key))
             }
-            _ if engine.lacks_data() => self.tell(|encoder| encoder.error(LOADING)),
-            _ => self.tell(|encoder| answer::read(engine.store(), read, engine.time(), encoder)),
+            _ if engine.lacks_data() => self.reply(|encoder| encoder.error(LOADING)),
+            _ => self.reply(|encoder| answer::read(engine.store(), read, engine.time(), encoder)),
         }
     }
 
+    /// Answers a command that needs no consensus, or refuses it if it exceeds its budget.
     fn answer_now(&mut self, command: &Command<'_>) -> Served {
-        let (budget, mut reply) = (self.outbox.budget(), Vec::new());
+        let budget = self.outbox.budget();
+        let mut reply = Vec::new();
         let mut left = Some(budget);
         let next = self.answer_within(&mut left, command, &mut reply);
-        self.tell(|encoder| match left {
+        self.reply(|encoder| match left {
             Some(_) => encoder.encoded(&reply),
             None => encoder.error(Cause::Read.refusal(budget)),
         });
         Served::Yes(next)
     }
 
-    /// Answers what concerns this node or this connection alone.
+    /// Encodes the reply to a command that concerns only this node or this connection.
     fn answer(&mut self, command: &Command<'_>, encoder: &mut Encoder<'_>) -> Next {
         let engine = &*self.engine;
         match command {
@@ -251,7 +267,7 @@ impl Service<'_> {
             Command::Sentinel(question) => {
                 sentinel::answer(question, &self.routing.sentinel_name, engine, encoder);
             }
-            // In a transaction it does not wait.
+            // Only a `WAIT` inside a transaction gets here, and it does not block.
             Command::Wait(..) => {
                 let facts = engine.raft_facts();
                 encoder.count(replicas_with(facts.commit, &facts));
@@ -268,20 +284,24 @@ impl Service<'_> {
                 self.node.quota.configure(Some(*bytes));
                 encoder.ok();
             }
+            // A queued `UNWATCH`.
             Command::Transaction(_) => encoder.ok(),
             Command::Script(command) => self.answer_script(command, encoder),
             Command::PubSub(question) => engine.hub().answer(question, encoder),
+            // These are answered elsewhere.
             Command::Write(_) | Command::Read(_) | Command::Raft(_) | Command::Shard(_) => {}
         }
         Next::Continue
     }
 
+    /// Answers `CLIENT INFO`, `CLIENT LIST` and `CLIENT KILL`.
     fn answer_client(&mut self, command: &ClientCommand<'_>, encoder: &mut Encoder<'_>) -> Next {
         let name = match command {
             ClientCommand::Info => "client|info",
             ClientCommand::List(_) => "client|list",
             ClientCommand::KillOne(_) | ClientCommand::Kill(_) => "client|kill",
         };
+        // The client's own line in the reply must show this command.
         self.client.note(name, self.session);
         match command {
             ClientCommand::Info => {
@@ -302,175 +322,17 @@ impl Service<'_> {
                 encoder.count(self.node.clients.kill(selection, self.client));
             }
         }
-        match self.client.is_killed() {
-            true => Next::Close,
-            false => Next::Continue,
-        }
-    }
 
-    // ----- transactions -----
-
-    fn transact(&mut self, command: Transaction<'_>) -> Served {
-        let transaction = &mut self.session.transaction;
-        let is_open = transaction.queue.is_some();
-        match command {
-            Transaction::Multi if is_open => {
-                self.tell(|encoder| encoder.error("ERR MULTI calls can not be nested"))
-            }
-            Transaction::Multi => {
-                transaction.queue = Some(Queue::default());
-                self.tell(|encoder| encoder.ok())
-            }
-            Transaction::Watch(_) if is_open => {
-                self.tell(|encoder| encoder.error("ERR WATCH inside MULTI is not allowed"))
-            }
-            Transaction::Watch(keys) => self.watch(keys),
-            Transaction::Discard if !is_open => {
-                self.tell(|encoder| encoder.error("ERR DISCARD without MULTI"))
-            }
-            Transaction::Discard | Transaction::Unwatch => {
-                *transaction = Default::default();
-                self.tell(|encoder| encoder.ok())
-            }
-            Transaction::Exec => self.execute(),
-        }
-    }
-
-    /// Keeps a command until `EXEC`.
-    fn queue(&mut self, command: &Command<'_>, request: &[u8]) -> Served {
-        let is_local = self.session.consistency() == Consistency::Local;
-        let key = match command {
-            Command::Write(write) => Some(write.first_key()),
-            Command::Read(read) if !is_local => read.first_key().map(Some),
-            Command::Script(ScriptCommand::Run(call)) => Some(call.keys.at(0)),
-            Command::Raft(_)
-            | Command::Shard(_)
-            | Command::PubSub(PubSub::Subscribe(..) | PubSub::Unsubscribe(..))
-            | Command::Session(Session::Hello { .. }) => {
-                return self.refuse("ERR Command not allowed inside a transaction");
-            }
-            _ => None,
-        };
-        if let Some(key) = key
-            && !self.forwards()
-            && self.engine.other_leader().is_some()
-        {
-            return self.redirect(key);
-        }
-        if self.session.transaction.queued() > KEPT_BYTES_MAX && !self.node.backlog.has_room() {
-            return self.refuse("ERR there is no room for a transaction of this length now");
-        }
-        let queue = self.session.transaction.queue.get_or_insert_default();
-        if queue.push(command, request) {
-            return self.tell(|encoder| encoder.simple("QUEUED"));
-        }
-        self.refuse(&format!(
-            "ERR a transaction has at most {QUEUED_BYTES_MAX} bytes, besides {STRING_BYTES_MAX} of strings"
-        ))
-    }
-
-    fn watch(&mut self, keys: Args<'_>) -> Served {
-        let is_local = self.session.consistency() == Consistency::Local;
-        if !is_local && self.engine.other_leader().is_some() {
-            return self.redirect(keys.at(0));
-        }
-        if self.session.transaction.watching.count() + keys.len() > WATCHED_MAX {
-            let text = format!("ERR a client may watch at most {WATCHED_MAX} keys");
-            return self.tell(|encoder| encoder.error(&text));
-        }
-        let size: usize = keys.iter().map(<[u8]>::len).sum();
-        if self.session.transaction.watching.size() + size > QUEUED_BYTES_MAX {
-            let text = format!("ERR watched keys may have at most {QUEUED_BYTES_MAX} bytes");
-            return self.tell(|encoder| encoder.error(&text));
-        }
-        // The client's own earlier writes must not count as changes. Their replies wake it.
-        if self.outbox.waiting() > 0 {
-            return Served::Behind;
-        }
-        let (now, term) = (self.engine.time(), self.engine.term_number());
-        for key in keys.iter() {
-            let is_there = self.engine.store().contains(key, now.time);
-            let watching = &mut self.session.transaction.watching;
-            self.engine.watch(key, watching.add(key, is_there, term));
-        }
-        self.tell(|encoder| encoder.ok())
-    }
-
-    fn execute(&mut self) -> Served {
-        let mut transaction = core::mem::take(&mut self.session.transaction);
-        let Some(queue) = &mut transaction.queue else {
-            self.session.transaction = transaction;
-            return self.tell(|encoder| encoder.error("ERR EXEC without MULTI"));
-        };
-        if queue.is_refused {
-            let text = "EXECABORT Transaction discarded because of previous errors.";
-            return self.tell(|encoder| encoder.error(text));
-        }
-        let access = match queue.is_tried_out || !queue.draft.is_empty() {
-            true => Access::Write,
-            false => Access::Read,
-        };
-        if gate::is_sharded(self.engine.common())
-            && let Some(served) = self.route_draft(transaction.slot, &queue.draft, access)
-        {
-            if let Served::NoRoom = served {
-                self.session.transaction = transaction;
-            }
-            return served;
-        }
-        let (now, term) = (self.engine.time(), self.engine.term_number());
-        let watching = &transaction.watching;
-        if !watching.is_kept(self.engine.store(), now.time, term) {
-            return self.tell(|encoder| encoder.null_array());
-        }
-        if queue.is_tried_out {
-            let job = Job {
-                requests: queue.requests[..].into(),
-                is_transaction: true,
-            };
-            let served = self.run(&job, None, watching);
-            if let Served::NoRoom = served {
-                self.session.transaction = transaction;
-            }
-            return served;
-        }
-        queue.set_times(now);
-        self.node.scripts.borrow().begin();
-        let mut left = STEPS_MAX.checked_sub(watching.steps(self.engine.store(), now.time));
-        queue.script.ask(|command, reply| {
-            self.answer_within(&mut left, command, reply);
-        });
-        if left.is_none() {
-            return self.tell(|encoder| encoder.error(EXCEEDED));
-        }
-        let is_local = self.session.consistency() == Consistency::Local;
-        if !queue.draft.is_empty() || !is_local {
-            watching.require(self.engine.store(), now.time, &mut queue.draft);
-        }
-        let script = queue.script.clone();
-        let taken = if !queue.draft.is_empty() {
-            let write = Write::Transaction(queue.draft.transaction());
-            let reply = Reply::Each(script);
-            self.admission().write(&write, reply)
-        } else if script.has_reads() && !is_local {
-            let question = Inquiry::Each(script);
-            self.admission().read(question, None)
-        } else if script.has_reads() && self.engine.is_loading() {
-            Taken::NoRoom
-        } else if script.has_reads() && self.engine.lacks_data() {
-            return self.tell(|encoder| encoder.error(LOADING));
+        // The client may have killed its own connection.
+        if self.client.is_killed() {
+            Next::Close
         } else {
-            let store = self.engine.store();
-            self.tell(|encoder| script.answer(store, now, encoder));
-            Taken::Yes
-        };
-        if taken == Taken::NoRoom {
-            self.session.transaction = transaction;
+            Next::Continue
         }
-        served(taken)
     }
 }
 
+/// Translates the engine's response to a read or write.
 fn served(taken: Taken) -> Served {
     match taken {
         Taken::Yes => PROCEED,

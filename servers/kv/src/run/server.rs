@@ -39,59 +39,62 @@ use crate::run::{connection, http, shard, shutdown};
 
 /// Open files for peer connections. `node-io` keeps handshakes and non-members below this.
 const PEERS_MAX: usize = 256;
-/// The most connections that are not those of clients, the ones to other nodes included.
+/// The limit on all connections other than those of clients, including the ones to other nodes.
 const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + STRANGERS_MAX + http::CONNECTIONS_MAX;
 
-/// How long a node that was removed goes on, so that its last words arrive and clients hear where to go.
+/// How long a removed node keeps running, so that its last messages arrive and its clients are
+/// redirected.
 const DISMISSAL_TIME: Duration = Duration::from_secs(1);
 
 /// How to run a node.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Its data directory.
+    /// The node's data directory.
     pub directory: PathBuf,
     /// Bytes of the log in memory.
     pub window_len: usize,
-    /// Changes to its addresses.
+    /// Changes to the node's addresses.
     pub changes: Changes,
-    /// Where other nodes are, if they have moved.
+    /// The new addresses of other nodes that have moved.
     pub peers: Vec<(u64, Endpoint)>,
     /// The client password, if any.
     pub password: Option<Password>,
     /// The security options.
     pub protection: Protection,
-    /// Its election timeout, and whether it reads by lease.
+    /// The election timeout, and whether reads use a lease.
     pub timing: Timing,
-    /// The bytes that the map may take, if the operator says so; 0 for no limit.
+    /// The limit on the map's bytes, if the operator sets one; 0 for no limit.
     pub max_memory: Option<usize>,
     /// Where to serve metrics, liveness and readiness, if anywhere.
     pub metrics: Option<SocketAddr>,
     /// Whether requests are forwarded to the leader instead of being redirected.
     pub forwards: bool,
-    /// What Sentinel clients call the group.
+    /// The name by which Sentinel clients know the group.
     pub sentinel_name: String,
-    /// End when the standard input is closed.
+    /// Whether to shut down when the standard input is closed.
     pub exits_with_stdin: bool,
 }
 
-/// Runs a node until it is told to end.
+/// Runs a node until it is told to shut down.
 ///
 /// # Errors
-/// One line that says why it cannot run, or cannot go on.
+/// One line that says why the node cannot start, or cannot go on.
 pub fn serve(options: &Options) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let local = LocalSet::new();
     let (node, mut signals) = local.block_on(&runtime, run(options))?;
-    // All tasks end here, and with them their shares of the node.
+
+    // This drops all tasks, and with them their references to the node.
     drop(local);
-    // Dropping the last clone waits for the disk.
+    // Dropping the last clone waits for the disk, so keep one for the blocking thread below.
     let peers = node.network().peers().clone();
     let Some(storage) = node.into_storage() else {
         bail!("the storage is left open");
     };
-    // A disk that hangs must not keep the process from being ended.
+
+    // A hung disk must not keep a second signal from ending the process.
     let closing = async {
         tokio::select! {
             closed = spawn_blocking(move || {
@@ -106,7 +109,8 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs a node and its ports until it is told to end and has answered who waits.
+/// Starts a node and its ports, and runs it until it has been told to shut down and has answered
+/// its pending requests.
 async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let mut end_of_stdin = pin!(end_of_stdin(options.exits_with_stdin));
     tokio::select! {
@@ -114,22 +118,25 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
         joined = options.join_restored_group() => joined?,
         () = &mut end_of_stdin => bail!("the standard input is closed"),
     }
+
     let located = setup::locate(&options.directory, &options.changes)?;
     let settings = located.settings.clone();
-    // Before the directory is changed, or migrated.
+    // Refuse unsafe options before the directory is changed or migrated.
     options.check(&settings)?;
     let tls = options.protection.load(settings.id)?;
     let security = options.protection.security(tls.clone());
     let reloaded = security.clone();
     on_hangup(move || reloaded.reload_certificates())?;
     let routing = options.routing();
+
     let found = located.open(options.window_len, options.timing)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let identity = found.identity().clone();
     let network = Network::open(found.folder(), identity, &settings.peer(), security)?;
     if let Some(stop @ Stop::Replaced { .. }) = network.peers().stop() {
-        return Err(network.conclude(stop, &settings));
+        return Err(network.stop_error(stop, &settings));
     }
+
     let (mut engine, reports) = found.start(options.window_len)?;
     for (peer, at) in &options.peers {
         engine.links().expect(NodeId::new(*peer), at.as_str());
@@ -137,48 +144,53 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let node = Node::new(engine, options.password.clone(), network);
     node.quota.configure(options.max_memory);
     let clients = ports.serve(&node, options.access())?;
-    // Not earlier: what takes long before may be ended like any program.
+
+    // The handlers are installed only now, so that a signal still kills a slow startup.
     let mut signals = Signals::new()?;
     let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
-    // As a task it is woken by the others without a system call, unlike the runtime's main future.
-    let turning = spawn_local(turn(
+    // The engine runs as a task, because other tasks can wake that without a system call, unlike
+    // the runtime's main future.
+    let engine_task = spawn_local(run_engine(
         Rc::clone(&node),
         routing,
         reports,
         clients,
         stopped_accepting,
     ));
-    let mut turning = pin!(async {
-        let ended = turning.await;
+    let mut engine_task = pin!(async {
+        let ended = engine_task.await;
         ended.unwrap_or_else(|panic| resume_unwind(panic.into_panic()))
     });
+
     tokio::select! {
-        ended = &mut turning => ended?,
+        ended = &mut engine_task => ended?,
         name = signals.next() => info!("{name}: ending"),
         () = end_of_stdin => info!("the standard input is closed: shutting down"),
-        () = node.dismissed() => {
+        () = node.removed() => {
             warn!(
                 "this node was removed from its group: shutting down; to come back it has to join with an empty directory"
             );
             tokio::select! {
-                ended = &mut turning => ended?,
+                ended = &mut engine_task => ended?,
                 () = sleep(DISMISSAL_TIME) => {}
                 name = signals.next() => info!("{name}"),
             }
         }
     }
+
+    // Close the client port. The engine keeps running while the pending requests are answered.
     drop(stop_accepting);
     tokio::select! {
-        ended = turning => ended?,
+        ended = engine_task => ended?,
         () = shutdown::drain(&node) => {}
         () = signals.exit_at_next() => {}
     }
     Ok((node, signals))
 }
 
-/// Turns the engine until it cannot go on, and accepts clients until `stopped`. While a new group waits
-/// for an earlier one, the engine stands still and clients wait in the port's backlog.
-async fn turn(
+/// Runs the engine until it fails, and accepts clients until `stopped` completes. While a new group
+/// waits for an earlier one, the engine does not run, and clients wait in the port's backlog.
+async fn run_engine(
     node: Rc<Node>,
     routing: Rc<Routing>,
     reports: UnboundedReceiver<Done>,
@@ -188,6 +200,7 @@ async fn turn(
     node.network().wait_for_earlier_group().await;
     node.check_stop();
     spawn_local(Rc::clone(&routing).follow(Rc::clone(&node)));
+
     let shared = Rc::clone(&node);
     let accepting = clients.accept(move |stream, address, ticket| {
         connection::run(
@@ -205,11 +218,13 @@ async fn turn(
             () = accepting => {}
         }
     });
-    spawn_local(Node::keep_time(Rc::clone(&node)));
+
+    spawn_local(Node::run_timers(Rc::clone(&node)));
     node.run(reports).await
 }
 
 impl Options {
+    /// If the directory records a pending join of a restored group, completes that join.
     async fn join_restored_group(&self) -> anyhow::Result<()> {
         let Some(joining) = Joining::load(&self.directory)? else {
             return Ok(());
@@ -223,7 +238,7 @@ impl Options {
     fn access(&self) -> Access {
         Access {
             password: self.password.clone(),
-            // Each link takes the authority that the node has by then.
+            // Filled in for each connection, because the certificates can be reloaded.
             tls: None,
             trust: self.protection.trust,
         }
@@ -236,7 +251,7 @@ impl Options {
         )
     }
 
-    /// Makes sure that the node exposes nothing without its operator wanting to.
+    /// Checks that the node exposes no port without the protection that its operator has chosen.
     fn check(&self, settings: &Settings) -> anyhow::Result<()> {
         let protection = &self.protection;
         settings.check(protection)?;
@@ -244,6 +259,7 @@ impl Options {
         if let Some(address) = self.metrics {
             protection.check("--metrics", address)?;
         }
+
         let exposed = [settings.listen, settings.peer_listen];
         let is_open = exposed.iter().any(|address| !address.ip().is_loopback());
         if protection.files.is_none() && is_open {
@@ -267,6 +283,7 @@ impl Ports {
         tls: Option<&Tls>,
     ) -> anyhow::Result<Self> {
         let refusal = b"-ERR max number of clients reached\r\n";
+        // A client whose requests are forwarded takes a second file, for its link to the leader.
         let clients_max = files::clients_max(OTHERS_MAX, 1 + usize::from(options.forwards))?;
         let clients = Port::open(settings.listen, "clients", clients_max, refusal).await?;
         let at = settings.peer_listen;
@@ -276,6 +293,7 @@ impl Ports {
             Some(at) => Some(Port::open(at, "metrics", http::CONNECTIONS_MAX, b"").await?),
             None => None,
         };
+
         let Some(tls) = tls else {
             return Ok(Self {
                 clients,
@@ -290,7 +308,7 @@ impl Ports {
         })
     }
 
-    /// Serves peers and metrics, and returns the port for clients.
+    /// Starts the tasks for peers, other shards and metrics, and returns the port for clients.
     fn serve(self, node: &Rc<Node>, access: Access) -> anyhow::Result<Port> {
         let mut listener = Listener::new(node.network().peers(), self.peers)?;
         shard::start(node, listener.divert());

@@ -1,7 +1,11 @@
 //! A node's part in a cluster of shards: the tasks that talk to other shards.
 //!
-//! They use the engine as a client does, so they work with Raft and with Paxos. All that must
-//! survive a failover is in the log; nothing here is stored.
+//! `gossip` exchanges views of the cluster, `mover` moves slots, `relay` passes on published
+//! messages, `host` serves the requests of other shards, and `operate` runs the operator's `SHARD`
+//! commands.
+//!
+//! The tasks use the engine as a client does, so they work with Raft and with Paxos. All state that
+//! must survive a failover is in the log; nothing here is stored.
 
 mod arrivals;
 mod caller;
@@ -37,25 +41,28 @@ use crate::state::command::Write;
 use crate::state::operation::{ShardChange, Strings};
 use crate::state::store::View;
 
-/// How often the tasks look at the leadership and the plans.
+/// How often the tasks check the leadership and the plans.
 const TICK: Duration = Duration::from_millis(100);
 
-/// A failure is an error of RESP without its dash, and begins with `ERR` if a retry will not help.
+/// The result of a step. The error is the text of a RESP error without its dash, and begins with
+/// `ERR` if a retry will not help.
 type Answer<T = ()> = Result<T, String>;
 
-/// What the tasks of one node share.
+/// The state that the shard tasks of one node share.
 #[derive(Debug, Default)]
 pub(crate) struct Sharding {
     /// Requests that were redirected or refused on arrival because of their slot.
     pub(super) refusals: Cell<u64>,
     moved_bytes: Cell<u64>,
+    /// Batches that were unfrozen because their copy did not complete.
     thaws: Cell<u64>,
     lost_messages: Cell<u64>,
-    /// The other shards should hear of this one now.
-    news: watch::Sender<()>,
+    /// Makes the gossip tasks exchange views now, without waiting for their interval.
+    view_changed: watch::Sender<()>,
+    /// Wakes the mover after a `SHARD` command.
     planned: Notify,
     troubles: RefCell<troubles::Troubles>,
-    /// For each other group, the entry of its latest message.
+    /// For each group that sends unnumbered messages, the log index of its latest message.
     relayed: Mutex<BTreeMap<u64, u64>>,
     orders: operate::Orders,
     complaints: Complaints,
@@ -63,14 +70,14 @@ pub(crate) struct Sharding {
     hold: mover::Hold,
 }
 
-/// Starts the tasks. `guests` are the connections of other shards.
-pub(super) fn start(node: &Rc<Node>, guests: mpsc::Receiver<TcpStream>) {
-    spawn_local(host::listen(Rc::clone(node), guests));
+/// Starts the tasks. `streams` yields the connections that other shards open to the peer port.
+pub(super) fn start(node: &Rc<Node>, streams: mpsc::Receiver<TcpStream>) {
+    spawn_local(host::listen(Rc::clone(node), streams));
     spawn_local(operate::run(Rc::clone(node)));
     spawn_local(gossip::run(Rc::clone(node)));
 }
 
-/// Whether this node leads, hears a majority, and has applied what its predecessors wrote.
+/// Whether this node leads, hears a majority, and has applied the entries of its predecessors.
 fn is_in_charge(engine: &dyn Replica) -> bool {
     engine.leads()
         && !engine.is_taking_over()
@@ -78,6 +85,7 @@ fn is_in_charge(engine: &dyn Replica) -> bool {
         && !engine.common().gate.is_cut_off.get()
 }
 
+/// This shard's current view of itself and its cluster. Fails if the group is no shard.
 fn view(node: &Node) -> Answer<View> {
     let view = node.look(|engine| engine.store().view(engine.topology().leader));
     view.ok_or_else(|| "ERR this group is no shard; see `kv cluster create` and `add`".into())
@@ -88,23 +96,24 @@ async fn propose(node: &Node, change: ShardChange<'_>) -> Answer {
     outcome(&*submit(node, &Write::Shard(change)).await).await
 }
 
-/// Brings the log to [`Version::SEVENTH`], which takes all members reading it.
+/// Raises the log to [`Version::SEVENTH`]. Fails unless all members can read that version.
 async fn raise_version(node: &Node) -> Answer {
-    match node.look(|engine| engine.store().version()) >= Version::SEVENTH {
-        true => Ok(()),
-        false => outcome(&*submit(node, &Write::RaiseBounds).await).await,
+    if node.look(|engine| engine.store().version()) >= Version::SEVENTH {
+        return Ok(());
     }
+    outcome(&*submit(node, &Write::RaiseBounds).await).await
 }
 
-/// Proves that this node leads, and that its map has all that was committed before.
+/// Commits a no-op, which proves that this node leads and has applied all earlier commits.
 async fn barrier(node: &Node) -> Answer {
     let nothing = Write::Delete(Strings::from(&[][..]));
     outcome(&*submit(node, &nothing).await).await
 }
 
-/// Hands a write to the engine as soon as that has room. Its reply arrives in the outbox.
+/// Passes a write to the engine as soon as there is room. Returns the outbox for its reply.
 async fn submit(node: &Node, write: &Write<'_>) -> Rc<Outbox> {
-    let (outbox, protocol) = (&Rc::default(), Protocol::Resp2);
+    let outbox = &Rc::default();
+    let protocol = Protocol::Resp2;
     poll_fn(|context| {
         let taken =
             node.with_engine(|engine| engine.write(write, Reply::Outcome, outbox, protocol));
@@ -117,6 +126,7 @@ async fn submit(node: &Node, write: &Write<'_>) -> Rc<Outbox> {
     .await
 }
 
+/// Waits for the reply to a submitted write, and turns an error reply into `Err`.
 async fn outcome(outbox: &Outbox) -> Answer {
     let reply = poll_fn(|context| outbox.poll_take(context)).await;
     match reply.strip_prefix(b"-") {

@@ -15,15 +15,16 @@ use tracing::{info, warn};
 
 use crate::run::node::Node;
 
-/// How long those who wait are given.
+/// How long pending requests may take to be answered.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(4);
-/// How long the last answers may take to leave.
+/// How long the last replies may take to be sent.
 const FAREWELL_TIME_MAX: Duration = Duration::from_secs(1);
-/// How long a successor may take: longer than the Raft node tries.
+/// How long to wait for a successor: longer than the Raft node tries to transfer leadership.
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(2);
+/// How often the shutdown checks its progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The signals by which a process is told to end.
+/// The signals that ask the process to shut down.
 #[derive(Debug)]
 pub struct Signals {
     terminate: Signal,
@@ -36,7 +37,8 @@ impl Signals {
     /// # Errors
     /// The operating system's error.
     pub fn new() -> std::io::Result<Self> {
-        // A file that may not grow any more is a write that fails, like a full disk, and not the end.
+        // With `SIGXFSZ` handled, a write beyond the file size limit fails as on a full disk, and
+        // does not kill the process.
         let _ = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -44,7 +46,7 @@ impl Signals {
         })
     }
 
-    /// Waits for the next one and names it.
+    /// Waits for the next signal, and returns its name.
     pub async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
@@ -52,7 +54,7 @@ impl Signals {
         }
     }
 
-    /// Ends the process when another one comes.
+    /// Exits the process at the next signal.
     pub async fn exit_at_next(&mut self) {
         let name = self.next().await;
         warn!("{name} again: ending at once");
@@ -60,16 +62,17 @@ impl Signals {
     }
 }
 
-/// Waits for pending requests to be answered, while another task keeps running the engine.
+/// Answers the pending requests, and then transfers leadership. Another task must keep running the
+/// engine meanwhile.
 pub async fn drain(node: &Node) {
     node.end();
     answer_all(node).await;
     hand_over(node).await;
 }
 
-/// Lets another member lead; nobody waits for this node any more.
+/// Transfers leadership to another member, if this node leads.
 async fn hand_over(node: &Node) {
-    // It may need this node's vote.
+    // Keep running until the successor is known, because it may need this node's vote.
     let successor = async {
         loop {
             match node.look(|engine| engine.other_leader()) {
@@ -87,20 +90,25 @@ async fn hand_over(node: &Node) {
     }
 }
 
+/// Waits for all clients to be answered. After the timeout, pending requests get an error.
 async fn answer_all(node: &Node) {
-    if timeout(DRAIN_TIME_MAX, last_client(node)).await.is_ok() {
+    if timeout(DRAIN_TIME_MAX, all_clients_gone(node))
+        .await
+        .is_ok()
+    {
         info!("all clients are answered");
         return;
     }
+
     let waiting = node.look(|engine| engine.clients());
     warn!("{waiting} clients could not be answered in time");
     node.with_engine(|engine| engine.give_up());
-    // Who does not read is not waited for.
-    let _ = timeout(FAREWELL_TIME_MAX, last_client(node)).await;
+    // A client that does not read its replies must not delay the exit.
+    let _ = timeout(FAREWELL_TIME_MAX, all_clients_gone(node)).await;
 }
 
-/// A connection closes as soon as nothing is owed on it.
-async fn last_client(node: &Node) {
+/// Waits until all connections have closed, which each does once it has no pending replies.
+async fn all_clients_gone(node: &Node) {
     while node.look(|engine| engine.clients() > 0) {
         sleep(LOOK_INTERVAL).await;
     }

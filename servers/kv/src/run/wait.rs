@@ -12,25 +12,28 @@ use crate::replicate::info::RaftFacts;
 use crate::replicate::replica::Replica;
 use crate::state::command::Block;
 
-/// The followers are counted again after as long as the client has waited, within these bounds.
+/// The pause before the followers are counted again is the time waited so far, within these bounds.
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
 const INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// A client that waits for followers. All its earlier requests are answered.
 pub(crate) struct Wait {
+    /// The number of followers that the client asks for.
     replicas: usize,
+    /// The commit index when the command arrived, which covers the client's earlier writes.
     index: u64,
     start: Instant,
     timeout: Duration,
     alarm: Pin<Box<Sleep>>,
 }
 
-/// How many followers are known to hold a committed entry.
+/// The number of followers that are known to hold the committed entry at `index`.
 pub(super) fn replicas_with(index: u64, facts: &RaftFacts) -> usize {
     let peers = facts.peers.iter();
     let other_voters = peers.clone().filter(|peer| peer.is_voter).count();
     let reported = peers.filter(|peer| peer.matched() >= Some(index)).count();
-    // A Paxos follower reports its progress later than it votes.
+    // A Paxos follower reports its progress later than it votes, but a committed entry is known to
+    // be on a majority.
     reported.max(other_voters.div_ceil(2))
 }
 
@@ -48,12 +51,12 @@ impl Wait {
         }
     }
 
-    /// The next poll is the last.
+    /// Makes the next poll return the count, however low it is.
     pub(super) fn give_up(&mut self) {
         self.timeout = Duration::ZERO;
     }
 
-    /// The count, once it is high enough, the time is over or the leadership is lost.
+    /// Returns the count once it is high enough, the timeout has passed, or the leadership is lost.
     pub(super) fn poll(&mut self, engine: &dyn Replica, context: &mut Context<'_>) -> Poll<usize> {
         let count = replicas_with(self.index, &engine.raft_facts());
         loop {

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Builder;
 
 #[test]
-fn little_is_kept_for_a_stranger_and_only_for_a_time() {
+fn unauthenticated_client_has_low_limits_and_a_timeout() {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
@@ -25,6 +25,7 @@ fn little_is_kept_for_a_stranger_and_only_for_a_time() {
             let mut connection =
                 Connection::new(session, stream, Routing::new(None, String::new()));
             assert_eq!(connection.auth_timeout.is_some(), password.is_some());
+
             // Other clients leave no room.
             let backlog = Backlog::default();
             let mut others = backlog.share();
@@ -34,16 +35,18 @@ fn little_is_kept_for_a_stranger_and_only_for_a_time() {
                 Some(_) => kept_max,
                 None => kept_max + 1,
             };
+
             let outbox = Rc::clone(&connection.outbox);
             let keep = |len| outbox.reply(|out| out.resize(len, 0));
             keep(kept_max - 1);
             assert!(!connection.is_backlogged());
             keep(kept_max);
             assert!(connection.is_backlogged());
+
             let cut_off = poll_fn(|context| Poll::Ready(connection.poll_auth_timeout(context)));
             assert_eq!(cut_off.await, Poll::Pending);
             connection.session = ClientSession::new(1, None);
-            connection.recognise();
+            connection.lift_limits_if_authenticated();
             assert!(connection.auth_timeout.is_none());
         }
     });
@@ -54,10 +57,8 @@ async fn a_client_has_at_most_1024_unanswered_requests_or_1_mib_of_them() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     for (size, count) in [(0, 1024), (64 * 1024, 16)] {
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
-        let (session, routing) = (
-            ClientSession::new(1, None),
-            Routing::new(None, String::new()),
-        );
+        let session = ClientSession::new(1, None);
+        let routing = Routing::new(None, String::new());
         let mut connection = Connection::new(session, Stream::Plain(stream.unwrap()), routing);
         for _ in 0..count {
             assert!(!connection.is_backlogged());

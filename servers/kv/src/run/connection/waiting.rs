@@ -12,16 +12,23 @@ use crate::run::forward::FAREWELL;
 use crate::run::node::Node;
 
 impl Connection {
-    /// Whether a request holds back those behind it.
+    /// Whether a waiting request holds back the later ones.
     pub(super) fn is_blocked(&self) -> bool {
-        let is_forwarded = self.forwarder.as_ref().is_some_and(|it| it.is_blocked());
+        let is_forwarded = self
+            .forwarder
+            .as_ref()
+            .is_some_and(|forwarder| forwarder.is_blocked());
         self.blocked.is_some() || self.wait.is_some() || is_forwarded
     }
 
-    /// Reads on before a blocked request is tried again, so that nothing is popped for a client
-    /// that is known to have gone.
+    /// Whether the client has closed its side while its request was blocked. This reads ahead
+    /// before the request is tried again, so that nothing is popped for a client that is known to
+    /// have gone.
     pub(super) fn has_left_while_blocked(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
-        let is_idle = self.blocked.as_ref().is_some_and(|it| it.is_idle());
+        let is_idle = self
+            .blocked
+            .as_ref()
+            .is_some_and(|blocked| blocked.is_idle());
         while is_idle && self.state == State::Open && self.end - self.start < KEPT_BYTES_MAX {
             match self.poll_read(context)? {
                 Poll::Ready(0) => return Ok(true),
@@ -32,7 +39,8 @@ impl Connection {
         Ok(false)
     }
 
-    /// Advances all that waits, and says how far the request is that blocks the connection.
+    /// Advances all waiting requests. Returns the progress of the one that blocks the connection,
+    /// if any does.
     pub(super) fn poll_waiting(
         &mut self,
         node: &Node,
@@ -44,31 +52,33 @@ impl Connection {
         local.or(forwarded)
     }
 
-    /// Tells a forwarding node, behind all replies, that it may repeat its other requests.
-    pub(super) fn say_farewell(&mut self) {
+    /// After the last reply on a closing connection, tells a forwarding node that its remaining
+    /// requests were not taken, so that it may repeat them.
+    pub(super) fn send_farewell(&mut self) {
         let is_over =
             self.state == State::Closing && self.outbox.waiting() == 0 && !self.is_blocked();
-        if is_over
-            && self.session.is_forwarder()
-            && !core::mem::replace(&mut self.has_said_farewell, true)
-        {
+        if is_over && self.session.is_forwarder() && !self.has_sent_farewell {
+            self.has_sent_farewell = true;
             self.outbox.push(FAREWELL);
         }
     }
 
+    /// Advances a blocking read or pop.
     fn poll_blocked(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
         let blocked = self.blocked.as_mut()?;
         if self.state == State::Closing {
-            // As in Redis, the connection just closes: no client expects a null before its timeout.
+            // As in Redis, the connection closes without a reply: no client expects a null before
+            // its timeout.
             if blocked.is_unsent_pop() && !self.has_input_ended {
                 self.blocked = None;
                 return Some(Progress::Done);
             }
             blocked.give_up();
         }
+
         let progress = match node.with_engine(|engine| blocked.poll(engine, &self.outbox, context))
         {
-            // As any request that finds no room by then, it gets no reply.
+            // Like any request that finds no room on a closing connection, it gets no reply.
             Progress::NoRoom if self.state == State::Closing => Progress::Done,
             progress => progress,
         };
@@ -78,11 +88,13 @@ impl Connection {
         Some(progress)
     }
 
+    /// Advances a `WAIT`.
     fn poll_wait(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
         let wait = self.wait.as_mut()?;
         if self.state == State::Closing {
             wait.give_up();
         }
+
         let Poll::Ready(count) = node.look(|engine| wait.poll(engine, context)) else {
             return Some(Progress::Waiting);
         };
@@ -93,16 +105,19 @@ impl Connection {
         Some(Progress::Done)
     }
 
+    /// Advances the requests that were forwarded to the leader.
     fn poll_forwarder(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
         let forwarder = self.forwarder.as_mut()?;
         if self.state == State::Closing {
             forwarder.give_up();
         }
+
         let was_blocked = forwarder.is_blocked();
         forwarder.poll(node, context);
-        match forwarder.is_blocked() {
-            true => Some(Progress::Waiting),
-            false => was_blocked.then_some(Progress::Done),
+        if forwarder.is_blocked() {
+            Some(Progress::Waiting)
+        } else {
+            was_blocked.then_some(Progress::Done)
         }
     }
 }

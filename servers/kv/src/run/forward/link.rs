@@ -20,18 +20,22 @@ use crate::run::node::Node;
 /// The size of a read, and the capacity that an empty buffer keeps.
 const BUFFER_BYTES: usize = 16 * 1024;
 
+/// A connection attempt in progress.
 pub(super) type Dial = Pin<Box<dyn Future<Output = anyhow::Result<Link>>>>;
 
 pub(super) struct Link {
     /// The node at the other end.
     pub(super) node: u64,
-    /// When it was last known to lead, and when it last sent anything or owed nothing.
+    /// When that node was last known to lead.
     pub(super) led_at: Instant,
+    /// When that node last sent anything, or had no reply pending.
     pub(super) heard_at: Instant,
-    /// Nothing more is sent, which ends a blocking request at the other end.
+    /// The sending side is to be shut down, which ends a blocking request at the other end.
     pub(super) is_finishing: bool,
+    /// The sending side has been shut down.
     is_finished: bool,
     stream: Stream,
+    /// Encoded requests, of which the first `sent` bytes have been written.
     out: Vec<u8>,
     sent: usize,
     /// The beginning of the next reply.
@@ -40,7 +44,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Connects to a member, if its address is known.
+    /// Starts to connect to the member `node`. `None` if its address is not known.
     pub(super) fn dial(
         node: u64,
         engine: &dyn Replica,
@@ -48,14 +52,18 @@ impl Link {
         tls: Option<&Tls>,
     ) -> Option<Dial> {
         let address = engine.store().address(node)?.client.parse().ok()?;
-        let (name, mut access) = (engine.topology().name(node), access.clone());
+        let name = engine.topology().name(node);
+        let mut access = access.clone();
         access.tls = tls.map(|tls| tls.for_nodes().1.into());
+
         let opening = async move {
             let mut connection = access.open(&address).await?;
             connection.push([&b"CLIENT"[..], b"SETINFO", b"LIB-NAME", FORWARDER].into_iter());
-            // An address that is meant for clients may lead elsewhere from this machine.
+            // An address that is meant for clients may lead to another server from this machine, so
+            // check who answers.
             connection.push([&b"CLUSTER"[..], b"MYID"].into_iter());
             connection.send().await?;
+
             let reply = connection.receive(|reply| reply.to_string()).await?;
             ensure!(reply == "+OK", "{address} answers {reply:?}");
             let reply = connection.receive(|reply| reply.to_string()).await?;
@@ -63,6 +71,7 @@ impl Link {
                 reply == name,
                 "another server is at {address}: check --announce"
             );
+
             Ok(Self {
                 node,
                 led_at: Instant::now(),
@@ -85,7 +94,7 @@ impl Link {
         self.arrived.len()
     }
 
-    /// Reads once, and says whether anything came.
+    /// Reads once, and passes each complete reply to `queue`. Returns whether any bytes arrived.
     pub(super) fn receive(
         &mut self,
         node: &Node,
@@ -103,9 +112,11 @@ impl Link {
         ensure!(!buffer.filled().is_empty(), "it was closed");
         self.heard_at = Instant::now();
         self.arrived.extend(buffer.filled());
+
         let mut start = 0;
         while let Some(len) = self.framer.measure(&self.arrived[start..])? {
             let reply = &self.arrived[start..start + len];
+            // A redirection to another shard is for the client to follow.
             if node.look(|engine| gate::leads_abroad(engine, reply)) {
                 queue.expect_moved(reply);
             }
@@ -119,7 +130,7 @@ impl Link {
         Ok(true)
     }
 
-    /// Takes the requests that were not sent yet.
+    /// Moves the queue's unsent requests into the send buffer.
     pub(super) fn load(&mut self, queue: &mut Queue) {
         if self.sent > self.out.len() / 2 {
             self.out.drain(..core::mem::take(&mut self.sent));
@@ -138,9 +149,12 @@ impl Link {
             ensure!(len > 0, "it was closed");
             self.sent += len;
         }
+
         self.sent = 0;
         self.out.clear();
         self.out.shrink_to(BUFFER_BYTES);
+
+        // Always flush, because TLS may buffer. Shut down only after a complete flush.
         if !self.is_finished && stream.as_mut().poll_flush(context)?.is_ready() && self.is_finishing
         {
             self.is_finished = stream.poll_shutdown(context)?.is_ready();

@@ -1,7 +1,7 @@
 //! The forwarded requests of one client, and which of them may be sent again. It does no I/O.
 //!
-//! A request is sent again only if it has had no effect and no later one can have had any. So
-//! each write takes place at most once, and in the client's order.
+//! A request is sent again only if it has had no effect and no later one can have had any. So each
+//! write takes effect at most once, and in the client's order.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -25,7 +25,7 @@ pub(crate) enum Kind {
     Read,
     /// `XREAD BLOCK … $`: a repetition would skip the entries that came in between.
     Tail,
-    /// `WATCH`, which holds as long as its connection.
+    /// `WATCH`, which holds only as long as its connection to the leader.
     Watch,
     /// It may change keys.
     Write,
@@ -41,15 +41,16 @@ pub(crate) struct Request {
     bytes: Vec<u8>,
     kind: Kind,
     protocol: Protocol,
-    /// How many replies precede the one for the client.
+    /// The number of replies that precede the one for the client, such as those to `MULTI`.
     preamble: usize,
-    /// What the client's reply is wrapped in.
+    /// A prefix to strip from the reply: the array header of a transaction around a script.
     wrapping: &'static [u8],
-    /// Its reply may be any error, so none counts as a refusal.
+    /// The reply may be any error, so no error counts as a refusal.
     is_opaque: bool,
     pub(crate) is_blocking: bool,
-    /// When it stops blocking.
+    /// When a blocking request times out.
     pub(crate) deadline: Option<Instant>,
+    /// The request has been tried before.
     pub(super) is_repeated: bool,
 }
 
@@ -68,7 +69,7 @@ impl Request {
         }
     }
 
-    /// `count` commands between `MULTI` and `EXEC`.
+    /// Wraps `count` encoded commands in `MULTI` and `EXEC`.
     pub(crate) fn transaction(bytes: &[u8], count: usize, kind: Kind, protocol: Protocol) -> Self {
         let bytes = [b"MULTI\r\n", bytes, b"EXEC\r\n"].concat();
         Self {
@@ -77,8 +78,11 @@ impl Request {
         }
     }
 
-    /// A script can write and then return any error, `MOVED` too. In a transaction its reply is
-    /// nested, and cannot be mistaken for a refusal. But that `EXEC` would end a watch.
+    /// A request that runs a script.
+    ///
+    /// A script can write and then return any error, even `MOVED`. So it is wrapped in a
+    /// transaction, where its reply is nested and cannot be mistaken for a refusal. That `EXEC`
+    /// would end a watch, so the script of a watching client is marked opaque instead.
     pub(crate) fn script(bytes: &[u8], kind: Kind, protocol: Protocol, watch: Watch) -> Self {
         if watch != Watch::None {
             return Self {
@@ -108,22 +112,24 @@ impl Request {
     }
 }
 
-/// What has become of the client's forwarded `WATCH` commands.
+/// The state of the client's forwarded `WATCH` commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Watch {
+    /// The client watches no key at the leader.
     #[default]
     None,
-    /// None has been answered yet.
+    /// No `WATCH` has been answered yet.
     Asked,
-    /// The current connection has them all.
+    /// Every `WATCH` so far holds on the current connection.
     Held,
-    /// One failed, or its connection is gone.
+    /// A `WATCH` failed, or its connection is gone.
     Lost,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Those that were refused, those in flight, and those not sent yet.
+    /// The unanswered requests in the client's order: first those that the node has refused, then
+    /// those in flight, then those not sent yet.
     requests: VecDeque<(Request, Asker)>,
     connection: Connection,
     pub(super) watch: Watch,
@@ -134,26 +140,31 @@ pub(super) struct Queue {
 /// The state of the current connection.
 #[derive(Debug, Default)]
 struct Connection {
+    /// The number of requests at the front of the queue that the node has refused.
     refused: usize,
     /// For each request in flight, how many replies still precede its own.
     in_flight: VecDeque<usize>,
     /// A command of the first transaction in flight was refused.
     is_aborted: bool,
-    /// A command of that transaction was redirected to another shard.
+    /// The reply that redirected a command of that transaction to another shard.
     moved: Option<Vec<u8>>,
+    /// The RESP version that was last selected on the connection.
     protocol: Protocol,
+    /// An `UNWATCH` has to precede the next request.
     needs_unwatch: bool,
 }
 
 impl Queue {
+    /// Queues a request, and reserves the slot for its reply in `outbox`.
     pub(super) fn push(&mut self, request: Request, outbox: &Rc<Outbox>) {
         if request.kind == Kind::Watch && self.watch == Watch::None {
             self.watch = Watch::Asked;
         }
         let asker = Asker::reserve(outbox, request.bytes.len(), request.protocol);
-        match request.is_repeated && request.kind == Kind::Tail {
-            true => asker.refuse(TRY_AGAIN),
-            false => self.requests.push_back((request, asker)),
+        if request.is_repeated && request.kind == Kind::Tail {
+            asker.refuse(TRY_AGAIN);
+        } else {
+            self.requests.push_back((request, asker));
         }
     }
 
@@ -165,7 +176,7 @@ impl Queue {
         self.connection.in_flight.len()
     }
 
-    /// Whether the node has refused a request. It is sent no more then.
+    /// Whether the node has refused a request. It is sent no further requests then.
     pub(super) fn is_refused(&self) -> bool {
         self.connection.refused > 0
     }
@@ -176,8 +187,8 @@ impl Queue {
         request.is_blocking.then_some(request)
     }
 
-    /// The client's connection is being closed. A pop is not sent any more, and if it has been, it
-    /// gets a reply only if that is no null.
+    /// Gives up a blocking pop, because the client's connection is closing. An unsent pop is
+    /// dropped. The reply to one in flight is passed on only if it is not null.
     pub(super) fn abandon_pop(&mut self) {
         self.is_pop_abandoned = self
             .blocking()
@@ -187,7 +198,7 @@ impl Queue {
             .requests
             .pop_back_if(|_| self.is_pop_abandoned && is_unsent)
         {
-            (asker.outbox).fill(asker.place, asker.protocol, |_| {});
+            asker.outbox.fill(asker.place, asker.protocol, |_| {});
         }
     }
 
@@ -196,11 +207,12 @@ impl Queue {
         self.connection.needs_unwatch |= core::mem::take(&mut self.watch) != Watch::None;
     }
 
-    /// Appends what has not been sent yet.
+    /// Appends the unsent requests to `out`, and counts them as in flight.
     pub(super) fn send(&mut self, out: &mut Vec<u8>) {
         if self.is_refused() {
             return;
         }
+
         let connection = &mut self.connection;
         for (request, _) in self.requests.range(connection.in_flight.len()..) {
             let mut preamble = request.preamble;
@@ -208,6 +220,7 @@ impl Queue {
                 out.extend(b"UNWATCH\r\n");
                 preamble += 1;
             }
+            // Replies are passed on as they are, so the leader must use the client's RESP version.
             if core::mem::replace(&mut connection.protocol, request.protocol) != request.protocol {
                 out.extend(format!("HELLO {}\r\n", request.protocol.number()).bytes());
                 preamble += 1;
@@ -217,38 +230,49 @@ impl Queue {
         }
     }
 
-    /// The next reply redirects to another shard, so it is for the client and no refusal.
+    /// Notes that the next reply redirects to another shard, so it is for the client and no
+    /// refusal.
     pub(super) fn expect_moved(&mut self, reply: &[u8]) {
         self.connection.moved = Some(reply.to_vec());
     }
 
-    /// Takes the next reply. After an error the connection has to be closed.
+    /// Handles the node's next reply. After an error the connection has to be closed.
     pub(super) fn handle_reply(&mut self, reply: &[u8]) -> Result<(), ReplyError> {
         let connection = &mut self.connection;
         let is_opaque = self
             .requests
             .get(connection.refused)
             .is_some_and(|(request, _)| request.is_opaque);
+
+        // The node has taken none of the requests in flight, so they count as unsent. The next line
+        // then returns the error that closes the connection.
         if reply == FAREWELL && !is_opaque {
             connection.in_flight.clear();
         }
         let preamble = connection.in_flight.front_mut().ok_or(ReplyError)?;
         let (request, _) = self.requests.get(connection.refused).ok_or(ReplyError)?;
         let is_refusal = connection.moved.is_none() && request.is_refused_by(reply);
+
+        // The client does not see the replies of the preamble, such as `QUEUED`.
         if *preamble > 0 {
             *preamble -= 1;
             connection.is_aborted |= is_refusal;
             return Ok(());
         }
+
         connection.in_flight.pop_front();
         let is_aborted = core::mem::take(&mut connection.is_aborted);
         let moved = connection.moved.take();
         let reply = moved.as_deref().unwrap_or(reply);
+        // A refused request stays queued for the next connection. So does a transaction that was
+        // aborted because one of its commands was refused.
         if is_refusal || (is_aborted && reply.starts_with(b"-EXECABORT ")) {
             connection.refused += 1;
             return Ok(());
         }
-        // This request has overtaken those that were refused.
+
+        // This request has overtaken the refused ones. Repeating them would break the client's
+        // order.
         for _ in 0..core::mem::take(&mut connection.refused) {
             self.fail_first(TRY_AGAIN);
         }
@@ -256,7 +280,8 @@ impl Queue {
         Ok(())
     }
 
-    /// The connection is gone. What remains in the queue is sent on the next one.
+    /// Handles the loss of the connection. Requests that cannot be repeated safely are answered
+    /// now, and the others stay queued for the next connection.
     pub(super) fn handle_closed(&mut self) {
         let Connection {
             refused, in_flight, ..
@@ -264,6 +289,7 @@ impl Queue {
         if self.watch == Watch::Held {
             self.watch = Watch::Lost;
         }
+
         let sent = refused + in_flight.len();
         let is_uncertain = |index: &usize| self.requests[*index].0.may_write();
         let last_uncertain = (refused..sent).rfind(is_uncertain);
@@ -272,10 +298,15 @@ impl Queue {
         {
             request.is_repeated |= index < sent;
             if (refused..sent).contains(&index) && request.may_write() {
+                // The write was in flight, so it may have taken effect.
                 asker.refuse(UNCERTAIN);
             } else if request.kind == Kind::Guarded {
-                (asker.outbox).fill(asker.place, asker.protocol, |encoder| encoder.null_array());
+                // The watch ended with the connection, so `EXEC` fails as if a key had changed.
+                asker
+                    .outbox
+                    .fill(asker.place, asker.protocol, |encoder| encoder.null_array());
             } else if Some(index) < last_uncertain || (index < sent && request.kind == Kind::Tail) {
+                // A repetition would run after a later write, or would skip entries of a stream.
                 if request.kind == Kind::Watch {
                     self.watch = Watch::Lost;
                 }
@@ -295,21 +326,21 @@ impl Queue {
         self.answer_first(format!("-{error}\r\n").as_bytes());
     }
 
+    /// Removes the first request, and passes `reply` to its client.
     fn answer_first(&mut self, reply: &[u8]) {
         let Some((request, asker)) = self.requests.pop_front() else {
             return;
         };
         if request.kind == Kind::Watch {
-            self.watch = match reply == b"+OK\r\n" && self.watch != Watch::Lost {
-                true => Watch::Held,
-                false => Watch::Lost,
-            };
+            let holds = reply == b"+OK\r\n" && self.watch != Watch::Lost;
+            self.watch = if holds { Watch::Held } else { Watch::Lost };
         }
+
         let reply = match reply {
             b"*-1\r\n" | b"_\r\n" if self.is_pop_abandoned && request.kind == Kind::Pop => &[],
             _ => reply.strip_prefix(request.wrapping).unwrap_or(reply),
         };
-        (asker.outbox).fill(asker.place, asker.protocol, |encoder| {
+        asker.outbox.fill(asker.place, asker.protocol, |encoder| {
             encoder.encoded(reply)
         });
     }
@@ -324,10 +355,12 @@ mod tests {
 
     const MOVED: &str = "-MOVED 0 a:1";
 
-    /// Sends requests `0`, `1`, …, takes replies and loses the connection. Returns the first word
-    /// of each reply to the client, and what the next connection is sent.
+    /// Sends requests `0`, `1`, …, handles `replies`, and loses the connection. Returns the first
+    /// word of each reply to the client, a `|`, and the bytes for the next connection; and the
+    /// state of the watch.
     fn play(kinds: &[Kind], replies: &[&str]) -> (String, Watch) {
-        let (mut queue, outbox) = (Queue::default(), Rc::<Outbox>::default());
+        let mut queue = Queue::default();
+        let outbox = Rc::<Outbox>::default();
         for (kind, name) in kinds.iter().zip(b'0'..) {
             let request = match kind {
                 Guarded => Request::transaction(&[name], 1, Guarded, Protocol::Resp2),
@@ -335,22 +368,24 @@ mod tests {
             };
             queue.push(request, &outbox);
         }
+
         queue.send(&mut Vec::new());
         for reply in replies {
             let line = format!("{reply}\r\n").into_bytes();
             assert_eq!(queue.handle_reply(&line).is_err(), line == FAREWELL);
         }
         queue.handle_closed();
-        let mut told = String::new();
+
+        let mut received = String::new();
         let _ = outbox.poll_send(&mut Context::from_waker(Waker::noop()), |_, bytes| {
             for line in str::from_utf8(bytes).unwrap().lines() {
-                told.extend([line.split(' ').next().unwrap(), " "]);
+                received.extend([line.split(' ').next().unwrap(), " "]);
             }
             Poll::Ready(Ok(bytes.len()))
         });
         let mut again = Vec::new();
         queue.send(&mut again);
-        (format!("{told}|{}", again.escape_ascii()), queue.watch)
+        (format!("{received}|{}", again.escape_ascii()), queue.watch)
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use core::cell::Cell;
 use core::time::Duration;
 
-/// The share of one turn.
+/// The time that slow requests may take between two turns.
 const TURN_TIME_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
@@ -20,17 +20,17 @@ impl Effort {
         self.spent.get() < TURN_TIME_MAX
     }
 
-    /// One took so long.
+    /// Records the time that a request took.
     pub(crate) fn spend(&self, time: Duration) {
         self.spent.update(|spent| spent + time);
     }
 
-    /// A request waits for the next turn, and is woken after it.
+    /// Uses up this turn's time, so that the event loop wakes stalled requests after the next turn.
     pub(crate) fn exhaust(&self) {
         self.spend(TURN_TIME_MAX);
     }
 
-    /// The engine has had its turn.
+    /// Resets the time after a turn of the engine.
     pub(super) fn renew(&self) {
         self.spent.take();
     }

@@ -1,4 +1,5 @@
-//! Removes expired keys from an idle group, so that watchers hear of it.
+//! Removes expired keys from an idle group, so that watchers are notified, and runs the node's
+//! other periodic work.
 //!
 //! Replicas remove expired keys when they apply an entry with a later timestamp. If no client
 //! writes one, the leader writes a no-op entry that every release can decode.
@@ -21,29 +22,35 @@ use crate::state::store::SWEEP_MAX;
 /// How often the leader looks for keys that have expired.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The most entries that it writes for them at a time.
+/// The most no-op entries that the leader writes in one interval.
 const ENTRIES_MAX: usize = 256;
 
 impl Node {
     /// Lets keys expire, and does the other periodic work, as long as the node runs.
-    pub async fn keep_time(self: Rc<Self>) {
+    pub async fn run_timers(self: Rc<Self>) {
         let mut outbox = Rc::<Outbox>::default();
         loop {
             sleep(INTERVAL).await;
-            // A probe for a second successor has no connection that could report the stop.
+
+            // After a restore or recovery, the peer layer probes for a competing group. A probe can
+            // stop this node, but has no connection task that would report the stop.
             self.check_stop();
             self.advance_founding().await;
+
+            // Waiting subscriptions have a timeout, which they check only when woken.
             self.wake_postponed();
             if self.look(|engine| engine.store().shard().is_some()) {
-                // Requests wait for a move only for a time.
+                // So do requests that wait for a moving slot.
                 self.wake_stalled();
             }
+
             let count = self.look(entries_needed);
-            // Those of the last time may still be on their way.
+            // The entries of the previous interval may still be in flight.
             if count == 0 || outbox.waiting() > 0 || *self.is_ending.borrow() {
                 continue;
             }
             outbox = Rc::default();
+            // Deleting no keys changes nothing, but carries a timestamp.
             let nothing = Write::Delete(Strings::from(&[][..]));
             self.with_engine(|engine| {
                 for _ in 0..count {
@@ -53,6 +60,7 @@ impl Node {
         }
     }
 
+    /// Advances the bootstrap of a new group, and stores each phase that it reaches.
     async fn advance_founding(&self) {
         if self.look(founding::is_over) {
             return;
@@ -63,6 +71,8 @@ impl Node {
     }
 }
 
+/// The number of entries that would remove all expired keys, at `SWEEP_MAX` keys each. Zero unless
+/// this node leads.
 fn entries_needed(engine: &dyn Replica) -> usize {
     if !engine.leads() {
         return 0;

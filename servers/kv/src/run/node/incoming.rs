@@ -18,18 +18,23 @@ pub async fn listen(node: Rc<Node>, mut listener: Listener) {
     node.check_stop();
 }
 
-/// Hands on every frame of a connection until it ends.
+/// Completes the handshake, and passes every frame to the node until the connection ends.
 async fn receive(node: Rc<Node>, mut connection: Connection) {
     let Some(hello) = Hello::decode(connection.peer()) else {
         return connection.refuse("its handshake is not valid for kv").await;
     };
     connection.accept(&Welcome::OWN.encode());
+
+    // A node sends only on connections that it has dialled, so a new peer needs a task for that.
     let peer = hello.from.node;
-    if let Some(link) = node.greet(&hello) {
+    if let Some(link) = node.handle_hello(&hello) {
         spawn_local(outgoing::run(Rc::clone(&node), peer, link));
     }
+
     let link = node.link(peer);
-    link.iter().for_each(|it| it.incoming.update(|n| n + 1));
+    if let Some(link) = &link {
+        link.incoming.update(|count| count + 1);
+    }
     let closed = loop {
         match connection.receive_or_contact().await {
             Ok(Some(frames)) => node.receive(peer, frames),
@@ -37,7 +42,10 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
             Err(closed) => break closed,
         }
     };
-    link.iter().for_each(|it| it.incoming.update(|n| n - 1));
+    if let Some(link) = &link {
+        link.incoming.update(|count| count - 1);
+    }
+
     match closed {
         Closed::Stop(_) => node.check_stop(),
         closed => debug!("the connection from node {peer} has ended: {closed}"),

@@ -15,23 +15,24 @@ use crate::io::transport::FRAME_BYTES_MAX;
 use crate::io::transport::released::Released;
 use crate::replicate::founding::Founding;
 
-/// The wait of a new group is counted in steps, so that a stalled process does not sleep through it.
+/// A new group waits in short steps, so that a stalled process does not sleep through the wait.
 const STEPS_PER_REDIAL: u32 = 10;
 
-/// What all peer connections of a node share.
+/// The state that all peer connections of a node share.
 #[derive(Debug)]
 pub struct Network {
     peers: Peers,
+    /// The handshake of earlier releases.
     released: Arc<Released>,
     folder: Folder,
     start: Start,
 }
 
 impl Network {
-    /// Begins a start of the node in this directory.
+    /// Loads the node's records of its peers from its directory, for a new start of the process.
     ///
     /// # Errors
-    /// What it remembers of its peers is damaged, or cannot be migrated.
+    /// The records are damaged, or cannot be migrated.
     pub fn open(
         mut folder: Folder,
         identity: Identity,
@@ -41,6 +42,7 @@ impl Network {
         let unusable = format!("cannot use {}", folder.path().display());
         let start = history::prepare(&mut folder).context(unusable.clone())?;
         let predecessor = history::predecessor(&mut folder).context(unusable.clone())?;
+
         let released = Arc::new(Released::default());
         let mut settings = peer::Settings::new(announce);
         settings.security = security;
@@ -51,10 +53,14 @@ impl Network {
             peers.set_predecessor(group);
         }
         match start {
+            // The directory may replace a wiped member's. If so, that member's group must be able
+            // to stop this node, even with the old handshake.
             Start::Bootstrap => released.presume_met_at(Some(announce)),
+            // The operator has just given this node its address, whichever group had it before.
             Start::First => peers.settle(),
             Start::Later => {}
         }
+
         Ok(Self {
             peers,
             released,
@@ -63,17 +69,19 @@ impl Network {
         })
     }
 
-    /// What the node knows of itself and its peers.
+    /// The node's knowledge of itself and its peers.
     pub fn peers(&self) -> &Peers {
         &self.peers
     }
 
-    /// At the first start after `kv init` or `kv restore`, waits until each running member of a
-    /// group that had this node's address must have dialled it. Returns early if that has stopped it.
+    /// At the first start after `kv init` or `kv restore`, waits long enough for every running
+    /// member of an earlier group with this node's address to dial it. Returns early if such a
+    /// member has stopped the node.
     pub async fn wait_for_earlier_group(&self) {
         if self.start != Start::Bootstrap {
             return;
         }
+
         let redial_time = self.peers.settings().redial_time_max();
         info!(
             "waiting {:?} for members of an earlier group that had this address",
@@ -85,6 +93,7 @@ impl Network {
                 return;
             }
         }
+
         self.released.presume_met_at(None);
         let mut folder = self.folder.clone();
         if let Ok(Err(error)) = spawn_blocking(move || history::end_bootstrap(&mut folder)).await {
@@ -92,6 +101,7 @@ impl Network {
         }
     }
 
+    /// Stores the phase of the group's bootstrap. A failure is only logged.
     pub(super) async fn store_phase(&self, phase: Founding) {
         let mut folder = self.folder.clone();
         if let Ok(Err(error)) = spawn_blocking(move || phase.store(&mut folder)).await {
@@ -99,9 +109,11 @@ impl Network {
         }
     }
 
-    /// The error with which a node ends that a peer has stopped. It names the commands of the cure.
-    pub(crate) fn conclude(&self, stop: Stop, settings: &Settings) -> anyhow::Error {
-        let (id, directory) = (settings.id, self.folder.path().display());
+    /// The error with which the node exits after a peer has stopped it. The text names the commands
+    /// that repair the situation.
+    pub(crate) fn stop_error(&self, stop: Stop, settings: &Settings) -> anyhow::Error {
+        let id = settings.id;
+        let directory = self.folder.path().display();
         let mut addresses = format!(
             "--listen {} --peer-listen {}",
             settings.listen, settings.peer_listen
@@ -110,7 +122,7 @@ impl Network {
             ("announce", &settings.announce),
             ("peer-announce", &settings.peer_announce),
         ] {
-            addresses.extend(address.iter().map(|it| format!(" --{flag} {it}")));
+            addresses.extend(address.iter().map(|address| format!(" --{flag} {address}")));
         }
         let join = |id: &str| {
             format!(
@@ -122,6 +134,7 @@ impl Network {
             "send `RAFT.NODE REMOVE {id}` to the leader, {}",
             join(&id.to_string())
         );
+
         match stop {
             Stop::Duplicate { .. } => anyhow!(
                 "{stop}. `kv status --member HOST:PORT` shows where node {id} runs. To make this \
@@ -129,7 +142,8 @@ impl Network {
                 join("NEW_ID")
             ),
             Stop::Displaced { .. } => {
-                // A supervisor restarts the node, which must not serve until the next dial then.
+                // A supervisor will restart the node. It must then wait for that cluster again, and
+                // not serve clients until it is next dialled.
                 if let Err(error) = history::begin_bootstrap(&mut self.folder.clone()) {
                     warn!("the next start will not wait for that cluster: {error}");
                 }

@@ -20,7 +20,7 @@ use crate::io::transport::handshake::Welcome;
 const STRANGER_TIME_MAX: Duration = Duration::from_secs(60);
 
 impl Node {
-    /// Starts a task for each member that has none.
+    /// Starts a sending task for each member that has none.
     pub(crate) fn dial_members(self: &Rc<Self>) {
         for (member, link) in self.add_links() {
             spawn_local(run(Rc::clone(self), member, link));
@@ -28,7 +28,7 @@ impl Node {
     }
 }
 
-/// Dials `peer` and sends, over and over, until the link is given up.
+/// Dials `peer` and sends its frames, and redials after each failure, until the link is removed.
 pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     let mut dialer = Dialer::new(node.network().peers(), Some(peer));
     let mut heard = Instant::now();
@@ -41,10 +41,12 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
                 link.reads_messages.set(welcome.messages);
                 link.connect(welcome.reads);
                 node.notify();
+
                 let closed = send(&mut connection, &link).await;
                 link.disconnect();
                 node.unreachable(peer);
-                (heard, attempt) = (Instant::now(), 0);
+                heard = Instant::now();
+                attempt = 0;
                 if closed != Closed::Replaced {
                     info!("lost the connection to node {peer}: {closed}");
                 }
@@ -59,32 +61,37 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
                 closed
             }
         };
+
         attempt += 1;
         if heard.elapsed() > STRANGER_TIME_MAX && !node.is_member(peer) {
-            node.give_up(peer);
+            node.remove_link(peer);
         }
+
         let pause = dialer.handle_closed(&closed);
         match closed {
             Closed::Stop(_) => return node.check_stop(),
-            // The dial has taken longer than any pause.
+            // The timeout has already taken longer than any pause.
             Closed::Lost(ErrorKind::TimedOut) => {}
+            // A peer that dials this node is up again, which ends the pause early.
             _ => drop(timeout(pause, link.greeted.notified()).await),
         }
     }
 }
 
-/// Connects to a peer that reads all that the log has.
+/// Connects to a peer, and refuses it if its release cannot read all operations in the log.
 async fn connect(
     node: &Node,
     dialer: &mut Dialer,
     peer: NodeId,
     attempt: usize,
 ) -> Result<(Connection, Welcome), Closed> {
-    let introduction = node.introduction(peer, attempt);
-    let (address, hello) = introduction.ok_or(Closed::Lost(ErrorKind::NotFound))?;
+    let address_and_hello = node.address_and_hello(peer, attempt);
+    let (address, hello) = address_and_hello.ok_or(Closed::Lost(ErrorKind::NotFound))?;
     let connection = dial(dialer, &address, &hello).await?;
+
     let welcome = Welcome::decode(&connection.peer().application);
-    let (reads, log) = (welcome.reads, node.log_version());
+    let reads = welcome.reads;
+    let log = node.log_version();
     if reads < log {
         let reason = format!(
             "node {peer} is sent nothing: it reads operations up to version {reads}, and the log has \
@@ -96,9 +103,11 @@ async fn connect(
     Ok((connection, welcome))
 }
 
-/// Sends until the connection ends, or the link is cut off or given up.
+/// Sends until the connection ends, or the link is cut off or removed.
 async fn send(connection: &mut Connection, link: &Link) -> Closed {
     loop {
+        // Urgent frames are passed on at once. Ordinary ones wait until the connection has flushed
+        // the earlier ones.
         let has_frames = |link: &Link, is_flushed| {
             !link.urgent.borrow().is_empty() || (is_flushed && link.queued() > 0)
         };
@@ -115,6 +124,7 @@ async fn send(connection: &mut Connection, link: &Link) -> Closed {
         if link.is_cut_off() {
             return Closed::Replaced;
         }
+
         let is_flushed = connection.is_flushed();
         if !link.urgent.borrow().is_empty() {
             connection.queue_urgent(&mut link.urgent.borrow_mut());

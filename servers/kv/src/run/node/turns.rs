@@ -1,4 +1,4 @@
-//! The most CPU time that the node's thread has used between two turns of the engine.
+//! Measures the most CPU time that the node's thread has used between two turns of the engine.
 
 use std::time::{Duration, Instant};
 
@@ -9,8 +9,10 @@ use rustix::time::{ClockId, clock_gettime};
 const RESOLUTION: Duration = Duration::from_millis(1);
 
 pub(super) struct Turns {
+    /// The metric that holds the maximum, in seconds.
     longest: Gauge,
     read_at: Instant,
+    /// The thread's CPU time at `read_at`.
     used: Duration,
 }
 
@@ -29,7 +31,7 @@ impl Turns {
         }
     }
 
-    /// A turn has ended.
+    /// Records the end of a turn.
     pub(super) fn end(&mut self) {
         let now = Instant::now();
         if now >= self.read_at + RESOLUTION {

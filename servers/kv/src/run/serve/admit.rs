@@ -11,7 +11,8 @@ use crate::replicate::blocking::Blocked;
 use crate::replicate::gate::SURVEY_STEPS;
 use crate::state::command::{Cluster, Command, Script, Source};
 
-/// The error for a request that is too long in what is neither a string nor an argument of a script.
+/// The error for a request that is too long. Only the values of strings and the arguments of
+/// scripts may exceed the ordinary limits.
 pub(super) fn excess(command: &Command<'_>, args: Args<'_>, request: &[u8]) -> Option<String> {
     let Limits {
         bulk_len_max,
@@ -20,7 +21,7 @@ pub(super) fn excess(command: &Command<'_>, args: Args<'_>, request: &[u8]) -> O
     } = Limits::TRUSTED;
     let longest = match command {
         _ if request.len() <= bulk_len_max => return None,
-        // The leader checks all of these.
+        // The leader checks the lengths in a write of strings.
         Command::Write(write) if write.string_bytes() > 0 => return None,
         Command::Script(Script::Run(call)) => {
             let (Source::Text(source) | Source::Digest(source)) = call.source;
@@ -39,7 +40,7 @@ pub(super) fn excess(command: &Command<'_>, args: Args<'_>, request: &[u8]) -> O
 }
 
 impl Service<'_> {
-    /// The way into the engine.
+    /// The checks through which this client's reads and writes enter the engine.
     pub(super) fn admission(&mut self) -> Admission<'_> {
         Admission {
             engine: self.engine,
@@ -49,27 +50,31 @@ impl Service<'_> {
         }
     }
 
-    /// Lets the request wait until the engine has had a turn.
+    /// Makes the request wait until the engine has had a turn.
     pub(super) fn pause(&self) -> Served {
         self.node.effort.exhaust();
         Served::NoRoom
     }
 
+    /// Registers a blocking request with the node, and makes the connection wait for it.
     pub(super) fn block(&self, blocked: Blocked) -> Served {
         Served::Blocked(blocked.enrol(&self.node.demands, &self.node.backlog, &self.node.quota))
     }
 
-    /// Answers a command that concerns only this node, and pays from what is `left` of a budget.
-    /// That becomes `None` when it is exceeded, and then nothing more is answered.
+    /// Answers a command that concerns only this node, and subtracts its cost from the budget
+    /// `left`. An exceeded budget becomes `None`, after which no command is answered.
     pub(super) fn answer_within(
         &mut self,
         left: &mut Option<usize>,
         command: &Command<'_>,
         out: &mut Vec<u8>,
     ) -> Next {
-        let (Some(budget), mut next) = (*left, Next::Continue) else {
+        let Some(budget) = *left else {
             return Next::Continue;
         };
+        let mut next = Next::Continue;
+
+        // In a shard, these commands also visit every slot and every other shard.
         let survey = match command {
             Command::Cluster(Cluster::Slots | Cluster::Shards | Cluster::Nodes | Cluster::Info)
             | Command::Info(_) => self.engine.store().shard().map_or(0, |_| SURVEY_STEPS),
@@ -80,6 +85,7 @@ impl Service<'_> {
                 next = self.answer(command, encoder);
             }
         });
+
         self.outbox.spend(steps.unwrap_or(STEPS_MAX));
         *left = steps.map(|steps| budget - steps);
         next

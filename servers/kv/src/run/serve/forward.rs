@@ -11,7 +11,7 @@ use crate::io::session::Consistency;
 use crate::run::forward::{Forwarder, Kind, Request, Watch};
 use crate::state::command::{Block, Command, Read, Script, Session, Transaction, Write};
 
-/// What a command does at the leader, if it needs one.
+/// The kind of request that a command is at the leader. `None` if it does not need the leader.
 fn classify(command: &Command<'_>, consistency: Consistency) -> Option<Kind> {
     let read = match command {
         Command::Write(Write::Blocking(..)) => return Some(Kind::Pop),
@@ -29,10 +29,12 @@ fn classify(command: &Command<'_>, consistency: Consistency) -> Option<Kind> {
         Command::Transaction(Transaction::Watch(_)) => Kind::Watch,
         _ => return None,
     };
+    // After `READONLY`, the client's reads and watches stay on this node.
     (consistency == Consistency::Linearizable).then_some(read)
 }
 
-/// In a forwarded transaction, such a command would act on the wrong connection.
+/// Whether a command reads or changes the state of its connection. In a forwarded transaction it
+/// would act on the wrong one.
 fn concerns_connection(command: &Command<'_>) -> bool {
     use Session::{Id, Name, ReadOnly, ReadWrite, SetLibrary, SetLibraryVersion, SetName};
     match command {
@@ -44,7 +46,8 @@ fn concerns_connection(command: &Command<'_>) -> bool {
     }
 }
 
-fn blocks(command: &Command<'_>) -> Option<Block> {
+/// How long a command may block. `None` if it never does.
+fn block_time(command: &Command<'_>) -> Option<Block> {
     match *command {
         Command::Read(Read::Follow(_, block)) | Command::Write(Write::ReadGroup(_, block)) => block,
         Command::Wait(_, block) | Command::Write(Write::Blocking(_, _, block)) => Some(block),
@@ -81,7 +84,7 @@ impl Service<'_> {
         }
     }
 
-    /// Forwards a request or holds it back. `None` if this node is to serve it.
+    /// Forwards a request, or makes it wait for earlier ones. `None` if this node is to serve it.
     pub(super) fn forward(
         &mut self,
         forwarder: &mut Forwarder,
@@ -91,6 +94,7 @@ impl Service<'_> {
         let is_watching = forwarder.watch() != Watch::None;
         match (command, self.session.transaction.queue.is_some()) {
             (Command::Transaction(Transaction::Exec), true) => self.forward_transaction(forwarder),
+            // These end the watch at the leader, and are then served here as well.
             (Command::Transaction(Transaction::Discard), true)
             | (Command::Transaction(Transaction::Unwatch), false)
             | (Command::Session(Session::Reset), _)
@@ -105,25 +109,31 @@ impl Service<'_> {
             (_, true) if concerns_connection(command) => {
                 Some(self.refuse("ERR Command not allowed inside a transaction"))
             }
+            // The commands of an open transaction are queued here.
             (_, true) => None,
             (_, false) => {
                 // A stale read would defeat the leader's watch.
-                let consistency = match is_watching {
-                    true => Consistency::Linearizable,
-                    false => self.session.consistency(),
+                let consistency = if is_watching {
+                    Consistency::Linearizable
+                } else {
+                    self.session.consistency()
                 };
                 self.forward_one(forwarder, command, classify(command, consistency)?, bytes)
             }
         }
     }
 
+    /// Whether the next request has to wait, because earlier ones are in flight on the other path:
+    /// forwarded ones if this node leads, and local ones if it does not.
     fn must_drain(&self, forwarder: &Forwarder) -> bool {
-        match self.engine.leads() {
-            true => !forwarder.is_idle(),
-            false => forwarder.is_idle() && self.outbox.waiting() > 0,
+        if self.engine.leads() {
+            !forwarder.is_idle()
+        } else {
+            forwarder.is_idle() && self.outbox.waiting() > 0
         }
     }
 
+    /// Forwards a request outside a transaction. `None` if this node leads, and serves it itself.
     fn forward_one(
         &mut self,
         forwarder: &mut Forwarder,
@@ -134,7 +144,9 @@ impl Service<'_> {
         if self.must_drain(forwarder) {
             return Some(Served::Later);
         }
-        let (protocol, block) = (self.session.protocol(), blocks(command));
+
+        let protocol = self.session.protocol();
+        let block = block_time(command);
         let request = || {
             let mut request = Request::new(bytes.to_vec(), kind, protocol);
             request.is_blocking = block.is_some();
@@ -143,15 +155,20 @@ impl Service<'_> {
             }
             request
         };
+
+        // If the leadership ends before the reply, the request can still be forwarded, but only if
+        // no other reply is ahead of its refusal in the outbox.
         if self.engine.leads() {
             let load = self.outbox.load();
             let is_alone = load.waiting + load.unread == 0;
             if is_alone && matches!(command, Command::Read(_) | Command::Write(_)) {
                 forwarder.set_fallback(Some(request()));
             }
-            // A blocking read is likely to see the leadership end, so it always gets a fallback.
+            // A blocking request is likely to see the leadership end, so it waits until it can have
+            // a fallback.
             return (block.is_some() && !is_alone).then_some(Served::Later);
         }
+
         forwarder.push(match command {
             Command::Script(Script::Run(_)) => {
                 Request::script(bytes, kind, protocol, forwarder.watch())
@@ -170,12 +187,14 @@ impl Service<'_> {
         Some(PROCEED)
     }
 
+    /// Forwards the queued transaction at `EXEC`. `None` if this node is to serve it.
     fn forward_transaction(&mut self, forwarder: &mut Forwarder) -> Option<Served> {
         let watch = forwarder.watch();
-        // It must be known that each `WATCH` holds.
+        // Wait for the replies to `WATCH`, because they decide whether the transaction may run.
         if self.must_drain(forwarder) || (watch != Watch::None && !forwarder.is_idle()) {
             return Some(Served::Later);
         }
+
         let transaction = &self.session.transaction;
         let queue = transaction.queue.as_ref()?;
         let watches_here = transaction.watching.count() > 0;
@@ -186,6 +205,8 @@ impl Service<'_> {
             forwarder.unwatch();
             return None;
         }
+
+        // A watch guards the transaction only on the connection where the transaction runs.
         let kind = match watch {
             _ if watches_here || self.engine.leads() => None,
             Watch::Asked | Watch::Lost => None,
@@ -194,13 +215,16 @@ impl Service<'_> {
             Watch::None => Some(Kind::Read),
         };
         if let Some(kind) = kind {
-            let (count, protocol) = (queue.script.len(), self.session.protocol());
+            let count = queue.script.len();
+            let protocol = self.session.protocol();
             forwarder.execute(Request::transaction(&queue.requests, count, kind, protocol));
         } else {
-            // The keys were watched at another leader.
+            // The watch is lost, or was set at another node, so `EXEC` fails as if a key had
+            // changed.
             forwarder.unwatch();
-            self.tell(|encoder| encoder.null_array());
+            self.reply(|encoder| encoder.null_array());
         }
+
         self.session.transaction = Default::default();
         Some(PROCEED)
     }

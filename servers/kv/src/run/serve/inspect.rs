@@ -1,4 +1,4 @@
-//! What a node tells of itself: its settings, and its slow requests.
+//! Answers `CONFIG GET`, and records slow requests for `SLOWLOG`.
 
 use core::time::Duration;
 
@@ -27,7 +27,7 @@ impl Service<'_> {
         settings::answer(names, &numbers, encoder);
     }
 
-    /// Logs a request if it was slow, unless it may hold a password.
+    /// Adds a request to the slow log if it was slow, unless it may contain a password.
     pub(crate) fn note_time(&self, args: Args<'_>, took: Duration) {
         let log = self.engine.slow_log();
         if log.is_slow(took) && !matches!(command::parse(args), Err(_) | Ok(Command::Session(_))) {

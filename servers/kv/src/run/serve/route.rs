@@ -1,4 +1,5 @@
-//! Keeps each request within one slot, and lets it wait or redirects it as the [`gate`] says.
+//! Routes requests by hash slot. A shard refuses a request with keys of several slots. For the
+//! others, the [`gate`] decides whether they are served, wait for a move, or are redirected.
 
 use std::time::Instant;
 
@@ -16,7 +17,7 @@ use crate::state::command::{Audience, Cluster, Command, PubSub, Script, Transact
 use crate::state::operation::{Change, Draft};
 use crate::state::store::{CROSSSLOT, slot_of};
 
-/// The slot of a request's first key, and whether another key has another one.
+/// The slot of a request's first key, and whether any other key is in a different slot.
 #[derive(Clone, Copy, Default)]
 struct Span {
     slot: Option<u16>,
@@ -33,40 +34,55 @@ impl Span {
 }
 
 impl Service<'_> {
-    /// Routes a request that has arrived. `None` if this group is to serve it.
+    /// Routes a request on arrival. `None` if this group is to serve it.
     pub(super) fn route(
         &mut self,
-        row: &Specification,
+        specification: &Specification,
         args: Args<'_>,
         command: &Command<'_>,
     ) -> Option<Served> {
         let is_queued = self.session.transaction.queue.is_some();
-        if row.keys == Keys::First && !is_queued && gate::is_open(self.engine, || args.at(1)) {
+        // The fast path: one key, in a slot that is served here and is not moving.
+        if specification.keys == Keys::First
+            && !is_queued
+            && gate::is_open(self.engine, || args.at(1))
+        {
             return None;
         }
-        let (mut span, mut access) = (Span::default(), Access::Read);
+
+        let mut span = Span::default();
+        let mut access = Access::Read;
         let is_watch = matches!(command, Command::Transaction(Transaction::Watch(_)));
+        // A transaction and its watched keys must all be in one slot.
         if is_queued || is_watch {
             span.slot = self.session.transaction.slot;
         }
+
         match command {
-            // These get another error in a transaction.
+            // Inside a transaction these are handled, or refused, without regard to slots.
             Command::Transaction(_) | Command::PubSub(_) if is_queued => return None,
             // An error would shift the replies of a client that the move has unsubscribed.
             Command::PubSub(PubSub::Unsubscribe(..)) => return None,
             Command::PubSub(PubSub::Subscribe(Audience::Channel, names)) => {
                 return self.route_watchers(*names);
             }
+            // A queued write is routed as a read for now. `EXEC` checks that it may write.
             _ if is_queued => {}
-            Command::Write(Write::Clear) => return self.obey(gate::judge_clear(self.engine)),
+            Command::Write(Write::Clear) => {
+                return self.apply_verdict(gate::judge_clear(self.engine));
+            }
             Command::Write(_) => access = Access::Write,
             Command::Script(Script::Run(call)) if !call.is_read_only => access = Access::Write,
             _ => {}
         }
-        match row.keys {
+
+        match specification.keys {
             Keys::None => return None,
             Keys::First => span.add(args.at(1)?),
-            _ => row.keys_of(args).into_iter().for_each(|key| span.add(key)),
+            _ => specification
+                .keys_of(args)
+                .into_iter()
+                .for_each(|key| span.add(key)),
         }
         let served = self.route_span(span, access);
         if served.is_none() && (is_queued || is_watch) {
@@ -75,7 +91,8 @@ impl Service<'_> {
         served
     }
 
-    /// Routes a transaction or a script by all that it has touched, and the slot that it named.
+    /// Routes a transaction or a script by all keys that it has touched, and by the `slot` of the
+    /// keys that it declared.
     pub(super) fn route_draft(
         &mut self,
         slot: Option<u16>,
@@ -86,7 +103,8 @@ impl Service<'_> {
             slot,
             ..Span::default()
         };
-        let (transaction, mut clears) = (draft.transaction(), false);
+        let transaction = draft.transaction();
+        let mut clears = false;
         transaction.watched().for_each(|(key, _)| span.add(key));
         for change in transaction.changes() {
             match change {
@@ -99,38 +117,46 @@ impl Service<'_> {
                 _ => change.keys(&mut |key| span.add(key)),
             }
         }
+
         match self.route_span(span, access) {
-            None if clears => self.obey(gate::judge_clear(self.engine)),
+            None if clears => self.apply_verdict(gate::judge_clear(self.engine)),
             served => served,
         }
     }
 
+    /// Routes a `SUBSCRIBE` by the keys that its channels watch. They may be in different slots.
     fn route_watchers(&mut self, names: Args<'_>) -> Option<Served> {
         self.engine.store().shard()?;
         let names = names.iter().skip(self.client.subscribing.get().done);
         let keys = names.filter_map(|text| Name::new(Audience::Channel, text)?.key());
         let mut verdicts = keys.map(|key| gate::judge(self.engine, slot_of(key), Access::Read));
         let verdict = verdicts.find(|verdict| *verdict != Verdict::Pass)?;
-        self.obey(verdict)
+        self.apply_verdict(verdict)
     }
 
+    /// Routes a request by the slot of its keys. `None` if this group is to serve it.
     fn route_span(&mut self, span: Span, access: Access) -> Option<Served> {
         if span.is_crossing {
+            // An unsharded group serves the request, but remembers it: `kv cluster create` has to
+            // warn that a shard would not.
             self.engine.common().gate.cross();
             self.engine.store().shard()?;
             return Some(self.refuse(CROSSSLOT));
         }
         match gate::judge(self.engine, span.slot?, access) {
             Verdict::Pass => None,
-            verdict => self.obey(verdict),
+            verdict => self.apply_verdict(verdict),
         }
     }
 
-    fn obey(&mut self, verdict: Verdict) -> Option<Served> {
+    /// Makes the request wait, or refuses it, as the gate has decided. `None` if it may pass.
+    fn apply_verdict(&mut self, verdict: Verdict) -> Option<Served> {
         let text = match &verdict {
             Verdict::Pass => return None,
             Verdict::Refuse(text) => text,
             Verdict::Wait => {
+                // The timeout counts from the start of the wait, or from the move's latest progress
+                // if that is later.
                 let since = self.client.waiting_since.get().unwrap_or_else(Instant::now);
                 self.client.waiting_since.set(Some(since));
                 let progress = self.engine.common().gate.progress.get();
@@ -140,6 +166,7 @@ impl Service<'_> {
                 MOVING
             }
         };
+
         self.client.subscribing.take();
         self.node.sharding.refusals.update(|count| count + 1);
         Some(self.refuse(text))
@@ -147,7 +174,8 @@ impl Service<'_> {
 
     /// Answers `CLUSTER`.
     pub(super) fn answer_cluster(&self, question: &Cluster<'_>, encoder: &mut Encoder<'_>) {
-        let (store, map) = (self.engine.store(), || gate::map(self.engine));
+        let store = self.engine.store();
+        let map = || gate::map(self.engine);
         match *question {
             Cluster::KeySlot(key) => encoder.integer(slot_of(key).into()),
             Cluster::MyId => {

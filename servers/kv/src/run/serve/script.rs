@@ -1,5 +1,9 @@
-//! Serves scripts, and transactions that contain one. They run speculatively here, so their replies
-//! are known before they enter the log.
+//! Serves scripts, and transactions that contain one.
+//!
+//! A script never enters the log. The leader runs it speculatively, on the map as it will be once
+//! the entries in flight are applied. That yields the script's reply and a *draft*: its writes, and
+//! conditions on the keys that it read. The draft enters the log as a transaction, and the client
+//! gets the reply only if the conditions hold when that is applied.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -21,38 +25,43 @@ use crate::state::operation::Draft;
 use crate::state::store::slot_of;
 use crate::state::transaction::Watching;
 
-/// What a try came to.
-enum Tried {
-    /// This reply is true whatever the log holds.
+/// The result of a speculative run.
+enum Speculation {
+    /// The reply is valid whatever the log holds.
     Known(Vec<u8>),
-    /// It is true if the keys hold what the draft says.
+    /// The job only read. Its reply is valid if the keys hold the values that the draft requires.
     Read(Draft, Foreseen),
-    /// It is true if the draft takes place.
+    /// The job wrote. Its reply is valid if the draft takes effect.
     Written(Draft, Foreseen),
 }
 
 impl Service<'_> {
-    /// Runs a script, which came as this request.
+    /// Runs a script. `request` is the encoded command, which is kept for a retry.
     pub(super) fn run_script(&mut self, call: &Call<'_>, request: &[u8]) -> Served {
         let job = Job {
             requests: request.into(),
             is_transaction: false,
         };
         if call.is_read_only && self.session.consistency() == Consistency::Local {
-            return self.run_here(&job, call.keys.at(0));
+            return self.run_locally(&job, call.keys.at(0));
         }
         self.run(&job, call.keys.at(0), &Watching::default())
     }
 
-    /// Runs a job at the leader. It takes place only if the watched keys hold what they hold now.
+    /// Runs a job at the leader. It takes effect only if the watched keys keep their current
+    /// values.
     pub(crate) fn run(&mut self, job: &Job, key: Option<&[u8]>, watching: &Watching) -> Served {
         let horizon = match self.engine.outlook() {
             Outlook::Clear(horizon) if self.node.effort.has_time() => horizon,
             Outlook::Clear(_) | Outlook::Soon => return Served::NoRoom,
             Outlook::Elsewhere => return self.redirect(key),
         };
+
+        // Bring the speculative view up to the end of the log. If that costs too much, wait until
+        // more entries are applied.
         let ahead = &mut *self.node.ahead.borrow_mut();
-        let (known, store) = (ahead.advance(horizon), self.engine.store());
+        let known = ahead.advance(horizon);
+        let store = self.engine.store();
         self.engine.show_log(known, &mut |index, operation| {
             ahead.take(index, operation, store);
         });
@@ -60,28 +69,32 @@ impl Service<'_> {
             ahead.forget();
             return self.pause();
         }
-        let tried = self.try_out(job, watching, ahead);
-        let held_up = match ahead.is_overloaded() {
-            true => Some(self.pause()),
-            false if ahead.needs_raised_bounds && must_raise_bounds(self.engine) => {
-                Some(Served::NoRoom)
-            }
-            false => self.route_tried(key, &tried),
+
+        // The run leaves its writes in the view, so the view is dropped unless they enter the log.
+        let speculation = self.speculate(job, watching, ahead);
+        let held_up = if ahead.is_overloaded() {
+            Some(self.pause())
+        } else if ahead.needs_raised_bounds && must_raise_bounds(self.engine) {
+            Some(Served::NoRoom)
+        } else {
+            self.route_speculation(key, &speculation)
         };
         if let Some(served) = held_up {
             ahead.forget();
             return served;
         }
-        match tried {
-            Tried::Known(reply) => self.tell(|encoder| encoder.encoded(&reply)),
-            Tried::Read(draft, foreseen) => {
+
+        match speculation {
+            Speculation::Known(reply) => self.reply(|encoder| encoder.encoded(&reply)),
+            Speculation::Read(draft, foreseen) => {
                 let question = Inquiry::Foreseen(Rc::new((draft, foreseen)));
                 served(self.admission().read(question, key))
             }
-            Tried::Written(draft, foreseen) => {
+            Speculation::Written(draft, foreseen) => {
                 let write = Write::Transaction(draft.transaction());
                 let reply = Reply::Foreseen(Rc::new(foreseen));
                 let taken = self.admission().write(&write, reply);
+                // Keep the view only if the log has grown by exactly this entry.
                 match self.engine.outlook() {
                     Outlook::Clear(horizon) if horizon.end == ahead.next() => ahead.confirm(),
                     _ => ahead.forget(),
@@ -91,84 +104,101 @@ impl Service<'_> {
         }
     }
 
-    /// Runs a script that only reads, on what this node has applied.
-    fn run_here(&mut self, job: &Job, key: Option<&[u8]>) -> Served {
+    /// Runs a read-only script on this node's applied map, which may be stale.
+    fn run_locally(&mut self, job: &Job, key: Option<&[u8]>) -> Served {
         if self.engine.lacks_data() {
-            return self.tell(|encoder| encoder.error(crate::replicate::common::LOADING));
+            return self.reply(|encoder| encoder.error(crate::replicate::common::LOADING));
         }
         if !self.node.effort.has_time() {
             return Served::NoRoom;
         }
+
+        // With an empty view, the script sees no writes in flight.
         let ahead = &mut *self.node.ahead.borrow_mut();
         ahead.forget();
-        let tried = self.try_out(job, &Watching::default(), ahead);
-        if let Some(served) = self.route_tried(key, &tried) {
+        let speculation = self.speculate(job, &Watching::default(), ahead);
+        if let Some(served) = self.route_speculation(key, &speculation) {
             return served;
         }
-        let reply = match tried {
-            Tried::Known(reply) => reply,
-            Tried::Read(_, foreseen) | Tried::Written(_, foreseen) => foreseen.reply,
+        let reply = match speculation {
+            Speculation::Known(reply) => reply,
+            Speculation::Read(_, foreseen) | Speculation::Written(_, foreseen) => foreseen.reply,
         };
-        self.tell(|encoder| encoder.encoded(&reply));
+        self.reply(|encoder| encoder.encoded(&reply));
         PROCEED
     }
 
-    /// A script may touch keys that it has not declared.
-    fn route_tried(&mut self, key: Option<&[u8]>, tried: &Tried) -> Option<Served> {
-        match tried {
-            Tried::Known(_) => None,
-            Tried::Read(draft, _) => self.route_draft(key.map(slot_of), draft, Access::Read),
-            Tried::Written(draft, _) => self.route_draft(key.map(slot_of), draft, Access::Write),
+    /// Routes a job by the keys that it has touched, which may be more than it declared.
+    fn route_speculation(
+        &mut self,
+        key: Option<&[u8]>,
+        speculation: &Speculation,
+    ) -> Option<Served> {
+        match speculation {
+            Speculation::Known(_) => None,
+            Speculation::Read(draft, _) => self.route_draft(key.map(slot_of), draft, Access::Read),
+            Speculation::Written(draft, _) => {
+                self.route_draft(key.map(slot_of), draft, Access::Write)
+            }
         }
     }
 
-    fn try_out(&mut self, job: &Job, watching: &Watching, ahead: &mut Ahead) -> Tried {
+    /// Runs a job against the view `ahead`, without changing the map or the log.
+    fn speculate(&mut self, job: &Job, watching: &Watching, ahead: &mut Ahead) -> Speculation {
         let start = Instant::now();
         self.node.scripts.borrow().begin();
-        let Some(answers) = self.answer_ahead(job) else {
+        let Some(answers) = self.answer_local_commands(job) else {
             let mut reply = Vec::new();
             Encoder::new(&mut reply, self.session.protocol()).error(EXCEEDED);
-            return Tried::Known(reply);
+            return Speculation::Known(reply);
         };
-        let (engine, protocol) = (&*self.engine, self.session.protocol());
+
+        let engine = &*self.engine;
+        let protocol = self.session.protocol();
         let mut attempt = Attempt::new(engine.store(), ahead, engine.hub(), engine.time());
         let mut reply = Vec::new();
         if !watching.keys().all(|key| attempt.watch(key)) {
             Encoder::new(&mut reply, protocol).null_array();
-            return Tried::Known(reply);
+            return Speculation::Known(reply);
         }
         if job.is_transaction {
             Encoder::new(&mut reply, protocol).array(answers.len());
         }
+
         let scripts = &mut *self.node.scripts.borrow_mut();
         let done = perform(job, &answers, scripts, &mut attempt, protocol, &mut reply);
         self.node.effort.spend(start.elapsed());
         if let Err(excess) = done {
-            // The caller looks at an overloaded view, and runs the job again later.
+            // An overloaded view is left for the caller, which notices it and runs the job again
+            // later.
             if !ahead.is_overloaded() {
                 ahead.forget();
             }
             reply.clear();
             Encoder::new(&mut reply, protocol).error(&excess.to_string());
-            return Tried::Known(reply);
+            return Speculation::Known(reply);
         }
+
         if !attempt.has_written() && !attempt.has_looked() {
-            return Tried::Known(reply);
+            return Speculation::Known(reply);
         }
         let foreseen = Foreseen {
             now: attempt.now(),
             reply,
             job: (watching.count() == 0).then(|| job.clone()),
         };
-        match attempt.has_written() {
-            true => Tried::Written(attempt.into_draft(), foreseen),
-            false => Tried::Read(attempt.into_draft(), foreseen),
+        if attempt.has_written() {
+            Speculation::Written(attempt.into_draft(), foreseen)
+        } else {
+            Speculation::Read(attempt.into_draft(), foreseen)
         }
     }
 
-    /// For each command of a transaction, its reply if that does not depend on the map. `None` if they exceed the budget.
-    fn answer_ahead(&mut self, job: &Job) -> Option<Vec<Vec<u8>>> {
-        let (mut answers, mut left) = (Vec::new(), Some(STEPS_MAX));
+    /// For each command of a transaction, its reply if that does not depend on the map, and
+    /// otherwise an empty one. `None` if the replies exceed the budget.
+    fn answer_local_commands(&mut self, job: &Job) -> Option<Vec<Vec<u8>>> {
+        let mut answers = Vec::new();
+        let mut left = Some(STEPS_MAX);
         if job.is_transaction {
             accepted(&job.requests, |args| {
                 let mut answer = Vec::new();
@@ -203,13 +233,15 @@ impl Service<'_> {
             Script::Kill => encoder.error("NOTBUSY No scripts in execution right now."),
             Script::Run(_) => {}
         }
-        // Compiling cannot be counted, so a nanosecond stands for a step.
+
+        // The steps of compiling cannot be counted, so each nanosecond is charged as one.
         self.outbox
             .spend(usize::try_from(start.elapsed().as_nanos()).unwrap_or(STEPS_MAX));
     }
 }
 
-/// Performs the requests of a job one after the other, and appends their replies.
+/// Runs the requests of a job in order, and appends their replies to `out`. `answers` holds the
+/// replies that do not depend on the map.
 fn perform(
     job: &Job,
     answers: &[Vec<u8>],
@@ -218,7 +250,8 @@ fn perform(
     protocol: Protocol,
     out: &mut Vec<u8>,
 ) -> Result<(), Excess> {
-    let (mut answers, mut done) = (answers.iter(), Ok(()));
+    let mut answers = answers.iter();
+    let mut done = Ok(());
     accepted(&job.requests, |args| {
         let answer = answers.next();
         match command::parse(args) {

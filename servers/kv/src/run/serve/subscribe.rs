@@ -1,4 +1,8 @@
 //! Serves the commands that begin and end subscriptions. Any node takes them.
+//!
+//! A *watcher* subscribes to the changes of keys, and may ask for those since an earlier position
+//! in the log. Sending that history can take several attempts at the same request, so the progress
+//! is kept in the client.
 
 use core::cell::RefMut;
 use core::time::Duration;
@@ -18,12 +22,14 @@ use crate::state::store::Shard;
 const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Service<'_> {
+    /// Subscribes to the channels or patterns in `texts`, or continues an earlier attempt to.
     pub(super) fn subscribe(&mut self, audience: Audience, texts: Args<'_>) -> Served {
-        // Each part of a watcher's history has to leave before the next one is made.
+        // Each part of a watcher's history has to be sent before the next one is built.
         let load = self.outbox.load();
         if self.client.subscribing.get().heard.is_some() && load.waiting + load.unread > 0 {
             return Served::Later;
         }
+
         let mut progress = self.client.subscribing.take();
         let texts = texts.skip(progress.done);
         let shard = self.engine.store().shard().map(Shard::id);
@@ -35,14 +41,19 @@ impl Service<'_> {
                 "ERR a watcher subscribes to __changes@now__:KEY, or names a position as in __changes@17-1__:KEY",
             );
         };
+
         let added: usize = texts.iter().map(Subscriber::size_of).sum();
         let size = self.subscriber().size() + added;
         let is_too_much =
             size > SUBSCRIBED_BYTES_MAX || (size > KEPT_BYTES_MAX && !self.node.backlog.has_room());
+        // A subscription that is partway through its history is confirmed already.
         if is_too_much && progress.heard.is_none() {
             return self.refuse("ERR there is no room for more subscriptions of this client");
         }
-        // A node that has just started applies entries whose messages the client may have heard before.
+
+        // A node that has just started applies entries whose messages the client may have received
+        // before. So wait a while for it to catch up, to find a leader, and to reach the positions
+        // that watchers ask for.
         let has_caught_up = self.engine.has_caught_up();
         let now = Place::behind(self.engine.applied());
         let is_leaderless = live_leader(self.engine).is_none();
@@ -58,19 +69,22 @@ impl Service<'_> {
             self.refuse("LOADING this node has not caught up with its group since it started");
             return Served::Yes(Next::Close);
         }
+
         for name in &names {
-            // A watcher may take a look at the whole history.
+            // Serving a watcher may scan the whole history.
             if !self.node.effort.has_time() {
                 self.client.subscribing.set(progress);
                 return Served::NoRoom;
             }
+
             let start = Instant::now();
             let mut subscriber = self.subscriber();
             let heard = progress.heard.take();
             let heard = heard.unwrap_or_else(|| subscriber.subscribe(audience, name, now));
-            match is_leaderless {
-                true => subscriber.turn_away(name, heard),
-                false => progress.heard = subscriber.catch_up(name, heard..now),
+            if is_leaderless {
+                subscriber.turn_away(name, heard);
+            } else {
+                progress.heard = subscriber.catch_up(name, heard..now);
             }
             self.node.effort.spend(start.elapsed());
             if progress.heard.is_some() {
@@ -79,9 +93,12 @@ impl Service<'_> {
             }
             progress.done += 1;
         }
-        match is_leaderless {
-            true => Served::Yes(Next::Close),
-            false => PROCEED,
+
+        // Without a leader no messages would arrive, so make the client reconnect.
+        if is_leaderless {
+            Served::Yes(Next::Close)
+        } else {
+            PROCEED
         }
     }
 
@@ -96,25 +113,28 @@ impl Service<'_> {
         PROCEED
     }
 
-    /// In RESP2 a subscriber could not tell replies from messages. Answers the commands that it cannot have as usual.
-    pub(super) fn restrict(&mut self, command: &Command<'_>) -> Option<Served> {
+    /// Limits the commands of a RESP2 subscriber, which could not tell replies from messages.
+    /// `None` if the command is served as usual.
+    pub(super) fn restrict_subscriber(&mut self, command: &Command<'_>) -> Option<Served> {
         match command {
             Command::PubSub(PubSub::Subscribe(..) | PubSub::Unsubscribe(..))
             | Command::Session(Session::Quit | Session::Reset) => None,
-            Command::Session(Session::Ping(text)) => Some(self.tell(|encoder| {
+            Command::Session(Session::Ping(text)) => Some(self.reply(|encoder| {
                 encoder.array(2);
                 encoder.bulk(b"pong");
                 encoder.bulk(text.unwrap_or_default());
             })),
             _ => Some(self.refuse(&format!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
-                self.latest
+                self.latest_command
             ))),
         }
     }
 
+    /// The client's subscriber state, which is created on first use.
     fn subscriber(&self) -> RefMut<'_, Subscriber> {
-        let (id, protocol) = (self.session.id(), self.session.protocol());
+        let id = self.session.id();
+        let protocol = self.session.protocol();
         let new = || {
             let subscriber =
                 Subscriber::new(self.engine.hub(), id, self.outbox, &self.node.backlog);

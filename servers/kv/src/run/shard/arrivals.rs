@@ -1,4 +1,5 @@
-//! The target's leader decides whether its shard can hold a batch of slots.
+//! The target's side of a move: its leader reserves memory for a batch of slots, commits the
+//! batch's pieces, and confirms that they are complete.
 
 use hashring::handoff::Move;
 
@@ -9,43 +10,48 @@ use crate::run::node::Node;
 use crate::state::operation::ShardChange;
 use crate::state::store::Arrival;
 
-/// The refusal of a shard whose members do not all read the version that a batch needs.
+/// The error for a shard whose members cannot all read the version that a batch needs.
 pub(super) fn outdated(shard: u16) -> String {
     format!(
         "UPGRADE shard {shard} cannot hold strings above 1 MiB until all its nodes are upgraded"
     )
 }
 
-/// Whether an error is a refusal that only an operator can end.
+/// Whether an error will persist until an operator acts.
 pub(super) fn is_refusal(error: &str) -> bool {
     error.starts_with("OOM ") || error.starts_with("UPGRADE ")
 }
 
+/// Reserves memory for the move `of`, which is given as its source and its number.
 fn reserve(node: &Node, of: (u16, u64), bytes: u64) -> Answer {
     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
     node.look(|engine| node.quota.reserve_move(of, bytes, engine))
 }
 
-/// Makes room for a batch.
+/// Prepares for a batch: raises the log's version if the keys need that, and reserves their memory.
 pub(super) async fn accept(node: &Node, need: Need) -> Answer {
     let own = node.look(|engine| Some(engine.store().shard()?.id()));
     let outdated = || outdated(own.unwrap_or_default());
     match Version::new(need.version) {
         version if version > Version::SEVENTH => return Err(outdated()),
         Version::SEVENTH => {
-            raise_version(node)
-                .await
-                .map_err(|why| match why.starts_with("ERR") {
-                    true => outdated(),
-                    false => why,
-                })?
+            // `ERR` means that a member runs an earlier release. Other errors are transient.
+            let explain = |why: String| {
+                if why.starts_with("ERR") {
+                    outdated()
+                } else {
+                    why
+                }
+            };
+            raise_version(node).await.map_err(explain)?;
         }
         _ => {}
     }
     reserve(node, (need.source, need.number), need.bytes)
 }
 
-/// Commits a piece. A source of version 6 offers none, but its keys take at least their bytes.
+/// Commits a piece. A source of version 6 states no `need`, but its keys take at least their
+/// encoded bytes.
 pub(super) async fn store(node: &Node, piece: ShardChange<'_>, need: Option<Need>) -> Answer {
     let ShardChange::Piece { of, total, .. } = piece else {
         return Err("ERR only a piece can be offered".into());
@@ -57,11 +63,16 @@ pub(super) async fn store(node: &Node, piece: ShardChange<'_>, need: Option<Need
     propose(node, piece).await
 }
 
-/// This node's client address if the keys of a move are ready and fit, and nothing until then.
+/// Returns this node's client address if the keys of a move are decoded and fit into memory, and an
+/// empty reply while they are pending.
 pub(super) fn confirm(node: &Node, of: &Move) -> Answer<Vec<u8>> {
     node.look(|engine| {
         let shard = engine.store().shard();
-        match shard.map(|own| (own.arrival(of), own.staged().find(|it| it.0 == of.source))) {
+        let progress = shard.map(|own| {
+            let staged = own.staged().find(|(source, _)| *source == of.source);
+            (own.arrival(of), staged)
+        });
+        match progress {
             Some((Arrival::Ready, Some((_, bytes)))) => {
                 node.quota
                     .reserve_move((of.source, of.number), bytes, engine)?;

@@ -10,20 +10,23 @@ use crate::run::node::Node;
 use crate::state::operation::Layout;
 use crate::state::store::{Peer, Shard, View};
 
-/// How the error begins if no leader was found. `Publish` has then not arrived.
+/// The start of the error when no leader was found. A `Publish` has then certainly not arrived.
 pub(super) const UNREACHABLE: &str = "TRYAGAIN cannot reach";
 
 /// A node's id and peer address.
 type Contact = (u64, String);
 
+/// Sends requests to the leader of one other shard.
 pub(super) struct Caller<'a> {
     node: &'a Node,
     cluster: u64,
+    /// `None` if the shard is known only by its addresses.
     pub(super) shard: Option<u16>,
     contacts: Vec<Contact>,
-    /// How many were dialled, so that a node that hangs is not always the first.
+    /// The next contact to dial. It rotates, so that a hung node is not always tried first.
     turn: usize,
     link: Option<Link>,
+    /// A member has answered that it does not lead, so the shard is running.
     has_met_follower: bool,
 }
 
@@ -39,7 +42,7 @@ pub(super) fn contacts(peer: &Peer) -> Vec<Contact> {
 }
 
 impl<'a> Caller<'a> {
-    /// A caller of the shard that has these members.
+    /// A caller of whichever shard has these members.
     pub(super) fn at(node: &'a Node, cluster: u64, contacts: Vec<Contact>) -> Self {
         Self {
             node,
@@ -52,7 +55,7 @@ impl<'a> Caller<'a> {
         }
     }
 
-    /// A caller of a shard that this one knows.
+    /// A caller of a shard whose members this shard's log knows.
     pub(super) fn of(node: &'a Node, shard: u16) -> Self {
         Self {
             shard: Some(shard),
@@ -70,18 +73,26 @@ impl<'a> Caller<'a> {
         self.call(Request::Exchange { view: None }).await.is_ok() || self.has_met_follower
     }
 
-    /// Tries each member at most about once. It is safe to cancel.
+    /// Sends a request to the shard's leader, and returns the body of the reply. It tries each
+    /// member at most about once, and is safe to cancel.
     pub(super) async fn call(&mut self, request: Request<'_>) -> Answer<Vec<u8>> {
         self.node
             .look(|engine| self.refresh(engine.store().shard()?));
-        let (cluster, shard) = (self.cluster, self.shard);
+        let cluster = self.cluster;
+        let shard = self.shard;
         let frame = encode(&Envelope {
             cluster,
             shard,
             request,
         });
-        let (mut leader, mut why) = (None, "its members are not known".to_owned());
-        for _ in 0..self.contacts.len() + usize::from(self.link.is_some()) + 1 {
+
+        let mut leader = None;
+        let mut why = "its members are not known".to_owned();
+        // One attempt for each member, one for the open link, and one to follow a redirection.
+        let attempts = self.contacts.len() + usize::from(self.link.is_some()) + 1;
+        for _ in 0..attempts {
+            // The link is put back only after a complete reply, so a cancelled call cannot leave
+            // its reply for the next one.
             let mut link = match self.connect(leader.take()).await {
                 Some(Ok(link)) => link,
                 Some(Err(error)) => {
@@ -94,17 +105,18 @@ impl<'a> Caller<'a> {
                 link.send(&frame).await?;
                 link.receive().await
             };
-            let reply = match in_time(asking).await {
+            let reply = match with_timeout(asking).await {
                 Ok(reply) => reply,
                 Err(error) => {
                     why = error;
                     match request {
-                        // It may have arrived, and only the others are harmless to repeat.
+                        // The request may have arrived, and only `Publish` is unsafe to repeat.
                         Request::Publish { .. } => return Err(format!("UNCERTAIN {why}")),
                         _ => continue,
                     }
                 }
             };
+
             let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
             match Response::take(&mut &reply[..]).map_err(unreadable)? {
                 Response::Done { body } => {
@@ -117,11 +129,13 @@ impl<'a> Caller<'a> {
                     why = "it has no leader".into();
                 }
                 Response::Failed { error } => {
+                    // Keep the link only if the node merely does not know this request.
                     self.link = error.starts_with(UNREADABLE.as_bytes()).then_some(link);
                     return Err(text(error).replace(char::is_control, " "));
                 }
             }
         }
+
         let name = shard.map_or("the other shard".into(), |id| format!("shard {id}"));
         Err(format!(
             "{UNREACHABLE} {name}: {}",
@@ -129,15 +143,20 @@ impl<'a> Caller<'a> {
         ))
     }
 
+    /// Updates the contacts from this shard's state, and drops the link if they have changed.
     fn refresh(&mut self, own: &Shard) -> Option<()> {
         let known = contacts(own.peer(self.shard?)?);
         self.cluster = own.cluster();
         if known != self.contacts {
-            (self.contacts, self.turn, self.link) = (known, 0, None);
+            self.contacts = known;
+            self.turn = 0;
+            self.link = None;
         }
         Some(())
     }
 
+    /// Returns the open link, or dials `leader`, or else the next contact. `None` if there is no
+    /// node to dial.
     async fn connect(&mut self, leader: Option<Contact>) -> Option<Answer<Link>> {
         self.link.take_if(Link::is_closed);
         if let Some(link) = self.link.take() {
@@ -148,16 +167,18 @@ impl<'a> Caller<'a> {
             self.turn = next + 1;
             self.contacts.get(next).cloned()
         })?;
+
         let dialing = Link::dial(self.node.id().value(), (id, &address), self.node.tls());
         Some(
-            in_time(dialing)
+            with_timeout(dialing)
                 .await
                 .map_err(|error| format!("{address}: {error}")),
         )
     }
 }
 
-pub(super) async fn in_time<T>(work: impl Future<Output = anyhow::Result<T>>) -> Answer<T> {
+/// Runs `work` for at most `WAITING_TIME_MAX`, and turns its error into text.
+pub(super) async fn with_timeout<T>(work: impl Future<Output = anyhow::Result<T>>) -> Answer<T> {
     let done = timeout(WAITING_TIME_MAX, work)
         .await
         .map_err(|_| "it does not answer")?;

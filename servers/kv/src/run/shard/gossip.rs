@@ -1,4 +1,5 @@
-//! Exchanges views with each other shard: at intervals, and at once after an election or a plan.
+//! Exchanges views with each other shard: at intervals, and at once after an election or a plan. A
+//! *view* is one shard's knowledge of the cluster's members and of the owners of all slots.
 //!
 //! The leader asks, and its followers learn through the log. A node without a leader asks for
 //! itself, so that it still sends clients to the right nodes of the other shards.
@@ -26,7 +27,7 @@ use crate::state::store::{Shard, View};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// While nothing changes, a leader begins at most this many exchanges in an interval.
 const EXCHANGES_MAX: usize = 8;
-/// The nodes of a shard have failed when none has answered for this long.
+/// All nodes of a shard count as failed when its caller has had no answer for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Exchanges may fail for this long without a warning, as they do while a shard starts or elects.
 pub(super) const QUIET_TIME: Duration = Duration::from_secs(10);
@@ -36,42 +37,54 @@ fn idle_interval(others: usize) -> Duration {
     INTERVAL * others.div_ceil(EXCHANGES_MAX) as u32
 }
 
-/// The ids of the other shards, if this group is one.
+/// The ids of the other shards. `None` if this group is no shard.
 pub(super) fn others(node: &Node) -> Option<Vec<u16>> {
-    node.look(|engine| Some(engine.store().shard()?.peers().map(|it| it.id).collect()))
+    node.look(|engine| {
+        let peers = engine.store().shard()?.peers();
+        Some(peers.map(|peer| peer.id).collect())
+    })
 }
 
 /// Once the group is a shard, starts the mover and keeps a task for each other shard.
 pub(super) async fn run(node: Rc<Node>) {
-    let (mut tasks, mut led) = (BTreeMap::<u16, JoinHandle<()>>::new(), false);
+    let mut tasks = BTreeMap::<u16, JoinHandle<()>>::new();
+    let mut was_in_charge = false;
     let mut mover = None;
     loop {
         if let Some(others) = others(&node) {
             mover.get_or_insert_with(|| spawn_local(mover::run(Rc::clone(&node))));
             if node.look(|engine| engine.store().shard().is_some_and(Shard::is_removed)) {
-                // No message is passed on to this shard any more.
+                // Other shards no longer relay their messages to a removed shard.
                 node.clients.dismiss(Client::is_subscriber);
             }
+
             tasks.retain(|_, task| !task.is_finished());
             for id in others {
                 tasks
                     .entry(id)
-                    .or_insert_with(|| spawn_local(attend(Rc::clone(&node), id)));
+                    .or_insert_with(|| spawn_local(run_for_shard(Rc::clone(&node), id)));
             }
-            if core::mem::replace(&mut led, node.look(is_in_charge)) != led {
-                node.sharding.news.send_replace(());
+
+            let is_now_in_charge = node.look(is_in_charge);
+            if is_now_in_charge != was_in_charge {
+                was_in_charge = is_now_in_charge;
+                node.sharding.view_changed.send_replace(());
             }
         }
         sleep(TICK).await;
     }
 }
 
-async fn attend(node: Rc<Node>, id: u16) {
-    tokio::join!(follow(Rc::clone(&node), id), relay::send(node, id));
+/// Runs the gossip and the relay for the shard `id`, until it is removed.
+async fn run_for_shard(node: Rc<Node>, id: u16) {
+    tokio::join!(exchange_views(Rc::clone(&node), id), relay::send(node, id));
 }
 
-async fn follow(node: Rc<Node>, id: u16) {
-    let (mut caller, mut news) = (Caller::of(&node, id), node.sharding.news.subscribe());
+/// Exchanges views and health with the shard `id`, until it is removed.
+async fn exchange_views(node: Rc<Node>, id: u16) {
+    let mut caller = Caller::of(&node, id);
+    let mut view_changed = node.sharding.view_changed.subscribe();
+    // Stores or clears the view that this node has fetched for itself, outside the log.
     let note = |view: Option<View>| {
         node.look(
             |engine| match (view, &mut *engine.common().gate.heard.borrow_mut()) {
@@ -80,19 +93,23 @@ async fn follow(node: Rc<Node>, id: u16) {
             },
         )
     };
-    let (mut answered, mut failing_since) = (Instant::now(), None);
+
+    let mut answered = Instant::now();
+    let mut failing_since = None;
     while let Some(others) = others(&node).filter(|others| others.contains(&id)) {
-        note(
-            match node.look(|engine| engine.common().gate.is_cut_off.get()) {
-                true => caller.view(Request::Exchange { view: None }).await.ok(),
-                false => None,
-            },
-        );
-        let (mut pause, since) = (INTERVAL, failing_since.take());
+        // Without a leader, this node's log brings no news of the other shard.
+        if node.look(|engine| engine.common().gate.is_cut_off.get()) {
+            note(caller.view(Request::Exchange { view: None }).await.ok());
+        } else {
+            note(None);
+        }
+
+        let mut pause = INTERVAL;
+        let since = failing_since.take();
         if node.look(is_in_charge) {
-            mover::tell_parked(&node, &mut caller).await;
+            mover::deliver_parked(&node, &mut caller).await;
             match exchange(&node, &mut caller).await {
-                // That shard waits to hear from this one.
+                // A recovering shard waits to hear from this one, so keep the short interval.
                 Ok(theirs) if theirs.is_recovering => {}
                 Ok(_) => pause = idle_interval(others.len()),
                 Err(why) => {
@@ -104,19 +121,23 @@ async fn follow(node: Rc<Node>, id: u16) {
                 }
             }
         }
+
         ask_health(&node, &mut caller, id, &mut answered).await;
-        let _ = timeout(pause, news.changed()).await;
+        let _ = timeout(pause, view_changed.changed()).await;
     }
+
     note(None);
     node.look(|engine| engine.common().health.note(id, None));
 }
 
-/// Asks another shard for the health of its nodes, unless this node's leader does.
+/// Asks another shard for the health of its nodes, unless this node's leader reports that.
+/// `answered` is the time of the latest answer.
 async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered: &mut Instant) {
     if node.look(|engine| engine.common().health.is_told()) {
         *answered = Instant::now();
         return;
     }
+
     let members = match caller.call(Request::Health).await {
         Err(why) if !why.starts_with(UNREADABLE) => {
             let members =
@@ -124,17 +145,25 @@ async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered: &mu
             let Some(members) = members.filter(|_| answered.elapsed() > SILENCE_MAX) else {
                 return;
             };
-            Some(members.iter().map(|it| (it.0, Health::Failed)).collect())
+            Some(
+                members
+                    .iter()
+                    .map(|(member, _)| (*member, Health::Failed))
+                    .collect(),
+            )
         }
+        // An earlier release cannot read the request. It is alive, but its health is unknown.
         answer => {
             *answered = Instant::now();
-            answer.ok().and_then(|it| Layout::take(&mut &it[..]).ok())
+            answer
+                .ok()
+                .and_then(|body| Layout::take(&mut &body[..]).ok())
         }
     };
     node.look(|engine| engine.common().health.note(id, members));
 }
 
-/// Tells another shard this one's view, and learns from the answer.
+/// Sends this shard's view to another shard, learns from the view in the reply, and returns it.
 pub(super) async fn exchange(node: &Node, caller: &mut Caller<'_>) -> Answer<View> {
     recover(node).await?;
     let view = Some(&view(node)?.to_bytes()[..]);
@@ -142,6 +171,7 @@ pub(super) async fn exchange(node: &Node, caller: &mut Caller<'_>) -> Answer<Vie
     learn(node, &theirs).await.map(|()| theirs)
 }
 
+/// Commits another shard's view, if it has anything that this shard does not know.
 pub(super) async fn learn(node: &Node, theirs: &View) -> Answer {
     if !node.look(|engine| engine.store().is_news(theirs)) {
         return Ok(());
@@ -153,14 +183,15 @@ pub(super) async fn learn(node: &Node, theirs: &View) -> Answer {
 /// Begins the shard's recovery if `kv recover` or a restore has made it another group.
 pub(super) async fn recover(node: &Node) -> Answer {
     let group = node.group().value();
-    if node.look(|engine| engine.store().shard().is_some_and(|it| it.group() != group)) {
+    let recorded = node.look(|engine| engine.store().shard().map(Shard::group));
+    if recorded.is_some_and(|recorded| recorded != group) {
         propose(node, ShardChange::Recover { group }).await?;
     }
     Ok(())
 }
 
 #[test]
-fn idle_exchanges_grew_with_the_number_of_shards() {
+fn idle_exchange_rate_is_bounded() {
     assert_eq!(idle_interval(1), INTERVAL);
     for others in 1..64 {
         assert!(others as f64 / idle_interval(others).as_secs_f64() <= 8.0);

@@ -1,4 +1,5 @@
-//! Serves the requests of other shards.
+//! Serves the requests of other shards. Any node answers a request for its group's health; all
+//! others need the leader.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -11,7 +12,7 @@ use tokio::sync::mpsc::Receiver;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::timeout;
 
-use super::caller::in_time;
+use super::caller::with_timeout;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
 use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view};
@@ -20,23 +21,32 @@ use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
 use crate::state::store::View;
 
-/// A further handshake ends the oldest, so unauthenticated connections cannot lock shards out.
+/// The limit on concurrent handshakes. A further one aborts the oldest, so unauthenticated
+/// connections cannot lock shards out.
 const HANDSHAKES_MAX: usize = 64;
-/// Each other leader has up to three links, and each node without a leader one.
+/// The limit on links. Each other leader has up to three, and each node without a leader has one.
 const LINKS_MAX: usize = 512;
 const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 
-pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
-    let (mut handshakes, links) = (VecDeque::<JoinHandle<()>>::new(), Rc::new(()));
-    while let Some(stream) = guests.recv().await {
+/// Accepts the connections of other shards, and starts a task for each.
+pub(super) async fn listen(node: Rc<Node>, mut streams: Receiver<TcpStream>) {
+    let mut handshakes = VecDeque::<JoinHandle<()>>::new();
+    // Each link's task holds a clone, so the reference count is the number of links.
+    let links = Rc::new(());
+    while let Some(stream) = streams.recv().await {
         handshakes.retain(|task| !task.is_finished());
         if handshakes.len() >= HANDSHAKES_MAX {
             handshakes.pop_front().inspect(JoinHandle::abort);
         }
-        let (Ok(from), true) = (stream.peer_addr(), Rc::strong_count(&links) <= LINKS_MAX) else {
+        let Ok(from) = stream.peer_addr() else {
             continue;
         };
-        let (node, counted) = (Rc::clone(&node), Rc::clone(&links));
+        if Rc::strong_count(&links) > LINKS_MAX {
+            continue;
+        }
+
+        let node = Rc::clone(&node);
+        let permit = Rc::clone(&links);
         handshakes.push_back(spawn_local(async move {
             let admitting = async {
                 match admit(&node, stream).await {
@@ -44,8 +54,8 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
                     admitted => admitted,
                 }
             };
-            match in_time(admitting).await {
-                Ok(Some((link, frame))) => drop(spawn_local(serve(node, link, frame, counted))),
+            match with_timeout(admitting).await {
+                Ok(Some((link, frame))) => drop(spawn_local(serve(node, link, frame, permit))),
                 Ok(None) => {}
                 Err(why) => {
                     let text = format!("it says that it is a shard, but {why}");
@@ -58,27 +68,30 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
     }
 }
 
-/// A caller gives up on a node that is slow to start, and tries again.
+/// Whether the caller has closed the connection. That deserves no warning: a caller gives up on a
+/// node that is slow to start, and tries again.
 fn is_hang_up(error: &anyhow::Error) -> bool {
     let kind = error.downcast_ref().map(std::io::Error::kind);
     matches!(kind, Some(UnexpectedEof | ConnectionReset | BrokenPipe))
 }
 
-/// The handshake lasts until a first request has named this cluster. `None` if this node cannot
-/// tell yet, as is normal while it starts or joins.
+/// Runs the handshake, which lasts until a first request has named this cluster. Returns the link
+/// and that request. `None` if this node cannot tell yet, as is normal while it starts or joins.
 async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, Vec<u8>)>> {
     let mut link = Link::accept(stream, node.tls()).await?;
     let cluster = node.look(|engine| Some(engine.store().shard()?.cluster()));
     if let Some(frame) = link.receive_for(cluster).await? {
         return Ok(Some((link, frame)));
     }
+
     let refusal = node.look(|engine| match cluster {
         Some(_) => Some(failure(&refusal(
             engine,
             "ERR",
             "belongs to another cluster",
         ))),
-        // It may not have applied the entry that made its group a shard.
+        // This node may not have applied the entry that made its group a shard, or may have applied
+        // it only during the handshake.
         None if !is_in_charge(engine) || engine.store().shard().is_some() => None,
         None => Some(failure(&refusal(engine, "ERR", "is no shard"))),
     });
@@ -90,11 +103,13 @@ async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, V
     Ok(None)
 }
 
+/// Answers the requests on a link, beginning with `frame`, until the link fails or is idle too
+/// long.
 async fn serve(
     node: Rc<Node>,
     mut link: Link,
     mut frame: Vec<u8>,
-    _counted: Rc<()>,
+    _permit: Rc<()>,
 ) -> anyhow::Result<()> {
     loop {
         let reply = respond(&node, &frame)
@@ -106,15 +121,18 @@ async fn serve(
     }
 }
 
+/// Encodes an error as a response.
 fn failure(error: &str) -> Vec<u8> {
     // An operator's client must not follow a redirection that was meant for the caller.
-    let error = match error.starts_with("MOVED") {
-        true => b"TRYAGAIN the other shard has a new leader",
-        false => error.as_bytes(),
+    let error: &[u8] = if error.starts_with("MOVED") {
+        b"TRYAGAIN the other shard has a new leader"
+    } else {
+        error.as_bytes()
     };
     encode(&Response::Failed { error })
 }
 
+/// Encodes the response that redirects the caller to this shard's leader, if that is known.
 fn not_leader(engine: &dyn Replica) -> Vec<u8> {
     let leader = engine.other_leader().map(|id| id.value());
     let leader = leader.and_then(|id| Some((id, engine.store().address(id)?.peer.as_bytes())));
@@ -125,24 +143,29 @@ fn refusal(engine: &dyn Replica, code: &str, why: &str) -> String {
     format!("{code} the group at {} {why}", engine.settings().peer())
 }
 
+/// Checks that a request is meant for this shard and that this node may serve it, and returns the
+/// encoded response.
 async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
     let envelope = Envelope::take(&mut frame).map_err(unreadable)?;
-    let is_able = node.look(|engine| match engine.store().shard() {
+    let can_serve = node.look(|engine| match engine.store().shard() {
         Some(own)
             if own.cluster() == envelope.cluster
                 && envelope.shard.is_none_or(|id| id == own.id()) =>
         {
+            // After a recovery or restore, the groups differ until `Recover` is committed.
             Ok(is_in_charge(engine) && own.group() == engine.group().value())
         }
         _ => Err(refusal(engine, "ERR", "is another shard")),
     })?;
-    if !is_able && !matches!(envelope.request, Request::Health) {
+    if !can_serve && !matches!(envelope.request, Request::Health) {
         return Ok(node.look(not_leader));
     }
+
     let body = &answer(node, envelope.request).await?;
     Ok(encode(&Response::Done { body }))
 }
 
+/// Carries out a request, and returns the body of the response.
 async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
     use ShardChange::{Admit, Drop, Piece, Relay, Take};
     match request {
@@ -174,8 +197,8 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             change: change @ Relay { .. },
         } => relay::accept(node, change).await.map(|()| Vec::new()),
         Request::Expected { group } => {
-            Ok(node
-                .look(|engine| encode(&engine.store().shard().and_then(|it| it.expected(group)))))
+            let expected = node.look(|engine| engine.store().shard()?.expected(group));
+            Ok(encode(&expected))
         }
         Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
         Request::Arrival { of } => arrivals::confirm(node, &of),

@@ -28,28 +28,32 @@ const FRAME_BYTES_MAX: u32 = 8 << 20;
 #[derive(Debug)]
 pub(super) struct Link(Stream);
 
+/// The name that a node's certificate must have.
 fn name(node: u64) -> anyhow::Result<ServerName<'static>> {
     Ok(format!("node-{node}.{PROGRAM}").try_into()?)
 }
 
-fn terms(tls: Option<&Tls>) -> [u8; 2] {
+/// This node's part of the handshake: its protocol version, and whether it uses TLS.
+fn parameters(tls: Option<&Tls>) -> [u8; 2] {
     [VERSION, tls.is_some().into()]
 }
 
-/// A later release has to speak the version of an earlier one.
-async fn check_terms(stream: &mut TcpStream, tls: Option<&Tls>) -> anyhow::Result<()> {
+/// Reads the other side's parameters, and checks them against this node's. A higher version is
+/// accepted, because a later release has to speak the version of an earlier one.
+async fn check_parameters(stream: &mut TcpStream, tls: Option<&Tls>) -> anyhow::Result<()> {
     let mut theirs = [0; 2];
     let read = stream.read_exact(&mut theirs).await;
     read.context("it is no peer port of a kv that knows shards")?;
     ensure!(theirs[0] >= VERSION, "it speaks an unknown version");
     ensure!(
-        theirs[1] == terms(tls)[1],
+        theirs[1] == parameters(tls)[1],
         "only one of the two nodes uses TLS"
     );
     Ok(())
 }
 
 impl Link {
+    /// Connects to the node with this id and peer address. `own` is this node's id.
     pub(super) async fn dial(
         own: u64,
         (node, address): (u64, &str),
@@ -57,9 +61,10 @@ impl Link {
     ) -> anyhow::Result<Self> {
         let mut stream = stream::dial(address).await?;
         stream.set_nodelay(true)?;
-        let hello = [&[DIVERTED][..], &terms(tls), &own.to_le_bytes()].concat();
+        let hello = [&[DIVERTED][..], &parameters(tls), &own.to_le_bytes()].concat();
         stream.write_all(&hello).await?;
-        check_terms(&mut stream, tls).await?;
+        check_parameters(&mut stream, tls).await?;
+
         let Some((_, config)) = tls.map(Tls::for_nodes) else {
             return Ok(Self(Stream::Plain(stream)));
         };
@@ -70,25 +75,32 @@ impl Link {
         Ok(Self(Stream::Tls(Box::new(secured.into()))))
     }
 
+    /// Runs the acceptor's side of the handshake.
     pub(super) async fn accept(mut stream: TcpStream, tls: Option<&Tls>) -> anyhow::Result<Self> {
         stream.set_nodelay(true)?;
+        // Skip the byte by which the peer port has diverted this connection.
         stream.read_u8().await?;
-        let agreed = check_terms(&mut stream, tls).await;
+        // Reply even after a mismatch, so that the dialer can report the reason too.
+        let agreed = check_parameters(&mut stream, tls).await;
         let node = stream.read_u64_le().await?;
-        stream.write_all(&terms(tls)).await?;
+        stream.write_all(&parameters(tls)).await?;
         agreed?;
+
         let Some((config, _)) = tls.map(Tls::for_nodes) else {
             return Ok(Self(Stream::Plain(stream)));
         };
         let secured = TlsAcceptor::from(config).accept(stream).await;
         let secured = secured.map_err(|error| anyhow!(explain(&error)))?;
+
+        // The certificate must belong to the node that the dialer claims to be.
         let chain = secured.get_ref().1.peer_certificates().unwrap_or_default();
         let certificate = chain.first().context("it has no certificate")?;
         verify_server_name(&certificate.try_into()?, &name(node)?)?;
         Ok(Self(Stream::Tls(Box::new(secured.into()))))
     }
 
-    /// Whether the other end has closed a link on which it owes nothing.
+    /// Whether an idle link is unusable. No reply is pending on it, so anything that can be read is
+    /// its end or an error.
     pub(super) fn is_closed(&mut self) -> bool {
         let context = &mut Context::from_waker(Waker::noop());
         Pin::new(&mut self.0)
@@ -108,15 +120,18 @@ impl Link {
         Ok(frame)
     }
 
-    /// The next request, which begins with the id of a cluster. That of another one takes no memory.
+    /// Receives the next request, if it begins with the id of `cluster`. A request for another
+    /// cluster returns `None` before any memory is allocated for it.
     pub(super) async fn receive_for(
         &mut self,
         cluster: Option<u64>,
     ) -> anyhow::Result<Option<Vec<u8>>> {
-        let (len, theirs) = (self.receive_len().await?, self.0.read_u64_le().await?);
+        let len = self.receive_len().await?;
+        let theirs = self.0.read_u64_le().await?;
         if Some(theirs) != cluster {
             return Ok(None);
         }
+
         let mut frame = vec![0; len];
         let (head, rest) = frame
             .split_first_chunk_mut()

@@ -1,18 +1,23 @@
-//! The leader's task that moves slots: it does the [`Step`] that the replicated state asks for.
+//! The leader's task that moves slots: it carries out the [`Step`] that the replicated state asks
+//! for.
+//!
+//! Slots move in batches. The source freezes a batch, copies it, and commits a decision: to give
+//! the slots away, or to thaw them. It then delivers that decision to the target. Every step is a
+//! log entry, so a new leader can continue.
 //!
 //! Writes wait while their batch is copied, so a batch is sent at full speed and the throttle
 //! pauses between batches. The target reserves a batch's memory before it is frozen, and a refusal
 //! ends its plan.
 
+mod copy;
+
 use core::time::Duration;
-use std::io;
 use std::rc::Rc;
 use std::time::Instant;
 
 use hashring::handoff::{Move, Slots};
-use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::arrivals::{is_refusal, outdated};
 use super::caller::Caller;
@@ -20,7 +25,6 @@ use super::request::{Need, Request, UNREADABLE};
 use super::troubles::{Stage, Troubles};
 use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view};
 use crate::base::version::Version;
-use crate::replicate::gate::WAITING_TIME_MAX;
 use crate::run::node::Node;
 use crate::state::operation::{Plan, ShardChange};
 use crate::state::store::{Cargo, Shard, Step};
@@ -29,26 +33,27 @@ use crate::state::store::{Cargo, Shard, Step};
 const DECODING_INTERVAL: Duration = Duration::from_millis(10);
 /// After a failed copy, the slots take writes at least this long before they are frozen again.
 const THAW_TIME: Duration = Duration::from_secs(1);
-/// A copy that has got far is worth waiting for: this much longer for each piece that has arrived.
-const RETRY_TIME_PER_PIECE: Duration = Duration::from_millis(50);
-const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 
 struct Mover<'a> {
     node: &'a Node,
+    /// The caller of the latest target, which keeps its link between batches.
     target: Option<Caller<'a>>,
-    /// The target of this batch does not know offers.
+    /// The target of this batch runs a release that cannot read `Request::Offer`.
     is_target_old: bool,
-    /// The move that this task has frozen and not yet begun to copy.
+    /// The number of the move that this task has frozen and not yet begun to copy.
     frozen: Option<u64>,
     /// How far the latest attempt has come.
     stage: Stage,
-    /// When the latest copy began, and its bytes.
+    /// When the latest copy began, and its size in bytes. The throttle uses both.
     copied: Option<(Instant, u64)>,
-    rests_until: Instant,
-    /// The targets that could take nothing when they were last asked, the latest last.
+    /// After a failed copy, no batch is frozen before this time.
+    resume_at: Instant,
+    /// The targets that could not take a batch when they were last asked, the most recent last.
+    /// Plans for other targets go first.
     avoided: Vec<u16>,
 }
 
+/// Runs the mover as long as the node runs. It is idle unless the node leads.
 pub(super) async fn run(node: Rc<Node>) {
     let sharding = &node.sharding;
     let mut mover = Mover {
@@ -59,7 +64,7 @@ pub(super) async fn run(node: Rc<Node>) {
         stage: Stage::Freeze,
         copied: None,
         avoided: Vec::new(),
-        rests_until: Instant::now(),
+        resume_at: Instant::now(),
     };
     loop {
         let pause = mover.step().await.unwrap_or_else(|why| {
@@ -72,18 +77,19 @@ pub(super) async fn run(node: Rc<Node>) {
     }
 }
 
-/// Delivers the decision of the move that is parked for the caller's shard, if there is one.
-pub(super) async fn tell_parked(node: &Node, caller: &mut Caller<'_>) {
+/// Delivers the decision of the move that is parked for the caller's shard, if there is one. A move
+/// is parked when its target cannot be reached and other moves wait behind it.
+pub(super) async fn deliver_parked(node: &Node, caller: &mut Caller<'_>) {
     let parked = node.look(|engine| {
         let mut parked = engine.store().shard()?.parked();
         parked.find(|(of, _)| Some(of.target) == caller.shard)
     });
     let Some((of, change)) = parked else { return };
-    let told = async {
+    let delivery = async {
         caller.call(Request::Commit { change }).await?;
         finish(node, of, change).await
     };
-    if let Err(why) = told.await {
+    if let Err(why) = delivery.await {
         report(node, (caller.shard, Stage::Tell), why);
     }
 }
@@ -93,14 +99,17 @@ async fn finish(node: &Node, of: Move, decision: ShardChange<'_>) -> Answer {
     propose(node, ShardChange::Done { number: of.number }).await?;
     let troubles = &mut node.sharding.troubles.borrow_mut();
     troubles.pass(of.target, Stage::Tell);
+    // Only a batch that has moved clears the target's record of failures.
     if let ShardChange::Take { .. } = decision {
         troubles.end(|target| target == Some(of.target));
     }
     Ok(())
 }
 
+/// Records a failure at a target and stage. It is logged as a warning only once it has lasted.
 fn report(node: &Node, at: (Option<u16>, Stage), why: String) {
-    let (sharding, now) = (&node.sharding, Instant::now());
+    let sharding = &node.sharding;
+    let now = Instant::now();
     let text = format!("a move is held up: {why}");
     if sharding.troubles.borrow_mut().fail(at, why, now) {
         sharding.complaints.report(now, &text);
@@ -112,7 +121,8 @@ fn report(node: &Node, at: (Option<u16>, Stage), why: String) {
 impl<'a> Mover<'a> {
     /// Does one step, and returns how long to wait before the next.
     async fn step(&mut self) -> Answer<Duration> {
-        let (node, frozen) = (self.node, self.frozen.take());
+        let node = self.node;
+        let frozen = self.frozen.take();
         let mut step = Step::Idle;
         if node.look(is_in_charge) {
             gossip::recover(node).await?;
@@ -124,11 +134,13 @@ impl<'a> Mover<'a> {
         } else {
             node.sharding.troubles.replace(Troubles::default());
         }
+
         let mut pause = Duration::ZERO;
         match step {
             Step::Idle => {
+                // The moves have just ended, so tell the other shards of the new owners.
                 if self.target.take().is_some() {
-                    node.sharding.news.send_replace(());
+                    node.sharding.view_changed.send_replace(());
                 }
                 pause = TICK;
             }
@@ -149,22 +161,28 @@ impl<'a> Mover<'a> {
             Step::Copy { of, .. } if frozen == Some(of.number) => {
                 let began = Instant::now();
                 if let Err(why) = self.copy(of).await {
-                    self.rests_until = Instant::now() + THAW_TIME.max(began.elapsed());
+                    // The next step thaws the slots. Let them take writes for at least as long as
+                    // they were frozen.
+                    self.resume_at = Instant::now() + THAW_TIME.max(began.elapsed());
                     self.fail(of.slots, of.target, why).await?;
                 }
             }
+            // The copy has failed, or an earlier leader froze the batch. Abort the move; the plan
+            // then starts it again.
             Step::Copy { of, .. } => {
                 propose(node, ShardChange::Thaw { number: of.number }).await?;
                 node.sharding.thaws.update(|count| count + 1);
             }
             Step::Tell { of, decision } => {
-                if let Err(why) = self.tell(of, decision).await {
+                if let Err(why) = self.deliver_decision(of, decision).await {
                     report(node, (Some(of.target), Stage::Tell), why);
                     self.park(of).await?;
                     pause = TICK;
                 }
             }
         }
+
+        // Forget the failures of targets to which nothing is left to move.
         let busy = self.targets();
         let is_over = |target: Option<u16>| target.is_none_or(|id| !busy.contains(&id));
         node.sharding.troubles.borrow_mut().end(is_over);
@@ -177,47 +195,56 @@ impl<'a> Mover<'a> {
             let shard = engine.store().shard()?;
             let moves = shard
                 .parked()
-                .map(|it| it.0)
-                .chain(shard.outgoing().map(|it| it.0));
+                .map(|(of, _)| of)
+                .chain(shard.outgoing().map(|(of, _)| of));
             let planned = shard.plans().iter().map(|plan| plan.target);
             Some(planned.chain(moves.map(|of| of.target)).collect())
         });
         targets.unwrap_or_default()
     }
 
+    /// Has the target reserve memory for a batch, and then freezes the batch.
     async fn freeze(&mut self, number: u64, slots: Slots, target: u16) -> Answer {
         let node = self.node;
         self.stage = Stage::Freeze;
-        // No write should wait for a target that is down, full, or does not know this shard.
+
+        // No write should wait for a target that is down, full, or does not know this shard, so
+        // check that before freezing. The target stays avoided unless all checks pass.
         self.avoided.retain(|other| *other != target);
         self.avoided.push(target);
         let theirs = gossip::exchange(node, self.caller(target)).await?;
         if theirs.is_recovering {
             return Err(format!("TRYAGAIN shard {target} is recovering"));
         }
+
         let cargo = node.look(|engine| engine.store().cargo_of(slots));
         let source = node.look(|engine| engine.store().shard().map_or(0, Shard::id));
         let need = spawn_blocking(move || need_of(&cargo, source, number)).await;
         self.is_target_old = false;
         self.offer(target, need.map_err(unencodable)?, None).await?;
         self.avoided.pop();
+
         let change = ShardChange::Freeze {
             number,
             slots,
             target,
         };
+        // Writes that entered the log behind `Freeze` would be refused, so the gate holds them back
+        // while that entry is in flight.
         let freezing = |slots| node.look(|engine| engine.common().gate.freezing.set(slots));
         freezing(Some(slots));
         let proposed = propose(node, change).await;
         freezing(None);
         proposed?;
+
         self.frozen = Some(number);
         self.advance(target, Stage::Copy(0));
-        self.reach("frozen").await;
+        self.checkpoint("frozen").await;
         Ok(())
     }
 
-    /// Asks the target for room, and to store a piece. One of version 6 only gets the piece.
+    /// Asks the target to reserve memory, and to store `piece` if there is one. A target of version
+    /// 6 cannot reserve, and is sent only the piece.
     async fn offer(
         &mut self,
         target: u16,
@@ -241,7 +268,7 @@ impl<'a> Mover<'a> {
         }
     }
 
-    /// The current stage has succeeded.
+    /// Records that the current stage has succeeded, and enters the next.
     fn advance(&mut self, target: u16, next: Stage) {
         let passed = core::mem::replace(&mut self.stage, next);
         self.node
@@ -251,7 +278,7 @@ impl<'a> Mover<'a> {
             .pass(target, passed);
     }
 
-    /// Notes why a batch did not move. A refusal ends its plan.
+    /// Records why a batch did not move. If the target has refused it, this also ends its plan.
     async fn fail(&self, batch: Slots, target: u16, why: String) -> Answer {
         let node = self.node;
         let mut plans = view(node)?.plans.into_iter();
@@ -260,6 +287,7 @@ impl<'a> Mover<'a> {
             report(node, (Some(target), self.stage), why);
             return Ok(());
         };
+
         tracing::warn!(
             "shard {target} refuses slot {}, so its plan ends: {why}",
             batch.first
@@ -272,16 +300,17 @@ impl<'a> Mover<'a> {
         propose(node, ShardChange::Stop { slots }).await
     }
 
-    async fn tell(&mut self, of: Move, change: ShardChange<'_>) -> Answer {
+    /// Has the target commit the decision of a move, and then ends the move.
+    async fn deliver_decision(&mut self, of: Move, change: ShardChange<'_>) -> Answer {
         let caller = self.caller(of.target);
         caller.call(Request::Commit { change }).await?;
-        self.reach("taken").await;
+        self.checkpoint("taken").await;
         finish(self.node, of, change).await?;
-        self.reach("done").await;
+        self.checkpoint("done").await;
         Ok(())
     }
 
-    /// Sets aside a move whose target cannot be told, if moves to other shards wait for it.
+    /// Sets aside a move whose decision cannot be delivered, if moves to other shards wait for it.
     async fn park(&self, of: Move) -> Answer {
         let is_in_the_way = self.node.look(|engine| {
             engine.store().shard().is_some_and(|shard| {
@@ -292,147 +321,48 @@ impl<'a> Mover<'a> {
         if !is_in_the_way {
             return Ok(());
         }
+        // `Park` needs version 7 of the log.
         raise_version(self.node).await?;
         propose(self.node, ShardChange::Park { number: of.number }).await
     }
 
-    /// How long the batch with this slot has to wait, at the rate that its plan has now.
+    /// How long the batch with this slot has to wait, so that the previous copy stays within the
+    /// current rate of the slot's plan.
     fn throttle(&self, slot: u16) -> Answer<Duration> {
         let plans = view(self.node)?.plans;
         let plan = plans.iter().find(|plan| plan.slots.contains(slot));
         let due = plan.zip(self.copied).and_then(|(plan, (began, bytes))| {
+            // A rate of 0 means no limit, and gives `None`.
             let micros = bytes.saturating_mul(1_000_000).checked_div(plan.rate)?;
             began.checked_add(Duration::from_micros(micros))
         });
-        let due = due.map_or(self.rests_until, |due| due.max(self.rests_until));
+        let due = due.map_or(self.resume_at, |due| due.max(self.resume_at));
         Ok(due.saturating_duration_since(Instant::now()))
     }
 
-    /// Sends the frozen slots, and gives them away once the target is ready.
-    async fn copy(&mut self, of: Move) -> Answer {
-        let (node, began) = (self.node, Instant::now());
-        let cluster = view(node)?.cluster;
-        let cargo = node
-            .look(|engine| engine.store().cargo())
-            .ok_or("ERR no slot is frozen")?;
-        let measuring = spawn_blocking(move || {
-            let need = need_of(&cargo, of.source, of.number);
-            cargo.encoded_len().map(|total| (cargo, need, total))
-        });
-        let measured = self.meanwhile(measuring).await.map_err(unencodable)?;
-        let (cargo, need, total) = measured.map_err(unencodable)?;
-        self.copied = Some((began, total));
-        // The encoder is at most two pieces ahead, and ends when the receiver is dropped.
-        let (sender, mut pieces) = mpsc::channel(1);
-        spawn_blocking(move || {
-            cargo.encode(&mut |piece| {
-                sender
-                    .blocking_send(piece.to_vec())
-                    .map_err(io::Error::other)
-            })
-        });
-        let (mut offset, mut retry_time) = (0, Duration::ZERO);
-        while offset < total {
-            let bytes = self.meanwhile(pieces.recv()).await;
-            let bytes = &bytes.ok_or_else(|| unencodable("the encoder has stopped"))?;
-            let piece = Some(ShardChange::Piece {
-                cluster,
-                of,
-                offset,
-                total,
-                bytes,
-            });
-            let offer = async |mover: &mut Self| mover.offer(of.target, need, piece).await;
-            self.ask(of, retry_time, offer).await?;
-            offset += bytes.len() as u64;
-            self.advance(of.target, Stage::Copy(offset));
-            retry_time = RETRY_TIME_MAX.min(retry_time + RETRY_TIME_PER_PIECE);
-            self.reach("piece").await;
-        }
-        let arrival =
-            async |mover: &mut Self| mover.caller(of.target).call(Request::Arrival { of }).await;
-        let leader = &loop {
-            match self.ask(of, retry_time, arrival).await? {
-                leader if leader.is_empty() => sleep(DECODING_INTERVAL).await,
-                leader => break leader,
-            }
-        };
-        self.reach("ready").await;
-        propose(
-            node,
-            ShardChange::Give {
-                number: of.number,
-                leader,
-            },
-        )
-        .await?;
-        node.sharding.moved_bytes.update(|bytes| bytes + total);
-        self.reach("given").await;
-        Ok(())
-    }
-
-    /// Makes a request that writes are waiting for, and repeats it for `retry_time`.
-    async fn ask(
-        &mut self,
-        of: Move,
-        retry_time: Duration,
-        request: impl AsyncFn(&mut Self) -> Answer<Vec<u8>>,
-    ) -> Answer<Vec<u8>> {
-        let end = Instant::now() + retry_time;
-        loop {
-            let answer = timeout(WAITING_TIME_MAX, request(self)).await;
-            let answer = answer
-                .unwrap_or_else(|_| Err(format!("TRYAGAIN shard {} makes no progress", of.target)));
-            let is_transient =
-                |why: &String| why.starts_with("TRYAGAIN") || why.starts_with("UNCERTAIN");
-            if !answer.as_ref().is_err_and(is_transient) || Instant::now() + TICK >= end {
-                // A failure counts too: the slots are about to thaw.
-                self.progress();
-                return answer;
-            }
-            sleep(TICK).await;
-        }
-    }
-
-    /// Waits for work of this node, which counts as progress.
-    async fn meanwhile<T>(&self, work: impl Future<Output = T>) -> T {
-        let mut work = core::pin::pin!(work);
-        loop {
-            self.progress();
-            if let Ok(done) = timeout(TICK, &mut work).await {
-                return done;
-            }
-        }
-    }
-
-    fn progress(&self) {
-        // The lead lets the mover give up before the writes that wait for it do.
-        let at = Instant::now() + 2 * TICK;
-        self.node
-            .look(|engine| engine.common().gate.progress.set(Some(at)));
-    }
-
+    /// The caller for `target`. It replaces a caller for any other shard.
     fn caller(&mut self, target: u16) -> &mut Caller<'a> {
         self.target.take_if(|caller| caller.shard != Some(target));
         self.target
             .get_or_insert_with(|| Caller::of(self.node, target))
     }
 
-    /// A step is committed. Tests hold the move here.
-    async fn reach(&self, step: &'static str) {
+    /// Logs that a step of a move is complete. Tests can hold the move here with `SHARD HOLD`.
+    async fn checkpoint(&self, step: &'static str) {
         tracing::debug!("a move has reached the step {step}");
         #[cfg(feature = "trial")]
         {
             let hold = &self.node.sharding.hold;
             while *hold.wanted.borrow() == step {
                 hold.reached.set(step);
-                sleep(DECODING_INTERVAL).await;
+                tokio::time::sleep(DECODING_INTERVAL).await;
             }
             hold.reached.take();
         }
     }
 }
 
+/// The memory and the version that the target needs for `cargo`, the keys of a batch.
 fn need_of(cargo: &Cargo, source: u16, number: u64) -> Need {
     Need {
         source,
@@ -446,7 +376,7 @@ fn unencodable(error: impl core::fmt::Display) -> String {
     format!("ERR cannot encode the slots: {error}")
 }
 
-/// The step of `SHARD HOLD`, and the one at which the mover stands.
+/// The step at which `SHARD HOLD` asks the mover to stop, and the step at which it has stopped.
 #[cfg(feature = "trial")]
 #[derive(Debug, Default)]
 pub(super) struct Hold {

@@ -1,4 +1,7 @@
-//! Carries out `SHARD`. Each command may be repeated, and goes on if its client leaves.
+//! Carries out the operator's `SHARD` commands.
+//!
+//! Queries are answered at once. Commands that change anything are queued, and one task runs them
+//! in order. Each may be repeated, and runs to its end even if its client leaves.
 
 use core::cell::RefCell;
 use std::collections::VecDeque;
@@ -24,13 +27,14 @@ use crate::state::store::{ALL_SLOTS, View, ranges};
 /// The number of commands that may queue behind the running one.
 const ORDERS_MAX: usize = 64;
 
+/// The queued commands, each with the destination of its reply.
 #[derive(Debug, Default)]
 pub(super) struct Orders {
     waiting: RefCell<VecDeque<(OwnedArgs, Asker)>>,
     added: Notify,
 }
 
-/// Takes a command, which came in these words.
+/// Answers a `SHARD` command, or queues it. `args` are the arguments that it was parsed from.
 pub(crate) fn take(
     node: &Node,
     engine: &dyn Replica,
@@ -49,7 +53,7 @@ pub(crate) fn take(
                 "TRYAGAIN this node has not caught up, and does not know yet whether it is a shard",
             );
         }
-        Shard::Status => outbox.answer(protocol, |encoder| status::tell(node, engine, encoder)),
+        Shard::Status => outbox.answer(protocol, |encoder| status::answer(node, engine, encoder)),
         Shard::Sizes => outbox.answer(protocol, |encoder| status::sizes(engine.store(), encoder)),
         #[cfg(feature = "trial")]
         Shard::Hold(step) => {
@@ -60,7 +64,8 @@ pub(crate) fn take(
             refuse("TRYAGAIN too many SHARD commands are waiting")
         }
         _ => {
-            let (args, outbox) = (args.to_owned(), Rc::clone(outbox));
+            let args = args.to_owned();
+            let outbox = Rc::clone(outbox);
             let place = outbox.reserve(args.size());
             orders.waiting.borrow_mut().push_back((
                 args,
@@ -75,6 +80,7 @@ pub(crate) fn take(
     }
 }
 
+/// Runs the queued commands, one at a time.
 pub(super) async fn run(node: Rc<Node>) {
     let orders = &node.sharding.orders;
     loop {
@@ -83,17 +89,19 @@ pub(super) async fn run(node: Rc<Node>) {
             orders.added.notified().await;
             continue;
         };
-        // It was understood before; only its words were kept.
+        // A command borrows from its arguments, so only those were queued. They have parsed before.
         let Ok(Command::Shard(command)) = command::parse(args.args()) else {
             continue;
         };
-        // `kv cluster add` tells every shard itself.
+
+        // `MEET` needs no gossip, because `kv cluster add` tells every shard itself.
         let is_news = !matches!(command, Shard::Meet(_));
         let done = perform(&node, command).await.and_then(|()| view(&node));
         node.sharding.planned.notify_one();
         if is_news {
-            node.sharding.news.send_replace(());
+            node.sharding.view_changed.send_replace(());
         }
+
         asker.outbox.fill(asker.place, asker.protocol, |encoder| {
             match (done, command) {
                 (Ok(view), Shard::Join(..)) => encoder.integer(view.own.id.into()),
@@ -105,8 +113,11 @@ pub(super) async fn run(node: Rc<Node>) {
 }
 
 async fn perform(node: &Node, command: Shard<'_>) -> Answer {
+    // The checks below must see everything that was committed before.
     barrier(node).await?;
     gossip::recover(node).await?;
+
+    // Only `CREATE` and `JOIN` work on a group that is not a shard yet.
     let own = match (command, view(node)) {
         (Shard::Create { is_forced }, Err(_)) => {
             if let Some(ago) = node.look(|engine| engine.common().gate.crossed())
@@ -118,12 +129,14 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
                     ago.as_secs()
                 ));
             }
-            let (cluster, group) = (seed(), node.group().value());
+            let cluster = seed();
+            let group = node.group().value();
             return propose(node, ShardChange::Create { cluster, group }).await;
         }
         (Shard::Join(cluster, contact), Err(_)) => return join(node, cluster, contact).await,
         (_, own) => own?,
     };
+
     match command {
         Shard::Create { .. } | Shard::Join(..) if own.own.is_removed => {
             Err("ERR this group was removed from a cluster; use a new group".into())
@@ -131,6 +144,7 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
         Shard::Join(cluster, _) if cluster != own.cluster => {
             Err("ERR this group is a shard of another cluster".into())
         }
+        // A repeated `JOIN` only has to exchange views.
         Shard::Join(_, (id, address)) | Shard::Meet((id, address)) => {
             let mut caller = Caller::at(node, own.cluster, vec![(id, address.into())]);
             gossip::exchange(node, &mut caller).await.map(drop)
@@ -175,15 +189,20 @@ fn holds(node: &Node, slot: u16) -> bool {
     node.look(|engine| engine.store().shard().is_some_and(|own| own.holds(slot)))
 }
 
+/// Makes this empty group a shard of `cluster`, through the node with this id and peer address.
 async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
     // The cluster should not reserve a number for a group that cannot take it.
     if !node.look(|engine| engine.store().is_empty()) {
         return Err("ERR only an empty group can be added to a cluster".into());
     }
+
     let mut registrar = Caller::at(node, cluster, vec![(id, address.into())]);
     let mut theirs = registrar.view(Request::Survey).await?;
+    // All members must be able to read the entries of a shard.
     node.with_engine(|engine| engine.objection(Version::SIXTH))
         .map_or(Ok(()), Err)?;
+
+    // The live shard with the lowest id assigns all new ids, so that no two groups get the same.
     let lowest = theirs
         .peers
         .iter()
@@ -193,6 +212,8 @@ async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
         registrar = Caller::at(node, cluster, contacts(lowest));
         theirs = registrar.view(Request::Survey).await?;
     }
+
+    // An interrupted attempt may have reserved an id for this group already.
     let group = node.group().value();
     let reserved = theirs
         .peers
@@ -210,15 +231,20 @@ async fn join(node: &Node, cluster: u64, (id, address): (u64, &str)) -> Answer {
         return Err("TRYAGAIN another group has just been added".into());
     }
     admitted?;
+
     let view = &theirs.to_bytes();
     propose(node, ShardChange::Join { shard, group, view }).await?;
     gossip::exchange(node, &mut registrar).await.map(drop)
 }
 
+/// Makes this shard the owner of slots whose data is lost, after checking that no other shard owns
+/// them or is moving them.
 async fn adopt(node: &Node, slots: SlotList<'_>) -> Answer {
     let wanted = ranges(slots.slots().filter(|slot| !holds(node, *slot)));
     let claims = || Answer::Ok((view(node)?.runs, gossip::others(node).unwrap_or_default()));
-    // A slot that moves between two answers is in neither, but raises its generation.
+
+    // A slot that moves between the replies of two shards shows in neither, but the move raises its
+    // generation. So survey all shards twice, and require that the second round changes no claim.
     let mut before = None;
     for _ in 0..2 {
         let (_, others) = before.insert(claims()?);
@@ -236,12 +262,14 @@ async fn adopt(node: &Node, slots: SlotList<'_>) -> Answer {
     if before != Some(claims()?) {
         return Err("TRYAGAIN slots are moving".into());
     }
+
     for slots in wanted {
         propose(node, ShardChange::Adopt { slots }).await?;
     }
     Ok(())
 }
 
+/// One of `slots` that the shard with this view owns or is moving, if there is any.
 fn first_in_use(view: &View, slots: Slots) -> Option<u16> {
     let held = view
         .runs
@@ -253,6 +281,6 @@ fn first_in_use(view: &View, slots: Slots) -> Option<u16> {
         .iter()
         .chain(view.outgoing.iter().map(|(of, _)| of));
     let mut used = held.chain(moves.map(|of| of.slots));
-    used.find(|it| it.first <= slots.last && slots.first <= it.last)
-        .map(|it| it.first.max(slots.first))
+    used.find(|range| range.first <= slots.last && slots.first <= range.last)
+        .map(|range| range.first.max(slots.first))
 }

@@ -1,8 +1,8 @@
 //! Passes `PUBLISH` on to the other shards, in order and once.
 //!
 //! The leader sends each shard batches of numbered messages, and repeats a batch until it is
-//! confirmed. The target's log drops repetitions, and closes its subscribers where numbers are
-//! missing. A new leader asks each shard where to go on. Publishers wait for a slow shard, but one
+//! confirmed. The target's log drops repetitions, and disconnects its subscribers where numbers are
+//! missing. A new leader asks each shard where to resume. Publishers wait for a slow shard, but one
 //! that takes nothing for [`GIVING_UP_TIME`] misses messages, and is told so when it is back.
 //!
 //! Numbers need [`Version::SEVENTH`] in both logs. Until then, the node that has answered the
@@ -31,23 +31,26 @@ use crate::state::answer::Reply;
 use crate::state::command::Write;
 use crate::state::operation::{Layout, ShardChange};
 
-/// Longer than an election.
+/// How long publishers wait for a shard that takes no messages. It is longer than an election.
 const GIVING_UP_TIME: Duration = Duration::from_secs(10);
-/// How often an idle task looks at the leadership, and one that has given up tries again.
+/// How often an idle task checks the leadership, and one that has given up tries again.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A batch is one entry of the target's log. Only a single message may be longer.
 const BATCH_BYTES_MAX: usize = 512 << 10;
 const BATCH_LEN_MAX: usize = 1024;
-/// The number of messages without numbers that are proposed before yielding to other tasks.
+/// The number of unnumbered messages that are proposed before yielding to other tasks.
 const TURN_MAX: usize = 256;
 
-/// The task for one other shard.
+/// Sends this shard's messages to one other shard.
+///
+/// A *position* counts the messages in this node's `Outgoing` buffer, and is local to the process.
+/// A *number* is assigned by the log, and is the same on all members.
 struct Sender<'a> {
     node: &'a Node,
     hub: Rc<Hub>,
     id: u16,
     caller: Caller<'a>,
-    /// The term in which this node has asked the shard where to go on.
+    /// The term in which this node has asked the shard where to resume.
     term: Option<u64>,
     /// The shard may have missed messages, and has not been told.
     has_gap: bool,
@@ -56,16 +59,19 @@ struct Sender<'a> {
 /// The next messages for a shard.
 #[derive(Default)]
 struct Batch {
-    /// The position behind them.
+    /// The position after the last message.
     end: u64,
-    /// The number of the first one.
+    /// The number of the first message, if it has one.
     first: Option<u64>,
+    /// The encoded messages that have numbers.
     numbered: Vec<u8>,
-    /// Those of this node's own clients, each behind its entry, and how many they are.
-    own: (Vec<u8>, u64),
+    /// The messages of this node's own clients, each after its log index. They are sent if
+    /// numbered messages cannot be.
+    own_messages: Vec<u8>,
+    own_count: u64,
 }
 
-/// Runs until the shard is removed.
+/// Relays messages to the shard `id`, until it is removed.
 pub(super) async fn send(node: Rc<Node>, id: u16) {
     let mut sender = Sender {
         node: &node,
@@ -75,12 +81,14 @@ pub(super) async fn send(node: Rc<Node>, id: u16) {
         term: None,
         has_gap: false,
     };
-    let (mut added, mut failing_since) = (sender.outgoing().added.subscribe(), None);
+
+    let mut added = sender.outgoing().added.subscribe();
+    let mut failing_since = None;
     while node.look(|engine| {
         engine
             .store()
             .shard()
-            .is_some_and(|it| it.peer(id).is_some())
+            .is_some_and(|own| own.peer(id).is_some())
     }) {
         let since = failing_since.take().unwrap_or_else(Instant::now);
         match sender.step().await {
@@ -93,6 +101,7 @@ pub(super) async fn send(node: Rc<Node>, id: u16) {
             }
         }
     }
+
     sender.outgoing().cursors.remove(&id);
     sender.release();
 }
@@ -102,6 +111,7 @@ impl Sender<'_> {
         self.hub.outgoing()
     }
 
+    /// The position of the next message to send.
     fn next(&self) -> u64 {
         self.outgoing().cursor(self.id).next
     }
@@ -111,7 +121,7 @@ impl Sender<'_> {
         self.release();
     }
 
-    /// Frees what no shard waits for, and lets publishers go on.
+    /// Frees the messages that no shard waits for, and wakes the publishers that waited for room.
     fn release(&self) {
         let was_full = self.outgoing().is_full();
         self.outgoing().trim();
@@ -120,9 +130,11 @@ impl Sender<'_> {
         }
     }
 
+    /// Records and logs that the shard misses `count` messages.
     fn lose(&mut self, count: u64, why: &str) {
         if count > 0 {
-            let (sharding, id) = (&self.node.sharding, self.id);
+            let sharding = &self.node.sharding;
+            let id = self.id;
             sharding.lost_messages.update(|lost| lost + count);
             let text = format!("shard {id} misses published messages: {why}");
             sharding.complaints.report(Instant::now(), &text);
@@ -130,29 +142,33 @@ impl Sender<'_> {
         }
     }
 
+    /// Skips all buffered messages, so that publishers no longer wait for this shard.
     fn give_up(&mut self, why: &str) {
-        let (next, end) = (self.next(), self.outgoing().end());
+        let next = self.next();
+        let end = self.outgoing().end();
         let own_end = self.outgoing().own_end;
         self.lose(own_end.saturating_sub(next), why);
         self.has_gap |= next < end;
         self.advance(end, true);
     }
 
-    /// The number of this shard's next message, if its log numbers them.
+    /// The number that this shard's next message will get, if its log numbers messages.
     fn published(&self) -> Option<u64> {
         self.node.look(|engine| {
-            let (store, shard) = (engine.store(), engine.store().shard()?);
+            let store = engine.store();
+            let shard = store.shard()?;
             (store.version() >= Version::SEVENTH).then(|| shard.published())
         })
     }
 
-    /// Makes one request, and says whether there was one to make.
+    /// Sends the next batch. Returns whether there was anything to send.
     async fn step(&mut self) -> Answer<bool> {
         let (leads, term) = self.node.look(|engine| {
             let leads = engine.leads() && !engine.is_taking_over() && !engine.is_loading();
             (leads, engine.term_number())
         });
         let next = self.next();
+        // A node that does not lead sends only while messages of its own clients are left.
         if !leads && next >= self.outgoing().own_end {
             return Ok(false);
         }
@@ -160,6 +176,7 @@ impl Sender<'_> {
             self.resume().await?;
             self.term = Some(term);
         }
+
         let batch = self.batch();
         if batch.end == self.next() && !self.has_gap {
             return Ok(false);
@@ -169,43 +186,58 @@ impl Sender<'_> {
         Ok(true)
     }
 
-    /// Passes over what earlier leaders have sent.
+    /// Asks the shard which number it expects, and skips the messages that earlier leaders have
+    /// sent.
     async fn resume(&mut self) -> Answer {
-        let (Some(published @ 1..), group) = (self.published(), self.node.group().value()) else {
+        let Some(published @ 1..) = self.published() else {
             return Ok(());
         };
+        let group = self.node.group().value();
         let expected: Option<u64> = match self.caller.call(Request::Expected { group }).await {
             Err(why) if why.starts_with(UNREADABLE) => None,
             body => Layout::take(&mut &body?[..]).map_err(unreadable)?,
         };
-        let (next, outgoing) = (self.next(), self.outgoing());
+
+        let next = self.next();
+        let outgoing = self.outgoing();
         let (first, messages) = outgoing.since(next);
         let sent = messages.take_while(|message| match expected {
             Some(_) => message.number.is_some() && message.number < expected,
-            // They may have arrived without their numbers.
+            // Other nodes' messages may have arrived without their numbers.
             None => !message.is_own,
         });
         let resumed = first + sent.count() as u64;
-        let upcoming = outgoing.since(resumed).1.next().map(|it| it.number);
+        let upcoming = outgoing
+            .since(resumed)
+            .1
+            .next()
+            .map(|message| message.number);
         drop(outgoing);
-        // A target that knows a number decides by that. Any other may lack all earlier messages.
+
+        // There is a gap if the next message to send comes after the expected one. A target that
+        // expects no number may lack all earlier messages.
         self.has_gap |= Some(expected.unwrap_or(0)) < upcoming.unwrap_or(Some(published));
         self.advance(resumed, false);
         Ok(())
     }
 
+    /// Collects the next messages. A batch has either consecutive numbers or none.
     fn batch(&mut self) -> Batch {
         let next = self.next();
         let first = self.outgoing().since(next).0;
+        // The buffer has dropped messages that the shard never got.
         if first > next {
             self.lose(first - next, "it was away for too long");
             self.outgoing().cursor(self.id).next = first;
         }
+
         let outgoing = self.outgoing();
         let mut messages = outgoing.since(first).1.take(BATCH_LEN_MAX).peekable();
         let mut batch = Batch {
             end: first,
-            first: messages.peek().map_or(self.published(), |it| it.number),
+            first: messages
+                .peek()
+                .map_or(self.published(), |message| message.number),
             ..Batch::default()
         };
         let mut bytes = 0;
@@ -220,17 +252,18 @@ impl Sender<'_> {
                 batch.numbered.extend(&message.bytes);
             }
             if message.is_own {
-                message.index.put(&mut batch.own.0);
-                batch.own.0.extend(&message.bytes);
-                batch.own.1 += 1;
+                message.index.put(&mut batch.own_messages);
+                batch.own_messages.extend(&message.bytes);
+                batch.own_count += 1;
             }
         }
         batch
     }
 
-    /// Fails if the batch is to be repeated.
+    /// Sends a batch, with numbers if both shards support them. Fails if the batch is to be
+    /// repeated.
     async fn transmit(&mut self, batch: &Batch) -> Answer {
-        let (group, (messages, count)) = (self.node.group().value(), &batch.own);
+        let group = self.node.group().value();
         if batch.first.is_some() || self.has_gap {
             let change = ShardChange::Relay {
                 origin: batch.first.map(|first| (group, first)),
@@ -240,7 +273,9 @@ impl Sender<'_> {
             let is_long = batch.numbered.len() > BATCH_BYTES_MAX;
             let is_sent = match self.caller.call(Request::Commit { change }).await {
                 Ok(_) => batch.first.is_some(),
+                // The target cannot take numbered messages yet.
                 Err(why) if why.starts_with(UNREADABLE) => false,
+                // A single message is too large for the target's log, so a retry is futile.
                 Err(why) if why.starts_with("ERR") && is_long => {
                     self.lose(1, &why);
                     return Ok(());
@@ -252,19 +287,23 @@ impl Sender<'_> {
                 return Ok(());
             }
         }
-        if *count > 0 {
+
+        // The target cannot drop repetitions of unnumbered messages, so they are repeated only if
+        // they have certainly not arrived.
+        if batch.own_count > 0 {
+            let messages = &batch.own_messages;
             match self.caller.call(Request::Publish { group, messages }).await {
                 Ok(_) => {}
                 Err(why) if why.starts_with(UNREACHABLE) => return Err(why),
-                Err(why) => self.lose(*count, &why),
+                Err(why) => self.lose(batch.own_count, &why),
             }
         }
         Ok(())
     }
 }
 
-/// Commits a batch of another shard. While a member may run an earlier release, this answers as
-/// that would.
+/// Commits a batch of another shard. While a member of this group may run an earlier release, this
+/// fails as that release would, so that the sender falls back to unnumbered messages.
 pub(super) async fn accept(node: &Node, change: ShardChange<'_>) -> Answer {
     let objection = node.with_engine(|engine| {
         let is_early = engine.store().version() < Version::SEVENTH;
@@ -277,19 +316,24 @@ pub(super) async fn accept(node: &Node, change: ShardChange<'_>) -> Answer {
     propose(node, change).await
 }
 
-/// Publishes the messages of a group that cannot number them: each one's entry, channel and text.
+/// Publishes the unnumbered messages of another group. Each is encoded as its log index, its
+/// channel and its text.
 pub(super) async fn deliver(node: &Node, group: u64, mut messages: &[u8]) -> Answer {
+    // The lock keeps the messages of concurrent requests from being interleaved.
     let mut relayed = node.sharding.relayed.lock().await;
     if node.with_engine(|engine| engine.links().version()) >= Version::SEVENTH {
         raise_version(node).await?;
     }
-    let (latest, mut last) = (relayed.entry(group).or_default(), None);
+
+    let latest = relayed.entry(group).or_default();
+    let mut last = None;
     for count in 1.. {
         if messages.is_empty() {
             break;
         }
         let (index, message): (u64, _) = Layout::take(&mut messages).map_err(unreadable)?;
-        // A former leader's messages may arrive behind its successor's.
+        // A former leader's messages may arrive after its successor's. They are dropped, to keep
+        // the order.
         if index >= *latest {
             *latest = index;
             last = Some(publish(node, message).await);
@@ -298,6 +342,7 @@ pub(super) async fn deliver(node: &Node, group: u64, mut messages: &[u8]) -> Ans
             yield_now().await;
         }
     }
+
     drop(relayed);
     match last {
         Some(outbox) => outcome(&outbox).await,
@@ -305,23 +350,27 @@ pub(super) async fn deliver(node: &Node, group: u64, mut messages: &[u8]) -> Ans
     }
 }
 
-/// A log that numbers messages must not take this one for its own. That is decided when the entry
-/// is made, because the version may rise while it waits for room.
+/// Submits one message of another shard, and returns the outbox for the reply.
+///
+/// A log that numbers messages must not take this one for its own, so it gets a `Relay`. The form
+/// is chosen when the entry is made, because the version may rise during the wait for room.
 async fn publish(node: &Node, (channel, message): (&[u8], &[u8])) -> Rc<Outbox> {
-    let (outbox, messages) = (Rc::default(), &encode(&(channel, message)));
+    let outbox = Rc::default();
+    let messages = &encode(&(channel, message));
     poll_fn(|context| {
         let taken = node.with_engine(|engine| {
-            let write = match engine.links().version() >= Version::SEVENTH {
-                true => Write::Shard(ShardChange::Relay {
+            let write = if engine.links().version() >= Version::SEVENTH {
+                Write::Shard(ShardChange::Relay {
                     origin: None,
                     has_gap: false,
                     messages,
-                }),
-                false => Write::Publish {
+                })
+            } else {
+                Write::Publish {
                     channel,
                     message,
                     is_sharded: false,
-                },
+                }
             };
             engine.write(&write, Reply::Outcome, &outbox, Protocol::Resp2)
         });

@@ -1,4 +1,5 @@
-//! What one shard asks of another's leader, and the reply. Each is one frame of a link.
+//! The requests that one shard sends to another's leader, and the responses. Each is one frame of a
+//! link.
 
 use hashring::handoff::Move;
 
@@ -14,47 +15,50 @@ pub(super) struct Envelope<'a> {
 
 #[derive(Clone, Copy)]
 pub(super) enum Request<'a> {
-    /// Asks for the view. A leader sends its own.
+    /// Asks for the shard's view. A leader sends its own along.
     Exchange { view: Option<&'a [u8]> },
-    /// Asks for a view that has all that was committed before.
+    /// Asks for a view that reflects everything committed before the request.
     Survey,
     /// Asks to commit `Admit`, `Piece`, `Take`, `Drop` or `Relay`.
     Commit { change: ShardChange<'a> },
-    /// Asks for the leader's client address if the pieces are ready, and for nothing until then.
+    /// Asks whether all pieces of a move are decoded. The reply is the leader's client address if
+    /// so, and empty until then.
     Arrival { of: Move },
-    /// Passes on messages that have no numbers, each as its entry, its channel and its text.
+    /// Passes on unnumbered messages, each as its log index, its channel and its text.
     Publish { group: u64, messages: &'a [u8] },
-    /// Asks to reserve what a batch needs, and then to commit a piece of it. Each piece comes this
-    /// way, so that a new leader reserves too. A node of version 6 finds it [`UNREADABLE`].
+    /// Asks to reserve memory for a batch, and then to commit a piece of it. Every piece is sent
+    /// this way, so that a new leader reserves too. A node of version 6 answers [`UNREADABLE`].
     Offer {
         need: Need,
         piece: Option<ShardChange<'a>>,
     },
     /// Asks any member for the health of its group. Earlier releases cannot read it.
     Health,
-    /// Asks for the number of the next message that the shard expects of a group, if it has any.
+    /// Asks for the number of the next message that the shard expects from `group`, if it knows
+    /// one.
     Expected { group: u64 },
 }
 
-/// What the target needs to hold the keys of a move.
+/// The resources that the target needs to hold the keys of a move.
 #[derive(Clone, Copy)]
 pub(super) struct Need {
     pub(super) source: u16,
+    /// The number of the move at its source.
     pub(super) number: u64,
-    /// Their memory in the map.
+    /// The memory that the keys take in the map.
     pub(super) bytes: u64,
-    /// The earliest version of operations that can hold them.
+    /// The earliest version of operations that can hold the keys.
     pub(super) version: u8,
 }
 
-/// How every release begins its answer to a request that it does not know.
+/// The start of the error with which every release answers a request that it does not know.
 pub(super) const UNREADABLE: &str = "ERR a message of another shard cannot be read";
 
 pub(super) enum Response<'a> {
     Done {
         body: &'a [u8],
     },
-    /// Nothing was done. It names the leader's id and peer address, if they are known.
+    /// Nothing was done. `leader` is the leader's id and peer address, if they are known.
     NotLeader {
         leader: Option<(u64, &'a [u8])>,
     },

@@ -1,4 +1,4 @@
-//! What a node says about its shard: `SHARD STATUS`, `SHARD SIZES`, and figures for monitors.
+//! Reports the state of a shard: `SHARD STATUS`, `SHARD SIZES`, and the figures for monitoring.
 
 use core::fmt::{Display, Write as _};
 
@@ -12,6 +12,7 @@ use crate::run::node::Node;
 use crate::state::operation::ShardChange;
 use crate::state::store::{ALL_SLOTS, Shard, Store, View};
 
+/// The ranges of slots that the shard with this view owns.
 fn held(view: &View) -> impl Iterator<Item = Slots> {
     view.runs
         .iter()
@@ -19,6 +20,7 @@ fn held(view: &View) -> impl Iterator<Item = Slots> {
         .map(|run| run.slots)
 }
 
+/// Formats ranges of slots as a sorted, comma-separated list, with adjacent ranges merged.
 fn list(slots: impl Iterator<Item = Slots>) -> String {
     let mut all: Vec<_> = slots.collect();
     all.sort_by_key(|slots| slots.first);
@@ -32,13 +34,16 @@ fn list(slots: impl Iterator<Item = Slots>) -> String {
     all.into_iter().map(spell).collect::<Vec<_>>().join(",")
 }
 
-pub(super) fn tell(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_>) {
-    let (store, mut text) = (engine.store(), String::new());
+/// Answers `SHARD STATUS` with lines of `name:value`, as `INFO` does.
+pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_>) {
+    let store = engine.store();
+    let mut text = String::new();
     let mut line = |name: &str, value: &dyn Display| {
         // Writing into a string cannot fail.
         let _ = write!(text, "{name}:{value}\r\n");
     };
-    let cluster = store.shard().map(|it| format!("{:016x}", it.cluster()));
+
+    let cluster = store.shard().map(|own| format!("{:016x}", own.cluster()));
     let crossed = engine
         .common()
         .gate
@@ -62,21 +67,26 @@ pub(super) fn tell(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_>)
         #[cfg(feature = "trial")]
         line("held", &node.sharding.hold.reached.get());
     }
+
     encoder.spend(gate::SURVEY_STEPS);
     encoder.bulk(text.as_bytes());
 }
 
+/// Writes the fields that only a shard has.
 fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn Display)) {
-    let state = match gate::is_recovering(engine) {
-        _ if engine.store().shard().is_some_and(|it| it.is_removed()) => "removed",
-        true => "recovering",
-        false => "serving",
+    let state = if engine.store().shard().is_some_and(|own| own.is_removed()) {
+        "removed"
+    } else if gate::is_recovering(engine) {
+        "recovering"
+    } else {
+        "serving"
     };
     let parked = engine.store().shard().into_iter().flat_map(Shard::parked);
     let parked = Vec::from_iter(parked.map(|(of, decision)| match decision {
         ShardChange::Take { .. } => (of, Phase::Given),
         _ => (of, Phase::Thawed),
     }));
+    // `move` shows the move in progress, or else the first parked one.
     let outgoing = view
         .outgoing
         .or(parked.first().copied())
@@ -88,6 +98,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
             };
             format!("{} {phase} {} {}", of.number, of.target, spell(of.slots))
         });
+
     line("shard", &view.own.id);
     line("state", &state);
     line("slots", &list(held(view)));
@@ -107,16 +118,21 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
         .flat_map(Shard::undecided);
     let copies = copies.map(|of| format!("{}={}", of.source, spell(of.slots)));
     line("copies", &Vec::from_iter(copies).join(" "));
+
+    // One line for each shard of the cluster, including this one.
     let map = gate::map(engine);
-    let address = |node: &slots::Node| match node.host.contains(':') {
-        true => format!("[{}]:{}", node.host, node.port),
-        false => format!("{}:{}", node.host, node.port),
+    let address = |node: &slots::Node| {
+        if node.host.contains(':') {
+            format!("[{}]:{}", node.host, node.port)
+        } else {
+            format!("{}:{}", node.host, node.port)
+        }
     };
     let mut live: Vec<_> = view
         .peers
         .iter()
         .chain([&view.own])
-        .filter(|it| !it.is_removed)
+        .filter(|peer| !peer.is_removed)
         .collect();
     live.sort_by_key(|peer| peer.id);
     for id in live.iter().map(|peer| peer.id) {
@@ -141,6 +157,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     }
 }
 
+/// Answers `SHARD SIZES`: for each slot with keys, its number, its key count and its bytes.
 pub(super) fn sizes(store: &Store, encoder: &mut Encoder<'_>) {
     let used: Vec<_> = ALL_SLOTS
         .iter()
@@ -155,11 +172,14 @@ pub(super) fn sizes(store: &Store, encoder: &mut Encoder<'_>) {
     }
 }
 
-/// The name, the help and the value of each figure for `INFO` and the metrics. A plain group has none.
+/// The name, the help text and the value of each figure for `INFO` and the metrics. An unsharded
+/// group has none.
 pub(crate) fn figures(node: &Node, engine: &dyn Replica) -> Vec<(&'static str, &'static str, u64)> {
-    let (Some(view), own) = (engine.store().view(None), &node.sharding) else {
+    let Some(view) = engine.store().view(None) else {
         return Vec::new();
     };
+    let own = &node.sharding;
+
     let count = |slots: Slots| slots.count() as u64;
     let planned = view.plans.iter().map(|plan| count(plan.slots)).sum();
     let moving = view.outgoing.map_or(0, |(of, _)| count(of.slots));

@@ -1,4 +1,5 @@
-//! Why the moves of a shard do not go on. Only its leader knows.
+//! Records why the moves of a shard make no progress, for `SHARD STATUS`. Only the leader has these
+//! records, and only in memory.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -16,41 +17,46 @@ const REFUSALS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
-    /// By target, or `None` for a step at this shard alone.
+    /// The failures by target. The key is `None` for a step that involves only this shard.
     failures: BTreeMap<Option<u16>, Failures>,
     /// The plans that ended because their target refused them.
     refusals: Vec<(Slots, String)>,
 }
 
-/// How far an attempt has come. To pass a stage shows that the earlier ones work too.
+/// How far an attempt to move a batch has come. Passing a stage shows that the earlier ones work
+/// too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
-    /// The target hears how the previous attempt has ended.
+    /// The decision of the previous attempt is delivered to the target.
     Tell,
+    /// The target reserves memory, and the batch is frozen.
     Freeze,
-    /// This many bytes have arrived.
+    /// The batch is being copied, and this many bytes have arrived.
     Copy(u64),
 }
 
-/// The failures since the last complete batch.
+/// The failures at one target since its last complete batch.
 #[derive(Debug)]
 struct Failures {
     first_at: Instant,
     last_at: Instant,
     why: String,
-    /// Where the latest happened, until an attempt passes that stage.
+    /// The stage of the latest failure. `None` once an attempt has passed that stage.
     stage: Option<Stage>,
 }
 
 impl Troubles {
-    /// Notes a failure, and says whether it has lasted long enough for a warning.
+    /// Records a failure, and returns whether the failures have lasted long enough for a warning.
     pub(super) fn fail(
         &mut self,
         (target, stage): (Option<u16>, Stage),
         why: String,
         now: Instant,
     ) -> bool {
-        let first_at = self.failures.get(&target).map_or(now, |it| it.first_at);
+        let first_at = self
+            .failures
+            .get(&target)
+            .map_or(now, |earlier| earlier.first_at);
         let failures = Failures {
             first_at,
             last_at: now,
@@ -58,7 +64,7 @@ impl Troubles {
             stage: Some(stage),
         };
         let earlier = self.failures.insert(target, failures);
-        earlier.is_some_and(|it| it.stage.is_some()) && now - first_at > QUIET_TIME
+        earlier.is_some_and(|earlier| earlier.stage.is_some()) && now - first_at > QUIET_TIME
     }
 
     /// Stops reporting a failure at this stage or an earlier one. Its time still counts if the
@@ -69,11 +75,12 @@ impl Troubles {
         }
     }
 
-    /// Forgets the failures that are over.
+    /// Forgets the failures of the targets for which `is_over` holds.
     pub(super) fn end(&mut self, is_over: impl Fn(Option<u16>) -> bool) {
         self.failures.retain(|target, _| !is_over(*target));
     }
 
+    /// Records that `target` has refused the plan for `slots`. A full list replaces its last entry.
     pub(super) fn refuse(&mut self, slots: Slots, target: u16, why: &str) {
         let why = why.split_once(' ').map_or(why, |(_code, text)| text);
         self.refusals.truncate(REFUSALS_MAX - 1);
@@ -86,19 +93,23 @@ impl Troubles {
         ));
     }
 
-    /// Forgets the refusals of slots about which the operator has decided again.
+    /// Forgets the refusals that overlap `slots`, because the operator has planned or stopped those
+    /// again.
     pub(super) fn replan(&mut self, slots: Slots) {
         self.refusals
-            .retain(|(it, _)| it.last < slots.first || slots.last < it.first);
+            .retain(|(refused, _)| refused.last < slots.first || slots.last < refused.first);
     }
 
     /// The fields of `SHARD STATUS`.
     pub(super) fn fields(&self) -> [(&'static str, String); 3] {
-        let failures = self.failures.values().filter(|it| it.stage.is_some());
+        let failures = self
+            .failures
+            .values()
+            .filter(|failure| failure.stage.is_some());
         let is_stuck = failures
             .clone()
-            .any(|it| it.last_at - it.first_at >= STUCK_AFTER);
-        let failures = failures.map(|it| it.why.trim_start_matches("TRYAGAIN "));
+            .any(|failure| failure.last_at - failure.first_at >= STUCK_AFTER);
+        let failures = failures.map(|failure| failure.why.trim_start_matches("TRYAGAIN "));
         let refusals = self.refusals.iter().map(|(_, why)| why.as_str());
         [
             ("trouble", Vec::from_iter(failures).join("; ")),
@@ -110,7 +121,8 @@ impl Troubles {
 
 #[test]
 fn moves_are_stuck_once_one_target_has_failed_for_long_without_progress() {
-    let (mut troubles, start) = (Troubles::default(), Instant::now());
+    let mut troubles = Troubles::default();
+    let start = Instant::now();
     let is_stuck = |troubles: &mut Troubles, target, seconds| {
         let now = start + Duration::from_secs(seconds);
         troubles.fail((Some(target), Stage::Freeze), "ERR no".into(), now);
@@ -122,22 +134,27 @@ fn moves_are_stuck_once_one_target_has_failed_for_long_without_progress() {
 }
 
 #[test]
-fn the_first_retry_after_an_election_logged_a_warning() {
-    let (mut troubles, start) = (Troubles::default(), Instant::now());
+fn failures_warn_only_after_the_quiet_time() {
+    let mut troubles = Troubles::default();
+    let start = Instant::now();
     let mut warns = |after| troubles.fail((None, Stage::Tell), "MOVED 0".into(), start + after);
     assert!(!warns(Duration::ZERO) && !warns(QUIET_TIME) && warns(2 * QUIET_TIME));
 }
 
 #[test]
 fn a_failure_is_reported_until_an_attempt_gets_further() {
-    let (mut troubles, start) = (Troubles::default(), Instant::now());
+    let mut troubles = Troubles::default();
+    let start = Instant::now();
     for (now, stuck) in [(start, "0"), (start + STUCK_AFTER, "1")] {
         assert!(!troubles.fail((Some(2), Stage::Copy(9)), "ERR no".into(), now));
         for stage in [Stage::Tell, Stage::Freeze, Stage::Copy(0)] {
             troubles.pass(2, stage);
         }
-        assert_eq!(troubles.fields().map(|it| it.1), ["ERR no", stuck, ""]);
+        assert_eq!(
+            troubles.fields().map(|(_, value)| value),
+            ["ERR no", stuck, ""]
+        );
         troubles.pass(2, Stage::Copy(9));
-        assert_eq!(troubles.fields().map(|it| it.1), ["", "0", ""]);
+        assert_eq!(troubles.fields().map(|(_, value)| value), ["", "0", ""]);
     }
 }

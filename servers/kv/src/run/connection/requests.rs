@@ -1,0 +1,127 @@
+//! Decodes the requests in a connection's buffer, and passes each to the [`Service`].
+
+use std::time::Instant;
+
+use resp::decode::{Limits, ProtocolError};
+use resp::encode::Encoder;
+use server_kit::http;
+
+use super::{Connection, Pause, State, limits};
+use crate::io::clients::Client;
+use crate::io::session::Next;
+use crate::run::node::Node;
+use crate::run::serve::{Served, Service};
+
+impl Connection {
+    /// Serves the buffered requests in order, and returns why it has stopped.
+    pub(super) fn take_requests(&mut self, node: &Node, client: &Client) -> Pause {
+        if self.start == self.end {
+            return Pause::NothingLeft;
+        }
+        let mut latest_command = "NULL";
+        let mut taken = 0;
+        let mut since = Instant::now();
+
+        let pause = node.with_engine(|engine| {
+            let pause = loop {
+                if self.is_backlogged() {
+                    break Pause::Backlogged;
+                }
+                let arrived = self.buffer.get(self.start..self.end).unwrap_or_default();
+                let request = match self.decoder.decode(arrived) {
+                    // An HTTP request at this port may be a web page's cross-protocol attack.
+                    Ok(Some(request)) if http::must_close(&request) => {
+                        self.state = State::Closing;
+                        break Pause::NothingLeft;
+                    }
+                    Ok(Some(request)) => request,
+                    // The request is incomplete. A long one may go on growing only while the shared
+                    // backlog has room.
+                    Ok(None)
+                        if arrived.len() <= Limits::TRUSTED.request_len_max
+                            || node.backlog.has_room() =>
+                    {
+                        break Pause::NothingLeft;
+                    }
+                    // A protocol error, or a long request for which there is no room.
+                    rejected => {
+                        let protocol = self.session.protocol();
+                        let text = rejection_text(rejected.err(), &limits(&self.session));
+                        self.outbox
+                            .reply(|out| Encoder::new(out, protocol).error(&text));
+                        self.state = State::Closing;
+                        break Pause::NothingLeft;
+                    }
+                };
+
+                let consumed = request.consumed;
+                let bytes = arrived.get(..consumed).unwrap_or_default();
+                let mut service = Service {
+                    engine: &mut *engine,
+                    node,
+                    routing: &self.routing,
+                    session: &mut self.session,
+                    outbox: &self.outbox,
+                    client,
+                    latest_command,
+                };
+                let served = service.serve(request.args, bytes, self.forwarder.as_deref_mut());
+                latest_command = service.latest_command;
+
+                // One clock reading ends this request's time for the slow log and begins the next
+                // one's. A request that has to wait is timed when it is served.
+                let began = core::mem::replace(&mut since, Instant::now());
+                if !matches!(served, Served::NoRoom | Served::Behind | Served::Later) {
+                    service.note_time(request.args, since - began);
+                }
+
+                match served {
+                    Served::Yes(Next::Continue) => {}
+                    Served::Yes(Next::Close) => self.state = State::Closing,
+                    Served::Blocked(blocked) => self.blocked = Some(blocked),
+                    Served::Waiting(wait) => self.wait = Some(wait),
+                    // The request stays in the buffer, and is decoded again later.
+                    Served::NoRoom => break Pause::NoRoom,
+                    Served::Behind => break Pause::Behind,
+                    Served::Later => break Pause::Later,
+                }
+
+                self.start += consumed;
+                taken += 1;
+                // The request may have changed whether the client is authenticated.
+                self.decoder.limit(limits(&self.session));
+                if self.state == State::Closing || self.is_blocked() {
+                    break Pause::NothingLeft;
+                }
+            };
+            engine.metrics().commands.inc_by(taken);
+            pause
+        });
+
+        // No request waits for a moving slot any more.
+        if pause == Pause::NothingLeft {
+            client.waiting_since.set(None);
+        }
+        client.note(latest_command, &self.session);
+        pause
+    }
+}
+
+/// The error that a client gets before its connection is closed. `None` stands for a long request
+/// for which there is no room.
+fn rejection_text(error: Option<ProtocolError>, limits: &Limits) -> String {
+    let Some(error) = error else {
+        return "TRYAGAIN there is no room for so long a request now".into();
+    };
+
+    let limit = match error {
+        ProtocolError::ArgumentCount => Some(("arguments", limits.args_max)),
+        ProtocolError::BulkLength => Some(("bytes in an argument", limits.bulk_len_max)),
+        ProtocolError::RequestLength => Some(("bytes", limits.request_len_max)),
+        _ => None,
+    };
+    match limit {
+        Some((what, max)) => format!("ERR {error} (there may be at most {max} {what})"),
+        None => format!("ERR {error}"),
+    }
+}

@@ -1,0 +1,127 @@
+//! The node's interface for the tasks that send to peers and receive from them.
+
+use std::rc::Rc;
+
+use node_io::peer;
+use quorum::NodeId;
+
+use super::Node;
+use crate::base::version::Version;
+use crate::io::transport::Link;
+use crate::io::transport::handshake::Hello;
+use crate::replicate::health;
+
+impl Node {
+    /// Passes complete frames from a peer to the engine. Each is prefixed with its length.
+    pub fn receive(&self, peer: NodeId, frames: &[u8]) {
+        let mut engine = self.engine.borrow_mut();
+        let mut is_heard = false;
+
+        // Health reports are handled here. They do not count as contact, because they do not show
+        // that their sender still leads or follows.
+        for frame in peer::frames(frames) {
+            match health::hear(&**engine, peer, frame) {
+                Ok(false) => {}
+                Ok(true) => continue,
+                Err(contradicted) => return self.record_failure(Err(contradicted)),
+            }
+            if !is_heard {
+                is_heard = true;
+                engine.links().find(peer).inspect(|link| link.hear());
+            }
+            if !frame.is_empty() {
+                self.record_failure(engine.receive(peer, frame));
+            }
+        }
+        drop(engine);
+        self.notify();
+    }
+
+    /// Notes that more of an incomplete frame has arrived from a peer, which counts as contact.
+    pub fn receive_part(&self, peer: NodeId) {
+        let mut engine = self.engine.borrow_mut();
+        if let Some(link) = engine.links().find(peer) {
+            link.note_contact(peer::Contact::Sending);
+        }
+        engine.receive_part(peer);
+    }
+
+    /// The link to a peer, if there is one.
+    pub fn link(&self, peer: NodeId) -> Option<Rc<Link>> {
+        self.engine.borrow_mut().links().find(peer).cloned()
+    }
+
+    /// Makes the loop end before its next turn if a peer has stopped this node.
+    pub fn check_stop(&self) {
+        if let Some(stop) = self.network.peers().stop() {
+            let error = self.look(|engine| self.network.stop_error(stop, engine.settings()));
+            self.record_failure(Err(error));
+        }
+    }
+
+    /// Tells the engine that the connection to a peer broke.
+    pub fn unreachable(&self, peer: NodeId) {
+        self.record_failure(self.with_engine(|engine| engine.unreachable(peer)));
+    }
+
+    /// Handles the hello of a peer that has connected, so that it can be answered even if it is no
+    /// member. Returns the link to the peer if that is new, and so needs a sending task.
+    pub fn handle_hello(&self, hello: &Hello) -> Option<Rc<Link>> {
+        let mut engine = self.engine.borrow_mut();
+        let members = engine.members().len();
+        let added = engine.links().add_stranger(hello.from.node, members);
+        engine.greet(hello);
+        added
+    }
+
+    /// Whether a node is a member of the group, as far as known here.
+    pub fn is_member(&self, peer: NodeId) -> bool {
+        self.look(|engine| engine.members().contains(&peer))
+    }
+
+    /// Removes the link to a peer, which ends its sending task.
+    pub fn remove_link(&self, peer: NodeId) {
+        self.engine.borrow_mut().links().remove(peer);
+    }
+
+    /// The version of operations that a peer must support to be sent anything.
+    pub fn log_version(&self) -> Version {
+        self.engine.borrow_mut().links().version()
+    }
+
+    /// A peer's address, and the hello to send it.
+    pub fn address_and_hello(&self, peer: NodeId, attempt: usize) -> Option<(Box<str>, Vec<u8>)> {
+        let mut engine = self.engine.borrow_mut();
+        let address = engine.peer_address(peer, attempt)?;
+        let settings = engine.settings();
+        Some((
+            address,
+            Hello::encode(&settings.client(), settings.is_moved),
+        ))
+    }
+
+    /// Tells the peer layer who the members are.
+    ///
+    /// The peer layer stops accepting the handshake of earlier releases, for good, once all members
+    /// have used the current one. A node that is catching up may see an outdated membership. So it
+    /// leaves itself out of the list, and such a list never ends the old handshake.
+    pub(super) fn publish_members(&self, has_caught_up: bool) {
+        let mut members = self.look(|engine| engine.members());
+        members.retain(|member| has_caught_up || *member != self.id);
+        self.network.peers().set_members(members);
+    }
+
+    /// Creates a link for each other member that has none, and returns the new links.
+    pub(crate) fn add_links(&self) -> Vec<(NodeId, Rc<Link>)> {
+        let mut engine = self.engine.borrow_mut();
+        let mut members = engine.members();
+        members.retain(|member| *member != self.id);
+        let links = engine.links();
+        let added = members
+            .into_iter()
+            .map(|member| (member, links.add(member)));
+        added
+            .filter_map(|(member, link)| Some((member, link?)))
+            .collect()
+    }
+}

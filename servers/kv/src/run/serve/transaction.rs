@@ -1,0 +1,213 @@
+//! Serves `MULTI`, `EXEC`, `DISCARD` and `WATCH`.
+//!
+//! The commands of a transaction are queued in the client's session. At `EXEC`, their writes become
+//! one write to the log, which takes effect only if the watched keys are unchanged. A transaction
+//! that only reads needs no log entry. One with a script or a `PUBLISH` runs as a script does.
+
+use hashring::handoff::Access;
+use resp::decode::Args;
+
+use super::{Served, Service, served};
+use crate::base::backlog::KEPT_BYTES_MAX;
+use crate::base::budget::{EXCEEDED, STEPS_MAX};
+use crate::base::outbox::Job;
+use crate::io::session::Consistency;
+use crate::replicate::common::LOADING;
+use crate::replicate::gate;
+use crate::replicate::replica::Taken;
+use crate::state::answer::{Inquiry, Reply};
+use crate::state::command::{
+    Command, PubSub, Script as ScriptCommand, Session, Transaction, Write,
+};
+use crate::state::store::STRING_BYTES_MAX;
+use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
+
+impl Service<'_> {
+    /// Serves a command that opens, ends or guards a transaction.
+    pub(super) fn transact(&mut self, command: Transaction<'_>) -> Served {
+        let transaction = &mut self.session.transaction;
+        let is_open = transaction.queue.is_some();
+        match command {
+            Transaction::Multi if is_open => {
+                self.reply(|encoder| encoder.error("ERR MULTI calls can not be nested"))
+            }
+            Transaction::Multi => {
+                transaction.queue = Some(Queue::default());
+                self.reply(|encoder| encoder.ok())
+            }
+            Transaction::Watch(_) if is_open => {
+                self.reply(|encoder| encoder.error("ERR WATCH inside MULTI is not allowed"))
+            }
+            Transaction::Watch(keys) => self.watch(keys),
+            Transaction::Discard if !is_open => {
+                self.reply(|encoder| encoder.error("ERR DISCARD without MULTI"))
+            }
+            Transaction::Discard | Transaction::Unwatch => {
+                *transaction = Default::default();
+                self.reply(|encoder| encoder.ok())
+            }
+            Transaction::Exec => self.execute(),
+        }
+    }
+
+    /// Queues a command until `EXEC`, or refuses it and aborts the transaction.
+    pub(super) fn queue(&mut self, command: &Command<'_>, request: &[u8]) -> Served {
+        let is_local = self.session.consistency() == Consistency::Local;
+        // `Some` if the command needs the leader. It then holds the key for a redirection, if any.
+        let key = match command {
+            Command::Write(write) => Some(write.first_key()),
+            Command::Read(read) if !is_local => read.first_key().map(Some),
+            Command::Script(ScriptCommand::Run(call)) => Some(call.keys.at(0)),
+            Command::Raft(_)
+            | Command::Shard(_)
+            | Command::PubSub(PubSub::Subscribe(..) | PubSub::Unsubscribe(..))
+            | Command::Session(Session::Hello { .. }) => {
+                return self.refuse("ERR Command not allowed inside a transaction");
+            }
+            _ => None,
+        };
+        if let Some(key) = key
+            && !self.forwards()
+            && self.engine.other_leader().is_some()
+        {
+            return self.redirect(key);
+        }
+        if self.session.transaction.queued() > KEPT_BYTES_MAX && !self.node.backlog.has_room() {
+            return self.refuse("ERR there is no room for a transaction of this length now");
+        }
+
+        let queue = self.session.transaction.queue.get_or_insert_default();
+        if queue.push(command, request) {
+            return self.reply(|encoder| encoder.simple("QUEUED"));
+        }
+        self.refuse(&format!(
+            "ERR a transaction has at most {QUEUED_BYTES_MAX} bytes, besides {STRING_BYTES_MAX} of strings"
+        ))
+    }
+
+    /// Serves `WATCH`.
+    fn watch(&mut self, keys: Args<'_>) -> Served {
+        let is_local = self.session.consistency() == Consistency::Local;
+        if !is_local && self.engine.other_leader().is_some() {
+            return self.redirect(keys.at(0));
+        }
+
+        if self.session.transaction.watching.count() + keys.len() > WATCHED_MAX {
+            let text = format!("ERR a client may watch at most {WATCHED_MAX} keys");
+            return self.reply(|encoder| encoder.error(&text));
+        }
+        let size: usize = keys.iter().map(<[u8]>::len).sum();
+        if self.session.transaction.watching.size() + size > QUEUED_BYTES_MAX {
+            let text = format!("ERR watched keys may have at most {QUEUED_BYTES_MAX} bytes");
+            return self.reply(|encoder| encoder.error(&text));
+        }
+
+        // The client's own earlier writes must not count as changes, so wait until they are
+        // applied. Their replies wake the connection.
+        if self.outbox.waiting() > 0 {
+            return Served::Behind;
+        }
+        let now = self.engine.time();
+        let term = self.engine.term_number();
+        for key in keys.iter() {
+            let is_there = self.engine.store().contains(key, now.time);
+            let watching = &mut self.session.transaction.watching;
+            self.engine.watch(key, watching.add(key, is_there, term));
+        }
+        self.reply(|encoder| encoder.ok())
+    }
+
+    /// Serves `EXEC`. The transaction is taken out of the session, and put back if the request has
+    /// to be tried again.
+    fn execute(&mut self) -> Served {
+        let mut transaction = core::mem::take(&mut self.session.transaction);
+        let Some(queue) = &mut transaction.queue else {
+            self.session.transaction = transaction;
+            return self.reply(|encoder| encoder.error("ERR EXEC without MULTI"));
+        };
+        if queue.is_refused {
+            let text = "EXECABORT Transaction discarded because of previous errors.";
+            return self.reply(|encoder| encoder.error(text));
+        }
+
+        let may_write = queue.is_tried_out || !queue.draft.is_empty();
+        let access = if may_write {
+            Access::Write
+        } else {
+            Access::Read
+        };
+        // The slot may have begun to move since the commands were queued.
+        if gate::is_sharded(self.engine.common())
+            && let Some(served) = self.route_draft(transaction.slot, &queue.draft, access)
+        {
+            if let Served::NoRoom = served {
+                self.session.transaction = transaction;
+            }
+            return served;
+        }
+
+        // Fail early if this node has already applied a change to a watched key.
+        let now = self.engine.time();
+        let term = self.engine.term_number();
+        let watching = &transaction.watching;
+        if !watching.is_kept(self.engine.store(), now.time, term) {
+            return self.reply(|encoder| encoder.null_array());
+        }
+
+        if queue.is_tried_out {
+            let job = Job {
+                requests: queue.requests[..].into(),
+                is_transaction: true,
+            };
+            let served = self.run(&job, None, watching);
+            if let Served::NoRoom = served {
+                self.session.transaction = transaction;
+            }
+            return served;
+        }
+
+        // Answer the commands that concern only this node now. They share one budget with the check
+        // of the watched keys.
+        queue.set_times(now);
+        self.node.scripts.borrow().begin();
+        let mut left = STEPS_MAX.checked_sub(watching.steps(self.engine.store(), now.time));
+        queue.script.ask(|command, reply| {
+            self.answer_within(&mut left, command, reply);
+        });
+        if left.is_none() {
+            return self.reply(|encoder| encoder.error(EXCEEDED));
+        }
+
+        let is_local = self.session.consistency() == Consistency::Local;
+        // A write that is still in flight may change a watched key, so record the current values as
+        // conditions of the transaction.
+        if !queue.draft.is_empty() || !is_local {
+            watching.require(self.engine.store(), now.time, &mut queue.draft);
+        }
+
+        // A transaction with changes or conditions goes through the log. One that only reads is
+        // served as a single read would be.
+        let script = queue.script.clone();
+        let taken = if !queue.draft.is_empty() {
+            let write = Write::Transaction(queue.draft.transaction());
+            let reply = Reply::Each(script);
+            self.admission().write(&write, reply)
+        } else if script.has_reads() && !is_local {
+            let question = Inquiry::Each(script);
+            self.admission().read(question, None)
+        } else if script.has_reads() && self.engine.is_loading() {
+            Taken::NoRoom
+        } else if script.has_reads() && self.engine.lacks_data() {
+            return self.reply(|encoder| encoder.error(LOADING));
+        } else {
+            let store = self.engine.store();
+            self.reply(|encoder| script.answer(store, now, encoder));
+            Taken::Yes
+        };
+
+        if taken == Taken::NoRoom {
+            self.session.transaction = transaction;
+        }
+        served(taken)
+    }
+}
