@@ -1,4 +1,8 @@
-//! A list: items in a row. Access at any index takes logarithmic time.
+//! The list type: a sequence of items.
+//!
+//! The items are kept in a tree, so access at any position takes logarithmic time. A *rank* is a
+//! position counted from the left, starting at 0. An *index* comes from a client, and counts from
+//! the right if it is negative.
 
 mod answer;
 mod changes;
@@ -26,11 +30,12 @@ pub use operation::{End, ListChange};
 /// The footprint of a list without its items.
 const OVERHEAD: usize = 192;
 
-/// Items in a row.
+/// A sequence of items, which may repeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
     items: Sorted<(), Member>,
-    /// A digest of all changes that led here.
+    /// A running hash of all insertions and removals so far. It depends on the history, so
+    /// snapshots store it.
     digest: u64,
 }
 
@@ -44,7 +49,8 @@ impl List {
         self.items.iter().map(|(_, item)| &**item)
     }
 
-    /// The items and their ranks, from one end on, without the first `skipped` of them.
+    /// Iterates over the items and their ranks, starting at the end `from` and omitting the first
+    /// `skipped` items.
     fn walk(&self, from: End, skipped: usize) -> impl Iterator<Item = (usize, &Member)> {
         let ranks = self.outermost(from.opposite(), self.len().saturating_sub(skipped));
         let mut items = ranks.clone().zip(self.items.range(ranks));
@@ -55,13 +61,15 @@ impl List {
         items.map(|(rank, (_, item))| (rank, item))
     }
 
-    /// The ranks of the items that are equal to one, from one end on.
+    /// The ranks of the items that equal `sought`, starting at the end `from`.
     fn find(&self, from: End, sought: &[u8]) -> impl Iterator<Item = usize> {
         self.walk(from, 0)
             .filter_map(move |(rank, item)| (**item == *sought).then_some(rank))
     }
 
-    /// The ranks of `count` items at one end. There must be as many.
+    /// The ranks of the `count` items at one end. The list must have at least that many.
+    ///
+    /// For a `count` of 0, the range starts at the rank where a push would insert.
     fn outermost(&self, end: End, count: usize) -> Range<usize> {
         match end {
             End::Left => 0..count,
@@ -69,7 +77,7 @@ impl List {
         }
     }
 
-    /// The ranks from one index to another, which count from the right if they are negative.
+    /// Converts an inclusive range of indexes to ranks, clamped to the list.
     fn ranks(&self, first: i64, last: i64) -> Range<usize> {
         let absolute = |index: i64| {
             if index < 0 {
@@ -79,17 +87,19 @@ impl List {
             }
         };
         let clamped = |rank: i64| limited(rank.max(0).unsigned_abs(), self.len());
+
         let start = clamped(absolute(first));
         start..start.max(clamped(absolute(last).saturating_add(1)))
     }
 
     fn insert(&mut self, rank: usize, item: &[u8]) {
-        self.insert_known(rank, item.into(), xx64(0, item));
+        self.insert_with_identity(rank, item.into(), xx64(0, item));
     }
 
-    /// Inserts an item that `identity` tells apart from all others.
-    fn insert_known(&mut self, rank: usize, item: Member, identity: u64) {
-        self.note([0, rank as u64, identity]);
+    /// Inserts an item. The digest gets `identity` in place of the item's bytes, so `identity` must
+    /// tell the item apart from all others.
+    fn insert_with_identity(&mut self, rank: usize, item: Member, identity: u64) {
+        self.update_digest([0, rank as u64, identity]);
         self.items.insert_at(rank, (), item);
     }
 
@@ -99,14 +109,16 @@ impl List {
             1 => _ = self.items.remove_at(ranks.start),
             _ => self.items.remove_range(ranks.clone()),
         }
-        self.note_removal(ranks);
+        self.digest_removal(ranks);
     }
 
-    fn note_removal(&mut self, ranks: Range<usize>) {
-        self.note([1, ranks.start as u64, ranks.end as u64]);
+    fn digest_removal(&mut self, ranks: Range<usize>) {
+        self.update_digest([1, ranks.start as u64, ranks.end as u64]);
     }
 
-    fn note(&mut self, record: [u64; 3]) {
+    /// Adds a change to the digest: `[0, rank, identity]` for an insertion, or `[1, start, end]`
+    /// for a removal.
+    fn update_digest(&mut self, record: [u64; 3]) {
         self.digest = xx64(self.digest, record.map(u64::to_le_bytes).as_flattened());
     }
 }
@@ -153,10 +165,10 @@ impl ValueType for List {
         )
     }
 
-    fn other_keys<'a>(change: &Self::Change<'a>, show: &mut dyn FnMut(&'a [u8])) {
+    fn other_keys<'a>(change: &Self::Change<'a>, visit: &mut dyn FnMut(&'a [u8])) {
         match *change {
-            ListChange::PopFirst { others, .. } => others.iter().for_each(show),
-            ListChange::Move { to, .. } => show(to),
+            ListChange::PopFirst { others, .. } => others.iter().for_each(visit),
+            ListChange::Move { to, .. } => visit(to),
             _ => {}
         }
     }
@@ -214,12 +226,13 @@ impl ValueType for List {
     }
 
     fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {
-        let (digest, mut items) = (input.take()?, Sorted::default());
+        let digest = input.take()?;
+        let mut items = Sorted::default();
         members::load(input, |item| items.insert_at(items.len(), (), item))?;
         Ok(Self { items, digest })
     }
 
-    fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()> {
-        members::export(b"RPUSH", key, self.iter(), say)
+    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+        members::export(b"RPUSH", key, self.iter(), emit)
     }
 }

@@ -1,4 +1,5 @@
-//! How lists and sets are saved and exported: both are a row of members.
+//! Saving, loading and exporting for lists and sets, which are both stored as a sequence of
+//! members.
 
 use std::io;
 
@@ -10,7 +11,7 @@ use crate::state::store::member::Member;
 /// The approximate bytes of members per exported command. A single member may be longer.
 const BATCH_BYTES_MAX: usize = 16 * 1024;
 
-/// Appends their number (8 bytes), and each behind its length.
+/// Appends the number of members (8 bytes), and then each member with a length prefix.
 pub(super) fn save<'a>(
     members: impl ExactSizeIterator<Item = &'a [u8]>,
     out: &mut Vec<u8>,
@@ -23,7 +24,8 @@ pub(super) fn save<'a>(
     }
 }
 
-/// Reads what [`save`] wrote. No key holds an empty list or set.
+/// Reads the members that [`save`] wrote, and passes each to `add`. A count of zero is an error,
+/// because no key holds an empty list or set.
 pub(super) fn load(input: &mut Input<'_>, mut add: impl FnMut(Member)) -> Result<(), DecodeError> {
     let len: u64 = input.take()?;
     for _ in 0..len {
@@ -32,21 +34,23 @@ pub(super) fn load(input: &mut Input<'_>, mut add: impl FnMut(Member)) -> Result
     (len > 0).then_some(()).ok_or(DecodeError::Length)
 }
 
-/// Says a command as often as it takes to name all members.
+/// Emits `command key member...` for all members, in batches of about [`BATCH_BYTES_MAX`] bytes.
 pub(super) fn export<'a>(
     command: &'a [u8],
     key: &'a [u8],
     members: impl Iterator<Item = &'a [u8]>,
-    say: &mut Say<'_>,
+    emit: &mut Say<'_>,
 ) -> io::Result<()> {
     let mut members = members.peekable();
     while let Some(first) = members.next() {
-        let (mut words, mut bytes) = (vec![command, key, first], key.len() + first.len());
+        let mut words = vec![command, key, first];
+        let mut bytes = key.len() + first.len();
         while let Some(next) = members.next_if(|next| bytes + next.len() < BATCH_BYTES_MAX) {
+            // The eight bytes allow for the member's framing in the protocol.
             bytes += next.len() + 8;
             words.push(next);
         }
-        say(&words)?;
+        emit(&words)?;
     }
     Ok(())
 }

@@ -1,19 +1,22 @@
-//! Generates the enums over all value types, whose methods dispatch to [`ValueType`](super::ValueType).
+//! Generates the enums that span all value types. Their methods dispatch to the
+//! [`ValueType`](super::ValueType) implementation of each variant, where they are documented.
 
+/// Takes one row for each type: its name, the form in which the map holds it, its change and read
+/// enums, its kind of log entry, and its tag in a snapshot.
 macro_rules! value_types {
     ($($(#[$doc:meta])* $type:ident($held:ty), $change:ident, $read:ident, kind $kind:literal, tag $tag:literal;)*) => {
         /// The commands of each type.
         pub(crate) const COMMANDS: &[&[Specification]] = &[$($type::COMMANDS),*];
 
-        /// What a key holds.
+        /// A borrowed view of the value of a key.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Value<'a> {
-            /// Bytes.
+            /// A string of arbitrary bytes.
             String(&'a [u8]),
             $($(#[$doc])* $type(&'a $type),)*
         }
 
-        /// What a key holds unless that is a string.
+        /// An owned value of any type other than a string.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub(crate) enum Collection {
             $($type($held),)*
@@ -54,12 +57,13 @@ macro_rules! value_types {
         })*
 
         impl Value<'_> {
-            /// The name of its type, as `TYPE` says it.
+            /// The name of the value's type, which is the reply to `TYPE`.
             pub const fn type_name(self) -> &'static str {
                 match self { Self::String(_) => "string", $(Self::$type(_) => $type::NAME,)* }
             }
 
-            /// A number that tells values apart. Its time does not grow with a collection.
+            /// A hash that tells values apart. For a collection it takes constant time, because it
+            /// uses the digest that the collection maintains.
             pub(crate) fn fingerprint(self, seed: u64) -> u64 {
                 use hashring::hash::xx64;
                 match self {
@@ -68,7 +72,7 @@ macro_rules! value_types {
                 }
             }
 
-            /// Appends a collection behind its tag.
+            /// Appends a collection's tag, and then its contents. Writes nothing for a string.
             pub(crate) fn save(self, out: &mut Vec<u8>, flush: &mut Flush<'_>) {
                 match self {
                     Self::String(_) => {}
@@ -79,12 +83,13 @@ macro_rules! value_types {
                 }
             }
 
-            pub(crate) fn export(self, key: &[u8], say: &mut Say<'_>) -> io::Result<()> {
+            /// Emits the commands that set `key` to this value, replacing any previous one.
+            pub(crate) fn export(self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
                 match self {
-                    Self::String(bytes) => say(&[b"SET", key, bytes]),
+                    Self::String(bytes) => emit(&[b"SET", key, bytes]),
                     $(Self::$type(held) => {
-                        say(&[b"DEL", key])?;
-                        held.export(key, say)
+                        emit(&[b"DEL", key])?;
+                        held.export(key, emit)
                     })*
                 }
             }
@@ -105,7 +110,7 @@ macro_rules! value_types {
                 match self { $(Self::$type(held) => held.shift_times(millis),)* }
             }
 
-            /// Reads what [`Value::save`] wrote.
+            /// Reads a collection that [`Value::save`] wrote.
             pub(crate) fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {
                 match input.take::<u8>()? {
                     $($tag => $type::load(input).map($type::into_collection),)*
@@ -115,6 +120,7 @@ macro_rules! value_types {
         }
 
         impl<'a> TypedChange<'a> {
+            /// The kind of log entry that carries changes to this type.
             pub(crate) const fn kind(&self) -> u8 {
                 match self { $(Self::$type(_) => $kind,)* }
             }
@@ -127,7 +133,8 @@ macro_rules! value_types {
                 match self { $(Self::$type(change) => change.put(out),)* }
             }
 
-            /// Takes a change of this kind off the front, with its time and its first key.
+            /// Decodes a change of this `kind` from the front of `rest`, and returns it with its
+            /// time and its first key. The log has a time only for timed types.
             pub(crate) fn take(kind: u8, rest: &mut &'a [u8]) -> Result<(Timestamp, &'a [u8], Self), DecodeError> {
                 match kind {
                     $($kind => Ok((
@@ -147,8 +154,8 @@ macro_rules! value_types {
                 match self { $(Self::$type(change) => $type::only_deletes(change),)* }
             }
 
-            pub(crate) fn other_keys(&self, show: &mut dyn FnMut(&'a [u8])) {
-                match self { $(Self::$type(change) => $type::other_keys(change, show),)* }
+            pub(crate) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+                match self { $(Self::$type(change) => $type::other_keys(change, visit),)* }
             }
 
             pub(crate) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
@@ -167,15 +174,16 @@ macro_rules! value_types {
                 match self { $(Self::$type(change) => $type::drop_other_sources(change),)* }
             }
 
-            /// How many items a value has for this pop: none if it is of another type.
+            /// The number of items that this pop could take from `value`. It is 0 if the value has
+            /// another type.
             pub(crate) fn supply(&self, value: Value<'_>) -> usize {
                 match self { $(Self::$type(_) => $type::of(value).map_or(0, $type::supply),)* }
             }
         }
 
         impl<'a> TypedRead<'a> {
-            pub(crate) fn other_keys(&self, show: &mut dyn FnMut(&'a [u8])) {
-                match self { $(Self::$type(read) => $type::other_keys_read(read, show),)* }
+            pub(crate) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
+                match self { $(Self::$type(read) => $type::other_keys_read(read, visit),)* }
             }
 
             pub(crate) fn answer(&self, store: &Store, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) -> Result<(), WrongType> {

@@ -1,25 +1,33 @@
-//! Random choices for reads such as `HRANDFIELD`. A write takes its seed from the log instead.
+//! Random sampling for reads such as `HRANDFIELD`. Writes must not use it, because replicas would
+//! diverge: they take their seed from the log instead.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
-/// Random ranks below `len`, each at most once unless `count` is negative. The caller bounds `count`.
+/// Draws random ranks below `len`: up to `count` distinct ones, or, if `count` is negative,
+/// `-count` ranks that may repeat. The caller must bound `count`.
 pub(super) fn ranks(len: usize, count: i64) -> Vec<usize> {
-    let chance = RandomState::new();
+    // A hasher with random keys serves as the RNG: it hashes the number of each draw.
+    let hasher = RandomState::new();
     let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-    let below = |turn: usize, end: usize| (chance.hash_one(turn) as usize).checked_rem(end);
+    let random_below = |draw: usize, end: usize| (hasher.hash_one(draw) as usize).checked_rem(end);
+
     if count < 0 {
-        return (0..wanted).map_while(|turn| below(turn, len)).collect();
+        return (0..wanted)
+            .map_while(|draw| random_below(draw, len))
+            .collect();
     }
     if wanted >= len {
         return (0..len).collect();
     }
-    // The first steps of a shuffle, which remembers only the places that have changed.
-    let mut moved = HashMap::new();
-    let next = |turn: usize| {
-        let place = turn + below(turn, len - turn)?;
-        let first = moved.get(&turn).copied().unwrap_or(turn);
-        Some(moved.insert(place, first).unwrap_or(place))
+
+    // The first `wanted` steps of a Fisher-Yates shuffle of `0..len`. Only the positions that were
+    // swapped are stored, so the work does not depend on `len`.
+    let mut swapped = HashMap::new();
+    let next = |draw: usize| {
+        let position = draw + random_below(draw, len - draw)?;
+        let first = swapped.get(&draw).copied().unwrap_or(draw);
+        Some(swapped.insert(position, first).unwrap_or(position))
     };
     (0..wanted).filter_map(next).collect()
 }

@@ -1,6 +1,6 @@
-//! A set: distinct members, ordered by a fixed hash.
+//! The set type: distinct members, ordered by a fixed hash function.
 //!
-//! That order depends only on the members. So a cursor of `SSCAN` holds on every replica, and
+//! The order depends only on the members. So an `SSCAN` cursor is valid on every replica, and
 //! `SPOP`, which draws ranks from a seed in its log entry, removes the same members everywhere.
 
 mod algebra;
@@ -27,11 +27,12 @@ pub use changes::SetChange;
 /// The footprint of a set without its members.
 const OVERHEAD: usize = 192;
 
-/// Distinct members.
+/// A set of distinct members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Set {
     members: Sorted<Hashed, ()>,
-    /// The sum of the digests of all members.
+    /// The wrapping sum of the hashes of all members. It does not depend on the order of insertion,
+    /// so loading recomputes it.
     digest: u64,
 }
 
@@ -40,7 +41,7 @@ impl Set {
         self.members.len()
     }
 
-    /// Whether it has a member.
+    /// Whether `member` is in the set.
     pub fn contains(&self, member: &[u8]) -> bool {
         self.members.find(member).is_some()
     }
@@ -50,7 +51,7 @@ impl Set {
         self.members.iter().map(|(key, ())| &*key.member)
     }
 
-    /// Says whether the member is new.
+    /// Adds a member, and returns whether it is new.
     fn insert(&mut self, key: Hashed) -> bool {
         let digest = self.digest.wrapping_add(xx64(1, &key.member));
         let is_new = self.members.insert(key, ()).is_none();
@@ -66,8 +67,10 @@ impl Set {
         Some(key.member)
     }
 
+    /// Removes and returns a pseudorandom member, or `None` if the set is empty.
     fn draw(&mut self, seed: u64) -> Option<Member> {
         let len = self.len() as u64;
+        // Each draw shrinks the set, so hashing the length gives a new number from the same seed.
         let rank = xx64(seed, &len.to_le_bytes()).checked_rem(len)?;
         let (key, ()) = self.members.remove_at(rank as usize)?;
         self.digest = self.digest.wrapping_sub(xx64(1, &key.member));
@@ -105,17 +108,17 @@ impl ValueType for Set {
         matches!(change, SetChange::Remove { .. } | SetChange::Pop { .. })
     }
 
-    fn other_keys<'a>(change: &Self::Change<'a>, show: &mut dyn FnMut(&'a [u8])) {
+    fn other_keys<'a>(change: &Self::Change<'a>, visit: &mut dyn FnMut(&'a [u8])) {
         match *change {
-            SetChange::Move { to, .. } => show(to),
-            SetChange::Store { sources, .. } => sources.iter().for_each(show),
+            SetChange::Move { to, .. } => visit(to),
+            SetChange::Store { sources, .. } => sources.iter().for_each(visit),
             SetChange::Add { .. } | SetChange::Remove { .. } | SetChange::Pop { .. } => {}
         }
     }
 
-    fn other_keys_read<'a>(read: &Self::Read<'a>, show: &mut dyn FnMut(&'a [u8])) {
+    fn other_keys_read<'a>(read: &Self::Read<'a>, visit: &mut dyn FnMut(&'a [u8])) {
         if let SetRead::Combine(_, keys) | SetRead::CountCommon(keys, _) = read {
-            keys.iter().skip(1).for_each(show);
+            keys.iter().skip(1).for_each(visit);
         }
     }
 
@@ -156,7 +159,7 @@ impl ValueType for Set {
         Ok(set)
     }
 
-    fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()> {
-        members::export(b"SADD", key, self.iter(), say)
+    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+        members::export(b"SADD", key, self.iter(), emit)
     }
 }

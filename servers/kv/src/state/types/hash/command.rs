@@ -1,4 +1,4 @@
-//! Commands about hashes.
+//! Parses the hash commands into a `HashChange` for the log, or a `HashRead`.
 
 use super::{Hash, HashChange};
 use crate::state::command::table::{Specification, commands};
@@ -26,7 +26,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "hrandfield" -2 Hash ReadOnly First "WITHVALUES" sample, "Returns fields by chance.";
 };
 
-/// A question about one hash.
+/// A read of one hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashRead<'a> {
     /// `HGET`.
@@ -43,11 +43,11 @@ pub enum HashRead<'a> {
     All(Shown),
     /// `HRANDFIELD` without a count.
     Any,
-    /// `HRANDFIELD` with a count. If that is negative, a field may be drawn twice.
+    /// `HRANDFIELD` with a count. If the count is negative, a field may be drawn more than once.
     Sample(i64, Shown),
     /// `HSCAN`.
     Scan {
-        /// Where to go on; 0 at first.
+        /// The cursor that the previous call returned, or 0 to start a scan.
         cursor: u64,
         /// `COUNT`.
         count: u64,
@@ -58,44 +58,58 @@ pub enum HashRead<'a> {
     },
 }
 
-/// What a reply shows of each field.
+/// Which parts of each field a reply contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
-    /// Its name.
+    /// The field's name.
     Field,
-    /// Its value.
+    /// The field's value.
     Value,
-    /// Its name and its value.
+    /// The name and the value.
     Both,
 }
 
 fn set(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, pairs, is_counted) = (words.word()?, keys::pairs(words, "hset")?, true);
+    let key = words.word()?;
+    let pairs = keys::pairs(words, "hset")?;
+    let is_counted = true;
     Hash::write(key, HashChange::Set { pairs, is_counted })
 }
 
+/// `HMSET`, which differs from `HSET` only in its reply.
 fn set_many(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, pairs, is_counted) = (words.word()?, keys::pairs(words, "hmset")?, false);
+    let key = words.word()?;
+    let pairs = keys::pairs(words, "hmset")?;
+    let is_counted = false;
     Hash::write(key, HashChange::Set { pairs, is_counted })
 }
 
 fn set_new(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, field, value) = (words.word()?, words.word()?, words.word()?);
+    let key = words.word()?;
+    let field = words.word()?;
+    let value = words.word()?;
     Hash::write(key, HashChange::SetNew { field, value })
 }
 
 fn delete(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, fields) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let fields = words.rest().into();
     Hash::write(key, HashChange::Delete { fields })
 }
 
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, field, by) = (words.word()?, words.word()?, words.integer()?);
+    let key = words.word()?;
+    let field = words.word()?;
+    let by = words.integer()?;
     Hash::write(key, HashChange::Add { field, by })
 }
 
 fn add_decimal(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, field, by) = (words.word()?, words.word()?, words.word()?);
+    let key = words.word()?;
+    let field = words.word()?;
+    let by = words.word()?;
+
+    // The log stores the increment as text, so it is only validated here.
     match decimal(by).map(f64::is_finite) {
         Some(true) => Hash::write(key, HashChange::AddDecimal { field, by }),
         Some(false) => Err(CommandError::Other("value is NaN or Infinity")),
@@ -140,6 +154,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     if words.rest().is_empty() {
         return Hash::read(key, HashRead::Any);
     }
+
     let count = words.integer()?;
     let shown = match words.next() {
         None => Shown::Field,
@@ -147,12 +162,17 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
         Some(_) => return Err(CommandError::Syntax),
     };
     words.end()?;
+
     Hash::read(key, HashRead::Sample(count, shown))
 }
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, cursor) = (words.word()?, keys::cursor(&mut words)?);
-    let (mut count, mut pattern, mut shown) = (keys::SCAN_COUNT, None, Shown::Both);
+    let key = words.word()?;
+    let cursor = keys::cursor(&mut words)?;
+
+    let mut count = keys::SCAN_COUNT;
+    let mut pattern = None;
+    let mut shown = Shown::Both;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"COUNT" => count = keys::scan_count(&mut words)?,
@@ -161,13 +181,12 @@ fn scan(mut words: Words<'_>) -> Parsed<'_> {
             _ => return Err(CommandError::Syntax),
         }
     }
-    Hash::read(
-        key,
-        HashRead::Scan {
-            cursor,
-            count,
-            pattern,
-            shown,
-        },
-    )
+
+    let scan = HashRead::Scan {
+        cursor,
+        count,
+        pattern,
+        shown,
+    };
+    Hash::read(key, scan)
 }

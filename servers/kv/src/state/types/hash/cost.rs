@@ -1,11 +1,15 @@
-//! What a change to a hash costs. These numbers are part of the log's format.
+//! Estimates the cost of a change to a hash. Replicas must agree on which log entries exceed the
+//! budget, so these numbers are part of the log's format.
 
 use super::{Hash, HashChange};
 use crate::base::budget::{ITEM, scan};
 use crate::state::store::{Estimate, Footprint, is_long, total_len};
 
 impl<'a> Estimate<'a> {
+    /// Adds the work and the memory of one change to the hash at `key`.
     pub(super) fn hash(&mut self, key: &'a [u8], change: HashChange<'a>) {
+        // A field that gets a very long number makes a later `HINCRBYFLOAT` in the same entry
+        // expensive. `added` is `None` if no notes are kept, and the values then need no check.
         let is_rewritten = match change {
             HashChange::Set { pairs, .. } => {
                 self.added.is_some() && pairs.pairs().any(|(_, value)| is_long(value))
@@ -16,6 +20,7 @@ impl<'a> Estimate<'a> {
             }
         };
         self.note(key, |added| added.is_rewritten |= is_rewritten);
+
         let (fields, bytes) = match change {
             HashChange::Set { pairs, .. } => {
                 self.drop_fields(key, pairs.iter().step_by(2));
@@ -33,16 +38,19 @@ impl<'a> Estimate<'a> {
                 (1, field.len())
             }
         };
+
         self.spend(fields * ITEM);
         self.grow_collection(key, bytes, 2 * fields);
     }
 
-    /// The values that go away are taken out of the digest of their hash.
+    /// Pays for hashing the old values of `fields`, which must be taken out of the hash's digest
+    /// when they are replaced or deleted.
     fn drop_fields(&mut self, key: &[u8], fields: impl Iterator<Item = &'a [u8]>) {
         let Ok(Some(hash)) = self.store.get::<Hash>(key, self.now) else {
             return;
         };
-        // Looking fields up pays only where values are long.
+
+        // The lookups are only worthwhile if the hash is large and its values are long on average.
         if hash.footprint() > 64 * ITEM && scan(hash.footprint()) / ITEM > hash.len() {
             fields
                 .filter_map(|field| hash.get(field))

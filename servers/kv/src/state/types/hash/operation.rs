@@ -1,18 +1,18 @@
-//! Changes to the fields of a hash.
+//! The changes to a hash, and their layout in the log.
 
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 
-/// A change to a hash. A missing key counts as a hash without fields, and a hash without fields is removed.
+/// A change to a hash. A missing key counts as an empty hash, and an empty hash is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashChange<'a> {
-    /// Gives fields values (`HSET`, `HMSET`).
+    /// Sets fields (`HSET`, `HMSET`).
     Set {
-        /// Field, value, field, value.
+        /// Fields and their values, alternating.
         pairs: Strings<'a>,
-        /// Whether the client hears how many fields are new, or only `OK`.
+        /// Whether the reply is the number of new fields (`HSET`) rather than `OK` (`HMSET`).
         is_counted: bool,
     },
-    /// Gives a field a value unless it has one (`HSETNX`).
+    /// Sets a field unless it exists (`HSETNX`).
     SetNew {
         /// The field.
         field: &'a [u8],
@@ -24,18 +24,18 @@ pub enum HashChange<'a> {
         /// The fields.
         fields: Strings<'a>,
     },
-    /// Adds to the whole number in a field (`HINCRBY`).
+    /// Adds to the integer in a field (`HINCRBY`).
     Add {
         /// The field; a missing one counts as 0.
         field: &'a [u8],
-        /// What to add.
+        /// The increment.
         by: i64,
     },
     /// Adds to the decimal number in a field (`HINCRBYFLOAT`).
     AddDecimal {
         /// The field; a missing one counts as 0.
         field: &'a [u8],
-        /// What to add, as the client wrote it.
+        /// The increment, as the client wrote it.
         by: &'a [u8],
     },
 }

@@ -7,7 +7,7 @@ use super::{End, List};
 use crate::base::budget::VISIT;
 use crate::state::answer::limited;
 
-/// A question about one list. A negative index counts from the right.
+/// A read of one list. A negative index counts from the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListRead<'a> {
     /// `LLEN`.
@@ -20,12 +20,15 @@ pub enum ListRead<'a> {
     Search(Search<'a>),
 }
 
-/// The arguments of `LPOS`. A count or length of 0 is no limit.
+/// The arguments of `LPOS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Search<'a> {
     pub(super) item: &'a [u8],
+    /// `RANK`: the first match to return, counted from 1, and from the right if negative. Never 0.
     pub(super) rank: i64,
+    /// `COUNT`: the most matches to return, or 0 for all. With it, the reply is an array.
     pub(super) count: Option<u64>,
+    /// `MAXLEN`: the most items to compare, or 0 for all.
     pub(super) len_max: u64,
 }
 
@@ -35,6 +38,7 @@ pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) 
             .range(list.ranks(first, last))
             .map(|(_, item)| &**item)
     };
+
     match *read {
         ListRead::Size => encoder.count(list.len()),
         ListRead::Get(index) => encoder.bulk_or_null(range(index, index).next()),
@@ -49,6 +53,7 @@ pub(super) fn read(list: &List, read: &ListRead<'_>, encoder: &mut Encoder<'_>) 
     }
 }
 
+/// Answers `LPOS`, paying for each comparison as it goes.
 fn search(list: &List, search: &Search<'_>, encoder: &mut Encoder<'_>) {
     let limit = |count| {
         if count == 0 {
@@ -57,16 +62,21 @@ fn search(list: &List, search: &Search<'_>, encoder: &mut Encoder<'_>) {
             limited(count, usize::MAX)
         }
     };
-    let (left, count) = (encoder.left(), limit(search.count.unwrap_or(1)));
+    let budget = encoder.left();
+    let count = limit(search.count.unwrap_or(1));
+
+    // Collect at most one match more than the budget can pay for. That is enough to fail the
+    // request, and bounds the memory.
     let ranks: Vec<usize> = list
         .walk(End::by_sign(search.rank), 0)
         .take(limit(search.len_max))
         .take_while(|(_, item)| encoder.spend(compare_steps(item, search.item)))
         .filter_map(|(rank, item)| (**item == *search.item).then_some(rank))
         .skip(limit(search.rank.unsigned_abs()) - 1)
-        .take(count.min(left / VISIT + 1))
+        .take(count.min(budget / VISIT + 1))
         .collect();
     encoder.spend(ranks.len() * VISIT);
+
     match search.count {
         Some(_) => encoder.array(ranks.len()),
         None if ranks.is_empty() => encoder.null(),

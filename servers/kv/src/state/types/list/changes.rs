@@ -1,4 +1,4 @@
-//! What each change does to a list.
+//! Applies changes to lists.
 
 use super::{End, List, ListChange};
 use crate::state::answer::limited;
@@ -17,9 +17,12 @@ pub(super) fn apply(
             end,
             creates,
             items,
-        } => edit(&|list| match creates || list.len() > 0 {
-            true => list.push(end, items),
-            false => (count(0), Effect::None),
+        } => edit(&|list| {
+            if creates || list.len() > 0 {
+                list.push(end, items)
+            } else {
+                (count(0), Effect::None)
+            }
         }),
         ListChange::Pop { end, count } => edit(&|list| list.pop(end, count, audience)),
         ListChange::Set { index, item } => edit(&|list| list.replace(index, item)),
@@ -30,6 +33,7 @@ pub(super) fn apply(
         ListChange::Trim { first, last } => edit(&|list| list.trim(first, last)),
         ListChange::Move { to, from, onto } => move_item(store, (key, from), (to, onto)),
         ListChange::PopFirst { others, end, count } => {
+            // No key holds an empty list, so the first list that exists has an item.
             for key in [key].into_iter().chain(others.iter()) {
                 if store.get::<List>(key, store.clock())?.is_some() {
                     let popped = store.edit::<List>(key, |list| list.pop(end, count, audience));
@@ -41,7 +45,8 @@ pub(super) fn apply(
     }
 }
 
-/// Pushes before it pops, so that a list that is rotated never vanishes, and keeps its expiry.
+/// Applies `LMOVE`. It pushes before it pops, so that a list that is rotated onto itself is never
+/// empty, which would remove the key and lose its expiry.
 fn move_item(
     store: &mut Store,
     (key, from): (&[u8], End),
@@ -53,18 +58,24 @@ fn move_item(
     else {
         return Ok(Outcome::Value(None));
     };
-    // Its origin identifies the item, so that a long one need not be hashed at every move.
-    let (item, identity) = (item.clone(), source.digest ^ rank as u64);
+
+    let item = item.clone();
+    // The item's origin identifies it, so that a long item need not be hashed at every move.
+    let identity = source.digest ^ rank as u64;
+
+    // Fail before anything changes if the destination has another type.
     store.get::<List>(to, store.clock())?;
     store.edit::<List>(to, |list| {
-        list.insert_known(list.outermost(onto, 0).start, item, identity);
+        list.insert_with_identity(list.outermost(onto, 0).start, item, identity);
         (Outcome::Done, Effect::Changed)
     });
+
+    // Subscribers are notified of a push on the destination, and then of a pop on the source.
     store.set_event(from.pop_event());
     Ok(store.edit::<List>(key, |list| list.pop(from, None, Audience::Client)))
 }
 
-/// How many items `LREM` removes at most.
+/// The most items that `LREM` removes. A `count` of 0 means all.
 pub(super) fn removal_max(count: i64) -> usize {
     match count {
         0 => usize::MAX,
@@ -87,11 +98,13 @@ impl List {
                 .map(|(_, item)| Outcome::Shared(item.clone()))
         };
         let outcome = match count {
+            // No client of this node waits for the reply, so do not build it.
             _ if audience == Audience::Nobody => Outcome::Done,
             None => items().next().unwrap_or(Outcome::Value(None)),
             Some(_) if self.len() == 0 => Outcome::NullArray,
             Some(_) => Outcome::Array(items().take(taken).collect()),
         };
+
         self.remove(self.outermost(end, taken));
         (outcome, Effect::of_removal(taken, self.len()))
     }
@@ -110,6 +123,7 @@ impl List {
 
     fn insert_beside(&mut self, side: End, pivot: &[u8], item: &[u8]) -> (Outcome, Effect) {
         let Some(rank) = self.find(End::Left, pivot).next() else {
+            // As in Redis, the reply is -1 if the pivot is missing, and 0 if the key is.
             return (Outcome::Integer(-i64::from(self.len() > 0)), Effect::None);
         };
         self.insert(rank + usize::from(side == End::Right), item);
@@ -119,10 +133,13 @@ impl List {
     fn remove_equal(&mut self, wanted: i64, item: &[u8]) -> (Outcome, Effect) {
         let found = self.find(End::by_sign(wanted), item);
         let mut ranks: Vec<usize> = found.take(removal_max(wanted)).collect();
+
+        // A search from the right finds descending ranks, but `remove_each` needs ascending ones.
         ranks.sort_unstable();
         self.items.remove_each(&ranks);
+        // The digest records single removals from right to left, which keeps each rank valid.
         for rank in ranks.iter().rev() {
-            self.note_removal(*rank..rank + 1);
+            self.digest_removal(*rank..rank + 1);
         }
         (
             count(ranks.len()),
@@ -130,9 +147,12 @@ impl List {
         )
     }
 
-    /// As in Redis, this counts as a change even if all items stay.
+    /// Applies `LTRIM`. As in Redis, it counts as a change even if all items stay.
     fn trim(&mut self, first: i64, last: i64) -> (Outcome, Effect) {
-        let (kept, len) = (self.ranks(first, last), self.len());
+        let kept = self.ranks(first, last);
+        let len = self.len();
+
+        // Remove the tail first, because removing the head would shift its ranks.
         self.remove(kept.end..len);
         self.remove(0..kept.start);
         (Outcome::Done, Effect::of_removal(len, self.len()))

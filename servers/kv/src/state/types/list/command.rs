@@ -1,4 +1,4 @@
-//! Commands about lists.
+//! Parses the list commands into a `ListChange` for the log, or a `ListRead`.
 
 use super::{End, List, ListChange, ListRead, Search};
 use crate::state::answer::limited;
@@ -36,6 +36,7 @@ const ENDS: [&str; 2] = ["LEFT", "RIGHT"];
 const RANK_ZERO: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
     or use negative to start from the end of the list";
 
+/// Parses the next word as an end of a list, given the keywords for the two ends.
 fn end(words: &mut Words<'_>, [left, right]: [&str; 2]) -> Result<End, CommandError> {
     match words.word()? {
         word if is(word, left) => Ok(Left),
@@ -44,42 +45,45 @@ fn end(words: &mut Words<'_>, [left, right]: [&str; 2]) -> Result<End, CommandEr
     }
 }
 
+/// `LPUSH` and `RPUSH`, or, without `CREATES`, `LPUSHX` and `RPUSHX`.
 fn push<const CREATES: bool>(mut words: Words<'_>, end: End) -> Parsed<'_> {
-    let (key, items, creates) = (words.word()?, words.rest().into(), CREATES);
-    List::write(
-        key,
-        ListChange::Push {
-            end,
-            creates,
-            items,
-        },
-    )
+    let key = words.word()?;
+    let change = ListChange::Push {
+        end,
+        creates: CREATES,
+        items: words.rest().into(),
+    };
+    List::write(key, change)
 }
 
 fn pop(mut words: Words<'_>, end: End) -> Parsed<'_> {
     if words.rest().len() > 2 {
+        // The error names the command, which has the same name as its event.
         return Err(CommandError::Arity(end.pop_event().into()));
     }
-    let (key, count) = (words.word()?, words.pop_count()?);
+    let key = words.word()?;
+    let count = words.pop_count()?;
     List::write(key, ListChange::Pop { end, count })
 }
 
+/// `BLPOP` and `BRPOP`: keys, and then a timeout.
 fn pop_waiting(mut words: Words<'_>, end: End) -> Parsed<'_> {
-    let (key, count) = (words.word()?, None);
+    let key = words.word()?;
     let others = words.take(words.rest().len().saturating_sub(1)).into();
-    List::blocking(
-        key,
-        ListChange::PopFirst { others, end, count },
-        words.timeout()?,
-    )
+    let change = ListChange::PopFirst {
+        others,
+        end,
+        count: None,
+    };
+    List::blocking(key, change, words.timeout()?)
 }
 
-fn many(mut words: Words<'_>) -> Result<(&[u8], ListChange<'_>), CommandError> {
-    let keys = words.at_least(1, "numkeys should be greater than 0")?;
-    let (key, others) = (
-        words.word()?,
-        words.take(limited(keys - 1, usize::MAX)).into(),
-    );
+/// Parses the arguments that `LMPOP` and `BLMPOP` share. Returns the first key and the change.
+fn counted_pop(mut words: Words<'_>) -> Result<(&[u8], ListChange<'_>), CommandError> {
+    let key_count = words.at_least(1, "numkeys should be greater than 0")?;
+    let key = words.word()?;
+    let others = words.take(limited(key_count - 1, usize::MAX)).into();
+
     let end = end(&mut words, ENDS)?;
     let count = Some(match words.next() {
         None => 1,
@@ -87,28 +91,37 @@ fn many(mut words: Words<'_>) -> Result<(&[u8], ListChange<'_>), CommandError> {
         Some(_) => return Err(CommandError::Syntax),
     });
     words.end()?;
+
     Ok((key, ListChange::PopFirst { others, end, count }))
 }
 
 fn pop_many(words: Words<'_>) -> Parsed<'_> {
-    many(words).and_then(|(key, change)| List::write(key, change))
+    counted_pop(words).and_then(|(key, change)| List::write(key, change))
 }
 
 fn pop_many_waiting(mut words: Words<'_>) -> Parsed<'_> {
-    let (block, (key, change)) = (words.timeout(), many(words)?);
+    // The timeout comes first, but an error in the other arguments takes precedence.
+    let block = words.timeout();
+    let (key, change) = counted_pop(words)?;
     List::blocking(key, change, block?)
 }
 
+/// `LMOVE`, `RPOPLPUSH` and their blocking forms. `ends` is given if the command's name implies the
+/// ends of the source and the destination.
 fn move_item(mut words: Words<'_>, ends: Option<(End, End)>) -> Parsed<'_> {
-    let (key, to) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let to = words.word()?;
     let (from, onto) = match ends {
         Some(ends) => ends,
         None => (end(&mut words, ENDS)?, end(&mut words, ENDS)?),
     };
     let change = ListChange::Move { to, from, onto };
-    match words.rest().is_empty() {
-        true => List::write(key, change),
-        false => List::blocking(key, change, words.timeout()?),
+
+    // The arity has been checked, so only the blocking forms have a word left: the timeout.
+    if words.rest().is_empty() {
+        List::write(key, change)
+    } else {
+        List::blocking(key, change, words.timeout()?)
     }
 }
 
@@ -121,18 +134,22 @@ fn get(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn range(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, first, last) = (words.word()?, words.integer()?, words.integer()?);
+    let key = words.word()?;
+    let first = words.integer()?;
+    let last = words.integer()?;
     List::read(key, ListRead::Range(first, last))
 }
 
 fn search(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, item) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let item = words.word()?;
     let mut search = Search {
         item,
         rank: 1,
         count: None,
         len_max: 0,
     };
+
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"RANK" => search.rank = words.integer()?,
@@ -144,26 +161,35 @@ fn search(mut words: Words<'_>) -> Parsed<'_> {
             return Err(CommandError::Other(RANK_ZERO));
         }
     }
+
     List::read(key, ListRead::Search(search))
 }
 
 fn set(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, index, item) = (words.word()?, words.integer()?, words.word()?);
+    let key = words.word()?;
+    let index = words.integer()?;
+    let item = words.word()?;
     List::write(key, ListChange::Set { index, item })
 }
 
 fn insert(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, side) = (words.word()?, end(&mut words, ["BEFORE", "AFTER"])?);
-    let (pivot, item) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let side = end(&mut words, ["BEFORE", "AFTER"])?;
+    let pivot = words.word()?;
+    let item = words.word()?;
     List::write(key, ListChange::Insert { side, pivot, item })
 }
 
 fn remove(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, count, item) = (words.word()?, words.integer()?, words.word()?);
+    let key = words.word()?;
+    let count = words.integer()?;
+    let item = words.word()?;
     List::write(key, ListChange::Remove { count, item })
 }
 
 fn trim(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, first, last) = (words.word()?, words.integer()?, words.integer()?);
+    let key = words.word()?;
+    let first = words.integer()?;
+    let last = words.integer()?;
     List::write(key, ListChange::Trim { first, last })
 }

@@ -1,4 +1,4 @@
-//! Changes to a list, as the log has them.
+//! The changes to a list, and their layout in the log.
 
 use crate::state::operation::{DecodeError, Layout, Strings, layout};
 
@@ -12,7 +12,7 @@ pub enum End {
 }
 
 impl End {
-    /// Where a search begins: at the right if its count or rank is negative.
+    /// The end at which a search begins: the right one if its count or rank is negative.
     pub(super) fn by_sign(number: i64) -> Self {
         if number < 0 { Self::Right } else { Self::Left }
     }
@@ -24,6 +24,7 @@ impl End {
         }
     }
 
+    /// The name of a push at this end in keyspace notifications.
     pub(super) fn push_event(self) -> &'static str {
         match self {
             Self::Left => "lpush",
@@ -31,6 +32,7 @@ impl End {
         }
     }
 
+    /// The name of a pop at this end in keyspace notifications.
     pub(super) fn pop_event(self) -> &'static str {
         match self {
             Self::Left => "lpop",
@@ -44,7 +46,7 @@ impl End {
 pub enum ListChange<'a> {
     /// `LPUSH`, `RPUSH`, `LPUSHX`, `RPUSHX`.
     Push {
-        /// Where.
+        /// The end to push onto.
         end: End,
         /// Whether a missing list is created.
         creates: bool,
@@ -53,57 +55,58 @@ pub enum ListChange<'a> {
     },
     /// `LPOP`, `RPOP`.
     Pop {
-        /// Where.
+        /// The end to pop from.
         end: End,
-        /// With a count, the reply is an array.
+        /// The most items to pop. If it is given, the reply is an array.
         count: Option<u64>,
     },
-    /// Pops from the first list that exists, and names it (`BLPOP`, `BRPOP`, `LMPOP`, `BLMPOP`).
+    /// Pops from the first list that exists, and replies with its key too (`BLPOP`, `BRPOP`,
+    /// `LMPOP`, `BLMPOP`).
     PopFirst {
-        /// The keys behind the first.
+        /// The keys after the first.
         others: Strings<'a>,
-        /// Where.
+        /// The end to pop from.
         end: End,
-        /// With a count, the items come in an array.
+        /// The most items to pop. If it is given, the reply has them in an array.
         count: Option<u64>,
     },
     /// `LMOVE`, `RPOPLPUSH`, and their blocking forms.
     Move {
         /// The destination, which may be the source.
         to: &'a [u8],
-        /// The end of the source.
+        /// The end of the source to pop from.
         from: End,
-        /// The end of the destination.
+        /// The end of the destination to push onto.
         onto: End,
     },
     /// `LSET`.
     Set {
-        /// From the right if negative.
+        /// The index to replace, counted from the right if negative.
         index: i64,
         /// The new item.
         item: &'a [u8],
     },
     /// `LINSERT`.
     Insert {
-        /// On which side of the pivot.
+        /// The side of the pivot on which to insert.
         side: End,
-        /// The leftmost item that is equal to this.
+        /// The item to insert next to. Its leftmost occurrence counts.
         pivot: &'a [u8],
         /// The new item.
         item: &'a [u8],
     },
     /// `LREM`.
     Remove {
-        /// How many at most: from the right if negative, and all if 0.
+        /// The most items to remove: from the right if negative, and all matches if 0.
         count: i64,
-        /// What they are equal to.
+        /// The item whose occurrences are removed.
         item: &'a [u8],
     },
     /// `LTRIM`.
     Trim {
         /// The first index that stays.
         first: i64,
-        /// The last one.
+        /// The last index that stays.
         last: i64,
     },
 }

@@ -1,4 +1,4 @@
-//! Unions, intersections and differences, and the work that they take.
+//! Unions, intersections and differences of sets, and bounds on their cost.
 
 use super::Set;
 use crate::base::budget::{ITEM, scan};
@@ -24,7 +24,7 @@ layout!(enum Operator {
     3 Difference {}
 });
 
-/// The size of a set, or a bound on it.
+/// The number of members of a set and their footprint, or upper bounds on them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Size {
     pub(super) len: usize,
@@ -39,7 +39,8 @@ impl Size {
         }
     }
 
-    /// The steps for seeking each member in another set. They come in its order, and hit the cache.
+    /// The steps for looking up each member in another set. Both sets have the same order, so the
+    /// lookups hit the CPU cache and cost half of the usual.
     pub(super) fn steps(&self) -> usize {
         self.len
             .saturating_mul(ITEM / 2)
@@ -48,12 +49,16 @@ impl Size {
 }
 
 impl Operator {
-    /// Bounds on the size of the result, and on the steps for finding it.
+    /// Upper bounds on the size of the result, and on the steps for computing it.
     pub(super) fn bound(self, sizes: &[Size]) -> (Size, usize) {
         let sum = |one: Size, other: Size| Size {
             len: one.len.saturating_add(other.len),
             bytes: one.bytes.saturating_add(other.bytes),
         };
+
+        // A union walks all sets once. An intersection walks the smallest set and a difference the
+        // first, and both look each member up in the others. The result is a subset of the members
+        // that are walked.
         let mut all = sizes.iter().copied();
         let (walked, passes) = match self {
             Self::Union => (all.reduce(sum), 1),
@@ -64,18 +69,19 @@ impl Operator {
         (walked, walked.steps().saturating_mul(passes))
     }
 
+    /// The members of the result, in the order of a set.
     pub(super) fn combine(self, sets: &[Set]) -> Vec<&Hashed> {
         match (self, sets) {
             (Self::Intersection, _) => candidates(sets)
                 .filter(|key| is_common(key, sets))
                 .collect(),
             (Self::Difference, [first, others @ ..]) => {
-                let is_own =
+                let is_only_in_first =
                     |key: &&Hashed| others.iter().all(|set| set.members.get(*key).is_none());
-                keys(first).filter(is_own).collect()
+                keys(first).filter(is_only_in_first).collect()
             }
             (Self::Union, _) | (Self::Difference, []) => {
-                // The stable sort merges runs that are in order already.
+                // Each set is already sorted, and the stable sort merges such runs cheaply.
                 let mut all: Vec<_> = sets.iter().flat_map(keys).collect();
                 all.sort();
                 all.dedup();
@@ -85,7 +91,8 @@ impl Operator {
     }
 }
 
-/// The sets of some keys, which share their memory with the map. A missing one is empty.
+/// The sets at `keys`, as cheap clones that share their memory with the map. A missing key counts
+/// as an empty set.
 pub(super) fn operands(
     store: &Store,
     keys: Strings<'_>,
@@ -95,7 +102,7 @@ pub(super) fn operands(
     keys.iter().map(operand).collect()
 }
 
-/// The members of the smallest set.
+/// The members of the smallest set, which are the only candidates for the intersection.
 pub(super) fn candidates(sets: &[Set]) -> impl Iterator<Item = &Hashed> {
     let smallest = sets.iter().min_by_key(|set| Size::of(set).steps());
     smallest.into_iter().flat_map(keys)

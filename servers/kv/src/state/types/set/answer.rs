@@ -15,7 +15,7 @@ use crate::state::types::sample::ranks;
 /// Redis keeps integer sets up to this size in ascending order, and some programs rely on it.
 const INTSET_LEN_MAX: usize = 512;
 
-/// A question about one set, or about several.
+/// A read of one or more sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetRead<'a> {
     /// `SCARD`.
@@ -26,13 +26,13 @@ pub enum SetRead<'a> {
     HasEach(Args<'a>),
     /// `SMEMBERS`.
     All,
-    /// `SRANDMEMBER`. If the count is negative, a member may be drawn twice.
+    /// `SRANDMEMBER`. If the count is negative, a member may be drawn more than once.
     Sample(Option<i64>),
     /// `SSCAN`: the cursor, `COUNT` and `MATCH`.
     Scan(u64, u64, &'a [u8]),
     /// `SUNION`, `SINTER`, `SDIFF`, with all their keys.
     Combine(Operator, Args<'a>),
-    /// `SINTERCARD`: all its keys, and where to stop counting.
+    /// `SINTERCARD`, with all its keys and its `LIMIT`.
     CountCommon(Args<'a>, u64),
 }
 
@@ -45,9 +45,10 @@ pub(super) fn read(
 ) -> Result<(), WrongType> {
     let empty = Set::default();
     let set = store.get(key, now)?.unwrap_or(&empty);
-    if !encoder.spend(first_steps(set, read)) {
+    if !encoder.spend(upfront_steps(set, read)) {
         return Ok(());
     }
+
     let draw = |count| {
         ranks(set.len(), count)
             .into_iter()
@@ -62,7 +63,7 @@ pub(super) fn read(
                 encoder.count(set.contains(member).into());
             }
         }
-        SetRead::All => show(set.iter().collect(), encoder),
+        SetRead::All => encode_set(set.iter().collect(), encoder),
         SetRead::Sample(None) => encoder.bulk_or_null(draw(1).next()),
         SetRead::Sample(Some(count)) => bulks(&draw(count).collect::<Vec<_>>(), encoder),
         SetRead::Scan(cursor, count, pattern) => scan(set, cursor, count, pattern, encoder),
@@ -71,11 +72,13 @@ pub(super) fn read(
             let sizes: Vec<Size> = sets.iter().map(Size::of).collect();
             if encoder.spend(operator.bound(&sizes).1) {
                 let result = operator.combine(&sets);
-                show(result.iter().map(|key| &*key.member).collect(), encoder);
+                encode_set(result.iter().map(|key| &*key.member).collect(), encoder);
             }
         }
         SetRead::CountCommon(keys, limit) => {
             let sets = operands(store, keys.into(), now)?;
+
+            // Pay for each candidate as it is checked, so that a low limit is cheap on large sets.
             let steps = |bytes| Size { len: 1, bytes }.steps().saturating_mul(sets.len());
             let paid = candidates(&sets).take_while(|key| encoder.spend(steps(key.member.len())));
             let common = paid.filter(|key| is_common(key, &sets));
@@ -86,11 +89,13 @@ pub(super) fn read(
     Ok(())
 }
 
-/// The steps of a read that are known before it begins.
-fn first_steps(set: &Set, read: &SetRead<'_>) -> usize {
+/// The part of a read's cost that is known before it begins.
+fn upfront_steps(set: &Set, read: &SetRead<'_>) -> usize {
     let items = match *read {
         SetRead::All => return set.len().saturating_mul(VISIT),
+        // A scan first checks whether the set is a small set of integers.
         SetRead::Scan(..) => return set.len().min(INTSET_LEN_MAX) * VISIT,
+        // With a negative count members repeat, so the set's size does not bound the reply.
         SetRead::Sample(Some(count @ ..0)) if set.len() > 0 => {
             limited(count.unsigned_abs(), usize::MAX)
         }
@@ -104,6 +109,7 @@ fn first_steps(set: &Set, read: &SetRead<'_>) -> usize {
 }
 
 fn scan(set: &Set, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encoder<'_>) {
+    // As in Redis, a small set of integers is returned whole, whatever the `COUNT`.
     let count = if is_intset(set.iter()) {
         INTSET_LEN_MAX
     } else {
@@ -114,24 +120,26 @@ fn scan(set: &Set, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encode
     let mut found: Vec<_> = seen
         .filter(|member| matches(pattern, member, encoder))
         .collect();
-    order(&mut found);
+    sort_if_intset(&mut found);
+
     encoder.array(2);
     encoder.bulk(next.to_string().as_bytes());
     bulks(&found, encoder);
 }
 
-fn show(mut members: Vec<&[u8]>, encoder: &mut Encoder<'_>) {
-    order(&mut members);
+fn encode_set(mut members: Vec<&[u8]>, encoder: &mut Encoder<'_>) {
+    sort_if_intset(&mut members);
     encoder.set(members.len());
     members.iter().for_each(|member| encoder.bulk(member));
 }
 
-fn order(members: &mut [&[u8]]) {
+fn sort_if_intset(members: &mut [&[u8]]) {
     if is_intset(members.iter().copied()) {
         members.sort_by_cached_key(|member| integer(member));
     }
 }
 
+/// Whether Redis would store these members as an "intset": they are few, and all are integers.
 fn is_intset<'a>(mut members: impl ExactSizeIterator<Item = &'a [u8]>) -> bool {
     members.len() <= INTSET_LEN_MAX && members.all(|member| integer(member).is_some())
 }

@@ -13,33 +13,34 @@ use crate::state::store::{Effect, Estimate, Outcome, Store, WrongType, count, to
 pub enum SetChange<'a> {
     /// `SADD`.
     Add {
-        /// What to add.
+        /// The members to add.
         members: Strings<'a>,
     },
     /// `SREM`.
     Remove {
-        /// What to remove.
+        /// The members to remove.
         members: Strings<'a>,
     },
     /// `SPOP`.
     Pop {
-        /// The leader's random number, which decides the members.
+        /// A random number that is chosen once and logged, so that all replicas pop the same
+        /// members.
         seed: u64,
-        /// With a count, the reply is a set.
+        /// The most members to pop. If it is given, the reply is a set.
         count: Option<u64>,
     },
     /// `SMOVE`.
     Move {
-        /// The destination.
+        /// The key of the destination.
         to: &'a [u8],
-        /// What to move.
+        /// The member to move.
         member: &'a [u8],
     },
     /// `SUNIONSTORE`, `SINTERSTORE`, `SDIFFSTORE`.
     Store {
         /// How the sources are combined.
         operator: Operator,
-        /// Their keys.
+        /// The keys of the sources.
         sources: Strings<'a>,
     },
 }
@@ -75,20 +76,25 @@ pub(super) fn apply(
             let Some(source) = store.get::<Set>(key, store.clock())? else {
                 return Ok(count(0));
             };
+            // Fail before anything changes if the destination has another type.
             store.get::<Set>(to, store.clock())?;
-            let (is_there, members) = (source.contains(member), &[member][..]);
-            if is_there && key != to {
+
+            let is_member = source.contains(member);
+            let members = &[member][..];
+            if is_member && key != to {
                 remove(store, key, members.into());
                 store.set_event("sadd");
                 add(store, to, members.into());
             }
-            count(is_there.into())
+            count(is_member.into())
         }
         SetChange::Store { operator, sources } => {
             let mut result = Set::default();
             for member in operator.combine(&operands(store, sources, store.clock())?) {
                 result.insert(member.clone());
             }
+
+            // An empty result removes the destination.
             let len = result.len();
             store.put_collection(key, (len > 0).then_some(result));
             count(len)
@@ -116,18 +122,20 @@ fn remove(store: &mut Store, key: &[u8], members: Strings<'_>) -> Outcome {
     })
 }
 
-/// These numbers are part of the log's format.
+/// Adds the work and the memory of one change to the set at `key`. Replicas must agree on which log
+/// entries exceed the budget, so these numbers are part of the log's format.
 pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: SetChange<'a>) {
+    // An upper bound on a set's size, including the members that earlier changes of the entry
+    // added.
     let size = |key| {
-        let (held, added) = (
-            estimate.held(key).map(Size::of).unwrap_or_default(),
-            estimate.added(key),
-        );
+        let held = estimate.held(key).map(Size::of).unwrap_or_default();
+        let added = estimate.added(key);
         Size {
             len: held.len + added.unread,
             bytes: held.bytes + added.bytes,
         }
     };
+
     match change {
         SetChange::Add { members } => {
             estimate.spend(members.len() * ITEM);
@@ -135,6 +143,8 @@ pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: S
         }
         SetChange::Remove { members } => estimate.spend(members.len() * ITEM),
         SetChange::Pop { count, .. } => {
+            // A set has no ends, so `popped[0]` counts all earlier pops. Each member is charged at
+            // the average size.
             let Size { len, bytes } = size(key);
             let taken = limited(
                 count.unwrap_or(1),
@@ -154,7 +164,8 @@ pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: S
             estimate.spend_on_key(steps.saturating_add(result.steps()));
             estimate.cost.copies += 1;
             estimate.grow(key, result.bytes);
-            // The result replaces what the key held.
+
+            // The result replaces the key's value, so earlier pops no longer count.
             estimate.note(key, |added| {
                 added.popped = [0; 2];
                 added.bytes = added.bytes.max(result.bytes);

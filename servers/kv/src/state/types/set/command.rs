@@ -1,4 +1,4 @@
-//! Commands about sets.
+//! Parses the set commands into a `SetChange` for the log, or a `SetRead`.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -30,23 +30,29 @@ pub(super) const COMMANDS: &[Specification] = commands! {
 };
 
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, members) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let members = words.rest().into();
     Set::write(key, SetChange::Add { members })
 }
 
 fn remove(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, members) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let members = words.rest().into();
     Set::write(key, SetChange::Remove { members })
 }
 
 fn pop(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, count) = (words.word()?, words.pop_count()?);
+    let key = words.word()?;
+    let count = words.pop_count()?;
+    // The seed goes into the log, so that all replicas pop the same members.
     let seed = RandomState::new().hash_one(());
     Set::write(key, SetChange::Pop { seed, count })
 }
 
 fn move_member(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, to, member) = (words.word()?, words.word()?, words.word()?);
+    let key = words.word()?;
+    let to = words.word()?;
+    let member = words.word()?;
     Set::write(key, SetChange::Move { to, member })
 }
 
@@ -78,30 +84,37 @@ fn scan(mut words: Words<'_>) -> Parsed<'_> {
     Set::read(key, SetRead::Scan(cursor, count, pattern))
 }
 
+/// `SUNION`, `SINTER` and `SDIFF`.
 fn combine(mut words: Words<'_>, operator: Operator) -> Parsed<'_> {
+    // The operands include the first key.
     let keys = words.rest();
     Set::read(words.word()?, SetRead::Combine(operator, keys))
 }
 
+/// `SINTERCARD`.
 fn count_common(mut words: Words<'_>) -> Parsed<'_> {
-    let count = limited(
-        words.at_least(1, "numkeys should be greater than 0")?,
-        usize::MAX,
-    );
-    let (keys, mut limit) = (words.take(count), 0);
+    let count = words.at_least(1, "numkeys should be greater than 0")?;
+    let count = limited(count, usize::MAX);
+    let keys = words.take(count);
     let key = keys.at(0).filter(|_| keys.len() == count);
     let key = key.ok_or(CommandError::Keys("greater than number of args"))?;
+
+    let mut limit = 0;
     while let Some(option) = words.next() {
         if !is(option, "LIMIT") {
             return Err(CommandError::Syntax);
         }
         limit = words.at_least(0, "LIMIT can't be negative")?;
     }
+
+    // A limit of 0 means no limit.
     let limit = if limit == 0 { u64::MAX } else { limit };
     Set::read(key, SetRead::CountCommon(keys, limit))
 }
 
+/// `SUNIONSTORE`, `SINTERSTORE` and `SDIFFSTORE`. The first key is the destination.
 fn store(mut words: Words<'_>, operator: Operator) -> Parsed<'_> {
-    let (key, sources) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let sources = words.rest().into();
     Set::write(key, SetChange::Store { operator, sources })
 }
