@@ -1,7 +1,8 @@
-//! A stream: entries in the order of their ids, and the [groups](Group) of consumers that read them.
+//! The stream type: entries in the order of their ids, and the [groups](Group) of consumers that
+//! read them.
 //!
-//! Each change carries its own timestamp, so all replicas agree on the ids of new entries and on
-//! which deliveries are idle.
+//! Each change carries its own timestamp in the log, so all replicas agree on the ids of new
+//! entries and on which deliveries are idle.
 
 pub(crate) mod answer;
 mod changes;
@@ -32,11 +33,11 @@ pub use operation::{
     Claim, Delivered, GroupChange, GroupRead, Id, Keep, Position, StreamChange, Trim,
 };
 
-/// The most entries that one read hands out of one stream, whatever its `COUNT`. Consumers ask again anyway.
-/// This never changes, as all replicas have to agree on it.
+/// The most entries that one read delivers from one stream, whatever its `COUNT`. Consumers ask
+/// again anyway. This must never change, because all replicas have to agree on it.
 pub const BATCH_LEN_MAX: usize = 10_000;
 
-/// A read ends with the entry that takes it beyond this size. This never changes either.
+/// A read ends with the entry that takes it beyond this size. This must never change either.
 const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Entries in order, and the groups that read them.
@@ -44,29 +45,29 @@ const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub struct Stream {
     entries: Entries,
     groups: BTreeMap<Box<[u8]>, Group>,
-    /// That of the groups and their names.
+    /// The footprint of the groups and their names.
     groups_footprint: usize,
-    /// A digest of all changes that led here.
+    /// A running hash of all changes so far. It depends on the history, so snapshots store it.
     digest: u64,
 }
 
-/// The entries of a stream, and what it remembers of those that are gone.
+/// The entries of a stream, and the metadata that outlives their removal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entries {
     by_id: Sorted<Id, Fields>,
-    /// The id that the next one has to exceed.
+    /// The last id that was assigned. The id of the next entry must exceed it.
     pub last: Id,
     /// The greatest id that was deleted; trimming does not count.
     pub deleted: Id,
-    /// How many were ever added.
+    /// The number of entries that were ever added.
     pub added: u64,
 }
 
-/// The fields and values of one entry.
+/// The fields and values of one entry, in the encoding of `Strings`. Clones share the bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fields(Arc<[u8]>);
 
-/// An entry as a reader is told of it. A pending entry that was deleted has no fields.
+/// An entry as it appears in a reply. A pending entry that was deleted has no fields.
 pub type Item = (Id, Option<Fields>);
 
 impl Fields {
@@ -77,9 +78,9 @@ impl Fields {
         Self(bytes.into())
     }
 
-    /// About how many steps it takes to put them into a reply.
+    /// The approximate steps for putting the fields into a reply.
     pub fn reply_steps(&self) -> usize {
-        // Their number comes first, and takes one byte unless there are many.
+        // The encoding begins with the number of strings, which takes one byte if it is below 128.
         let count = match self.0.first() {
             Some(count @ ..0x80) => usize::from(*count),
             _ => self.strings().len(),
@@ -87,7 +88,7 @@ impl Fields {
         self.0.len() + 16 * count
     }
 
-    /// Field, value, field, value.
+    /// The fields and their values, alternating.
     pub fn strings(&self) -> Strings<'_> {
         Strings::take(&mut &*self.0).unwrap_or_else(|_| (&[][..]).into())
     }
@@ -112,7 +113,7 @@ impl Footprint for Stream {
 }
 
 impl Stream {
-    /// Lets `edit` add, change or remove one group, and counts the memory.
+    /// Lets `edit` add, change or remove the group `name`, and keeps `groups_footprint` up to date.
     fn edit_group<T>(&mut self, name: &[u8], edit: impl FnOnce(&mut Self) -> T) -> T {
         let footprint = |stream: &Self| {
             stream
@@ -125,12 +126,12 @@ impl Stream {
         edited
     }
 
-    /// Its entries.
+    /// The stream's entries.
     pub fn entries(&self) -> &Entries {
         &self.entries
     }
 
-    /// The group of a name.
+    /// The group with this name.
     pub fn group(&self, name: &[u8]) -> Option<&Group> {
         self.groups.get(name)
     }
@@ -167,6 +168,7 @@ impl ValueType for Stream {
                 GroupChange::Destroy => "xgroup-destroy",
                 GroupChange::CreateConsumer { .. } => "xgroup-createconsumer",
                 GroupChange::DeleteConsumer { .. } => "xgroup-delconsumer",
+                // These changes cause no keyspace notification.
                 GroupChange::Acknowledge { .. }
                 | GroupChange::Claim { .. }
                 | GroupChange::ClaimNext { .. } => "",
@@ -214,12 +216,15 @@ impl ValueType for Stream {
         self.entries.last.put(out);
         self.entries.deleted.put(out);
         self.entries.added.put(out);
+
         (self.entries.len() as u64).put(out);
         for (id, fields) in self.entries.by_id.iter() {
             id.put(out);
+            // The fields are already encoded.
             out.extend_from_slice(&fields.0);
             flush(out);
         }
+
         (self.groups.len() as u64).put(out);
         for (name, group) in self.groups() {
             name.put(out);
@@ -239,11 +244,13 @@ impl ValueType for Stream {
             groups: BTreeMap::new(),
             groups_footprint: 0,
         };
+
         for _ in 0..input.take::<u64>()? {
             let id = input.take()?;
             let fields = input.item(|rest| Strings::take(rest).map(Fields::new))?;
             stream.entries.by_id.insert(id, fields);
         }
+
         for _ in 0..input.take::<u64>()? {
             let name = input.item(|rest| <&[u8]>::take(rest).map(Vec::from))?;
             let group = Group::load(input)?;
@@ -252,57 +259,58 @@ impl ValueType for Stream {
         Ok(stream)
     }
 
-    fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()> {
-        export::rebuild_stream(key, self, say)
+    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+        export::rebuild_stream(key, self, emit)
     }
 }
 
 impl Entries {
-    /// How many there are.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The id of the oldest one; zero if there are none.
+    /// The id of the oldest entry, or zero if there are none.
     pub fn first(&self) -> Id {
         self.by_id.first().map_or(Id::ZERO, |(id, _)| *id)
     }
 
-    /// The entry of an id.
+    /// The fields of the entry with this id.
     pub fn get(&self, id: Id) -> Option<&Fields> {
         self.by_id.get(&id)
     }
 
-    /// Those from an id on, oldest first.
+    /// The entries with ids of at least `id`, oldest first.
     pub fn up_from(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
         self.by_id.up_from(id)
     }
 
-    /// Those from an id on, newest first.
+    /// The entries with ids of at most `id`, newest first.
     pub fn down_from(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
         self.by_id.down_from(id)
     }
 
-    /// Those behind an id, oldest first.
-    pub fn behind(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
+    /// The entries with ids above `id`, oldest first.
+    pub fn after(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
         self.up_from(id).skip_while(move |(other, _)| *other == id)
     }
 
-    /// The entries that one read of up to `count` entries after `behind` returns.
-    pub fn batch(&self, behind: Id, count: u64) -> Vec<Item> {
-        let entries = self.behind(behind);
+    /// The entries that one read returns: up to `count` with ids above `after`, within the limits
+    /// of a batch.
+    pub fn batch(&self, after: Id, count: u64) -> Vec<Item> {
+        let entries = self.after(after);
         batch(
             entries.map(|(id, fields)| (*id, Some(fields.clone()))),
             count,
         )
     }
 
-    /// Whether commands could have led to them. Loading does not check that.
+    /// Whether commands could have produced these entries. Loading does not check this.
     pub(crate) fn is_valid(&self) -> bool {
         let is_valid = |(id, fields): &(Id, Fields)| {
             let len = fields.strings().len();
@@ -311,34 +319,40 @@ impl Entries {
         self.added >= self.len() as u64 && self.by_id.iter().all(is_valid)
     }
 
-    /// How many entries had been added up to an id, unless deletions leave that open.
+    /// The number of entries ever added with ids up to and including `id`, or `None` if the
+    /// metadata does not determine it.
     fn added_until(&self, id: Id) -> Option<u64> {
         let first = self.first();
         if self.added == 0 || (self.is_empty() && id <= self.last) {
             return Some(self.added);
         }
+        // An unknown number of later entries were deleted.
         if id != Id::ZERO && id < self.deleted {
             return None;
         }
         if id == self.last {
             return Some(self.added);
         }
+
+        // Otherwise the number is known only at the start of a stream without gaps, where all
+        // removed entries precede the first one.
         let is_known = id <= first && self.deleted < first;
         let trimmed = self.added.saturating_sub(self.len() as u64);
         is_known.then(|| trimmed + u64::from(id == first))
     }
 
-    /// Whether an entry may have been deleted from an id on.
+    /// Whether an entry with an id of at least `id` may have been deleted.
     fn has_gap_from(&self, id: Id) -> bool {
         !self.is_empty() && self.deleted != Id::ZERO && self.deleted >= id
     }
 }
 
-/// The first of some entries, as many as are wanted and may be handed out at once.
+/// Collects the first `count` items, or fewer if they exceed the limits of a batch.
 fn batch(items: impl Iterator<Item = Item>, count: u64) -> Vec<Item> {
     let count = usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
     let mut bytes = 0;
     let has_room = |(_, fields): &Item| {
+        // Check before adding, so that even a very large entry is delivered.
         let has_room = bytes <= BATCH_BYTES_MAX;
         bytes += fields.as_ref().map_or(0, |fields| fields.0.len());
         has_room
@@ -346,13 +360,13 @@ fn batch(items: impl Iterator<Item = Item>, count: u64) -> Vec<Item> {
     items.take(count).take_while(has_room).collect()
 }
 
-/// What a client hears when a stream or its group is missing.
+/// The error for a missing stream or group.
 pub fn no_stream_or_group(key: &[u8], group: &[u8]) -> String {
     let [key, group] = [key, group].map(String::from_utf8_lossy);
     format!("NOGROUP No such key '{key}' or consumer group '{group}'")
 }
 
-/// What a client hears when a stream is there and its group is missing.
+/// The error for a missing group of a stream that exists.
 pub fn no_group(key: &[u8], group: &[u8]) -> String {
     let [key, group] = [key, group].map(String::from_utf8_lossy);
     format!("NOGROUP No such consumer group '{group}' for key name '{key}'")

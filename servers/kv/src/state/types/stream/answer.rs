@@ -1,4 +1,4 @@
-//! Replies about the entries of streams, and about those that are pending.
+//! Reads of a stream's entries and of its pending entries, and their replies.
 
 use core::cell::Cell;
 
@@ -11,28 +11,34 @@ use crate::state::store::Store;
 use resp::Protocol;
 use resp::encode::Encoder;
 
-/// An `XREAD` that can be retried. The first attempt resolves `$` and `+` to ids.
+/// An `XREAD` that can be retried while its client blocks.
+///
+/// The first attempt resolves `$` and `+` to ids, so that a retry returns the entries that were
+/// added in between.
 #[derive(Clone, Debug)]
 pub struct Following {
     count: u64,
+    /// The key of each stream, and where to read it from.
     streams: Vec<(Box<[u8]>, Cell<Start>)>,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Start {
-    Behind(Id),
-    /// `$`.
+    /// The entries with ids above this one.
+    After(Id),
+    /// `$`: only entries that are added from now on.
     End,
-    /// `+`.
+    /// `+`: the newest entry.
     Newest,
 }
 
 impl Following {
-    /// That of a request.
+    /// Copies a parsed `XREAD`, so that it can outlive its request.
     pub fn new(follow: &Follow<'_>) -> Self {
         let start = |word: &[u8]| match word {
             b"+" => Start::Newest,
-            word => Id::parse(word).map_or(Start::End, Start::Behind),
+            // The parser has checked the words, so the only one left that is not an id is `$`.
+            word => Id::parse(word).map_or(Start::End, Start::After),
         };
         let streams = follow.keys.iter().zip(follow.ids.iter());
         let streams = streams.map(|(key, id)| (key.into(), Cell::new(start(id))));
@@ -42,23 +48,21 @@ impl Following {
         }
     }
 
-    /// How many bytes it takes.
+    /// The bytes of heap memory that the request holds.
     pub fn size(&self) -> usize {
         size_of_val(&*self.streams) + self.keys().map(<[u8]>::len).sum::<usize>()
     }
 
-    /// The streams.
+    /// The keys of the streams.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.streams.iter().map(|(key, _)| &**key)
     }
 
-    /// Whether there is something to read, now that it has been answered once.
+    /// Whether any stream has entries to read. Call `answer` first, to resolve `$` and `+`.
     pub fn has_news(&self, store: &Store, now: Timestamp) -> bool {
         self.streams.iter().any(
             |(key, start)| match (store.get::<Stream>(key, now), start.get()) {
-                (Ok(Some(stream)), Start::Behind(id)) => {
-                    stream.entries().behind(id).next().is_some()
-                }
+                (Ok(Some(stream)), Start::After(id)) => stream.entries().after(id).next().is_some(),
                 _ => false,
             },
         )
@@ -66,22 +70,27 @@ impl Following {
 
     /// Answers from the map as it is at `now`.
     pub fn answer(&self, store: &Store, now: Timestamp, encoder: &mut Encoder<'_>) {
-        let (mut found, none) = (Vec::new(), Entries::default());
+        let mut found = Vec::new();
+        let empty = Entries::default();
         // A reader with a long backlog in many streams gets a part of it, and asks again.
         let mut room = STEPS_MAX / 2;
         for (key, start) in &self.streams {
             let Ok(stream) = store.get::<Stream>(key, now) else {
                 return encoder.error(WRONG_TYPE);
             };
-            let entries = stream.map_or(&none, Stream::entries);
+
+            let entries = stream.map_or(&empty, Stream::entries);
+            // Resolve `$` and `+`, and remember the id for retries.
             let before_newest = || entries.down_from(Id::MAX).next()?.0.previous();
-            let behind = match start.get() {
-                Start::Behind(id) => id,
+            let after = match start.get() {
+                Start::After(id) => id,
                 Start::End => entries.last,
                 Start::Newest => before_newest().unwrap_or(entries.last),
             };
-            start.set(Start::Behind(behind));
-            let mut items = entries.batch(behind, if room > 0 { self.count } else { 0 });
+            start.set(Start::After(after));
+
+            // Keep entries up to and including the one that uses up the room.
+            let mut items = entries.batch(after, if room > 0 { self.count } else { 0 });
             items.retain(|(_, fields)| {
                 let has_room = room > 0;
                 room = room.saturating_sub(ITEM + fields.as_ref().map_or(0, Fields::reply_steps));
@@ -131,6 +140,8 @@ pub(super) fn read(
             Some(group) => pending(group, consumer, span, (idle_min, now), encoder),
             None => encoder.error(&no_stream_or_group(key, name)),
         },
+
+        // The remaining reads are forms of `XINFO`, which needs the key to exist.
         (_, None) => encoder.error("ERR no such key"),
         (StreamRead::Info, Some(stream)) => info::stream(stream, encoder),
         (StreamRead::FullInfo(count), Some(stream)) => {
@@ -144,22 +155,29 @@ pub(super) fn read(
     }
 }
 
+/// Answers `XRANGE` or `XREVRANGE`. `entries` starts at one end of the span.
 fn range(entries: &mut dyn Iterator<Item = &(Id, Fields)>, span: Span, encoder: &mut Encoder<'_>) {
     let entries = entries.take_while(|(id, _)| (span.start..=span.end).contains(id));
+    // One entry beyond the limit is enough to detect a reply that is too long.
     let entries: Vec<_> = entries.take(limited(span.count, KEYS_MAX + 1)).collect();
     encoder.spend(entries.len() * VISIT);
+
+    // As in Redis, `COUNT 0` gets a null reply rather than an empty one.
     if span.count == 0 {
         return encoder.null_array();
     }
     if entries.len() > KEYS_MAX {
         return too_many("use COUNT", encoder);
     }
+
     encoder.array(entries.len());
     entries
         .iter()
         .for_each(|(id, fields)| entry(*id, Some(fields), encoder));
 }
 
+/// Answers `XPENDING` without a range: the number of pending entries, their least and greatest id,
+/// and the number for each consumer that has any.
 fn pending_summary(group: &Group, encoder: &mut Encoder<'_>) {
     encoder.array(4);
     encoder.count(group.pending_len());
@@ -170,22 +188,24 @@ fn pending_summary(group: &Group, encoder: &mut Encoder<'_>) {
     };
     id(first, encoder);
     id(last, encoder);
+
     if !encoder.spend(group.consumers().len() * VISIT) {
         return;
     }
-    let busy = || {
+    let with_pending = || {
         group
             .consumers()
             .filter(|(_, consumer)| consumer.pending_len() > 0)
     };
-    encoder.array(busy().count());
-    for (name, consumer) in busy() {
+    encoder.array(with_pending().count());
+    for (name, consumer) in with_pending() {
         encoder.array(2);
         encoder.bulk(name);
         encoder.bulk(consumer.pending_len().to_string().as_bytes());
     }
 }
 
+/// Answers `XPENDING` with a range: the id, consumer, idle time and delivery count of each entry.
 fn pending(
     group: &Group,
     consumer: Option<&[u8]>,
@@ -201,17 +221,19 @@ fn pending(
     if shown.len() > KEYS_MAX {
         return too_many("ask for fewer", encoder);
     }
+
     encoder.array(shown.len());
-    for (pending, delivery) in shown {
+    for (entry_id, delivery) in shown {
         encoder.array(4);
-        id(pending, encoder);
+        id(entry_id, encoder);
         encoder.bulk(&delivery.consumer);
         number(now.millis_since(delivery.at), encoder);
         number(delivery.count, encoder);
     }
 }
 
-/// What was read from each of some streams; null if there was nothing.
+/// Writes the reply to `XREAD` or `XREADGROUP`: each key with its entries, or null if there are no
+/// batches. RESP3 gets a map, and RESP2 an array of pairs.
 pub(crate) fn batches(batches: &[(Box<[u8]>, Vec<Item>)], encoder: &mut Encoder<'_>) {
     let is_map = encoder.protocol() == Protocol::Resp3;
     match batches.len() {
@@ -219,6 +241,7 @@ pub(crate) fn batches(batches: &[(Box<[u8]>, Vec<Item>)], encoder: &mut Encoder<
         len if is_map => encoder.map(len),
         len => encoder.array(len),
     }
+
     for (key, items) in batches {
         if !is_map {
             encoder.array(2);
@@ -231,18 +254,23 @@ pub(crate) fn batches(batches: &[(Box<[u8]>, Vec<Item>)], encoder: &mut Encoder<
     }
 }
 
+/// Writes the reply to `XCLAIM`, which is the claimed entries. `XAUTOCLAIM` has its cursor before
+/// them, and the ids of deleted entries after them.
 pub(crate) fn claimed(claimed: &Claimed, encoder: &mut Encoder<'_>) {
     if let Some(next) = claimed.next {
         encoder.array(3);
         id(next, encoder);
     }
+
     encoder.array(claimed.items.len());
-    for (taken, fields) in &claimed.items {
-        match claimed.is_id_only {
-            true => id(*taken, encoder),
-            false => entry(*taken, fields.as_ref(), encoder),
+    for (entry_id, fields) in &claimed.items {
+        if claimed.is_id_only {
+            id(*entry_id, encoder);
+        } else {
+            entry(*entry_id, fields.as_ref(), encoder);
         }
     }
+
     if claimed.next.is_some() {
         encoder.array(claimed.deleted.len());
         claimed
@@ -252,13 +280,15 @@ pub(crate) fn claimed(claimed: &Claimed, encoder: &mut Encoder<'_>) {
     }
 }
 
-pub(super) fn entry(own: Id, fields: Option<&Fields>, encoder: &mut Encoder<'_>) {
-    // A request can name one long entry many times.
+/// Writes an entry's id and its fields, which are null if the entry was deleted.
+pub(super) fn entry(entry_id: Id, fields: Option<&Fields>, encoder: &mut Encoder<'_>) {
+    // A request can name one long entry many times, so stop as soon as the budget is used up.
     if !encoder.spend(VISIT) {
         return;
     }
+
     encoder.array(2);
-    id(own, encoder);
+    id(entry_id, encoder);
     let Some(strings) = fields.map(Fields::strings) else {
         return encoder.null_array();
     };
@@ -272,6 +302,7 @@ pub(crate) fn id(id: Id, encoder: &mut Encoder<'_>) {
     encoder.bulk(id.to_string().as_bytes());
 }
 
+/// Writes an unsigned number, capped at the largest integer of the protocol.
 pub(super) fn number(number: u64, encoder: &mut Encoder<'_>) {
     encoder.integer(i64::try_from(number).unwrap_or(i64::MAX));
 }

@@ -1,4 +1,4 @@
-//! What each change does to a stream.
+//! Applies changes to streams and to their consumer groups.
 
 use hashring::hash::xx64;
 
@@ -16,13 +16,15 @@ const KEY_REQUIRED: &str = "ERR The XGROUP subcommand requires the key to exist.
      MKSTREAM option to create an empty stream automatically.";
 
 impl Store {
+    /// Applies a change to the stream at `key`. `now` is the time that the change has in the log.
     pub(super) fn change_stream(
         &mut self,
         key: &[u8],
         now: Timestamp,
         change: &StreamChange<'_>,
     ) -> Outcome {
-        let absent = || match *change {
+        // `Ok` if the change creates a missing stream, and otherwise its outcome for a missing key.
+        let if_missing = || match *change {
             StreamChange::Add { creates: true, .. }
             | StreamChange::CreateGroup { creates: true, .. } => Ok(()),
             StreamChange::Add { .. } => Err(Outcome::Refused),
@@ -38,17 +40,20 @@ impl Store {
             }),
         };
         if !self.contains(key, self.clock())
-            && let Err(outcome) = absent()
+            && let Err(outcome) = if_missing()
         {
             return outcome;
         }
+
         let mut is_trimmed = false;
         let outcome = self.edit::<Stream>(key, |stream| {
             let len = stream.entries.len();
             let (outcome, effect) = stream.change(key, now, change);
+            // If an entry was added and the stream did not grow, `XADD` has also trimmed it.
+            // Subscribers get a second notification for that.
             is_trimmed = matches!(outcome, Outcome::Added(_)) && stream.entries.len() <= len;
             if effect != Effect::None {
-                stream.note(&record(now, change));
+                stream.update_digest(&digest_record(now, change));
             }
             (outcome, effect)
         });
@@ -58,7 +63,7 @@ impl Store {
         outcome
     }
 
-    /// Nothing is handed out unless every key has the group.
+    /// Applies `XREADGROUP`. Nothing is delivered unless every key has the group.
     pub(crate) fn read_group(
         &mut self,
         now: Timestamp,
@@ -75,25 +80,33 @@ impl Store {
                 return Outcome::Failed(text.into());
             }
         }
+
+        // The reply is built only if a client of this node waits for it.
         let mut batches = (audience == Audience::Client).then(Vec::new);
-        let (record, mut delivered) = (record(now, read), 0usize);
+        let record = digest_record(now, read);
+        let mut delivered = 0usize;
         for (key, id) in read.keys.iter().zip(read.ids.iter()) {
-            let (behind, mut items) = (Id::parse(id), Vec::new());
+            let after = Id::parse(id);
+            let mut items = Vec::new();
             let deliver = |stream: &mut Stream| {
                 stream.edit_group(read.group, |stream| {
                     if let Some(group) = stream.groups.get_mut(read.group) {
-                        items = group.read(&stream.entries, now, read, behind);
+                        items = group.read(&stream.entries, now, read, after);
                     }
                 });
-                stream.note(&record);
+                stream.update_digest(&record);
                 (Outcome::Done, Effect::Quiet)
             };
             self.edit(key, deliver);
-            // An entry from before budgets can deliver any number. It does so without a reply.
+
+            // A log entry from before budgets were introduced can deliver any number of entries.
+            // The deliveries still take place, but the reply is dropped.
             delivered = delivered.saturating_add(items.len());
             batches = batches.filter(|_| delivered <= STEPS_MAX / ITEM);
+            // A read of pending entries lists its stream even if there are none. A read of new
+            // entries does not.
             if let Some(batches) = &mut batches
-                && (behind.is_some() || !items.is_empty())
+                && (after.is_some() || !items.is_empty())
             {
                 batches.push((key.into(), items));
             }
@@ -102,8 +115,8 @@ impl Store {
     }
 }
 
-/// A change as it enters the digest of a stream.
-fn record<'a>(now: Timestamp, change: &impl Layout<'a>) -> Vec<u8> {
+/// Encodes a change and its time as input for a stream's digest.
+fn digest_record<'a>(now: Timestamp, change: &impl Layout<'a>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     now.put(&mut bytes);
     change.put(&mut bytes);
@@ -111,7 +124,7 @@ fn record<'a>(now: Timestamp, change: &impl Layout<'a>) -> Vec<u8> {
 }
 
 impl Stream {
-    fn note(&mut self, record: &[u8]) {
+    fn update_digest(&mut self, record: &[u8]) {
         self.digest = xx64(self.digest, record);
     }
 
@@ -133,7 +146,8 @@ impl Stream {
             } => match entries.next_id(millis, sequence, now) {
                 Ok(id) => {
                     entries.by_id.insert(id, Fields::new(pairs));
-                    (entries.last, entries.added) = (id, entries.added.saturating_add(1));
+                    entries.last = id;
+                    entries.added = entries.added.saturating_add(1);
                     if let Some(trim) = trim {
                         entries.trim(trim);
                     }
@@ -150,7 +164,7 @@ impl Stream {
                 last,
                 added,
                 deleted,
-            } => match entries.set_past(last, added, deleted) {
+            } => match entries.set_metadata(last, added, deleted) {
                 Ok(()) => (Outcome::Done, Effect::Changed),
                 Err(text) => Outcome::failure(text),
             },
@@ -188,6 +202,7 @@ impl Stream {
                 _ => Outcome::failure(&no_group(key, name)),
             };
         };
+
         let outcome = match *change {
             GroupChange::Move { position } => {
                 group.move_to(&self.entries, position);
@@ -198,11 +213,11 @@ impl Stream {
                 return (count(1), Effect::Changed);
             }
             GroupChange::CreateConsumer { consumer } => {
-                let is_new = group.join(consumer, now);
+                let is_new = group.add_consumer(consumer, now);
                 return (count(is_new.into()), Effect::changed_if(is_new));
             }
             GroupChange::DeleteConsumer { consumer } => {
-                let pending = group.leave(consumer);
+                let pending = group.remove_consumer(consumer);
                 return (
                     count(pending.unwrap_or(0)),
                     Effect::changed_if(pending.is_some()),
@@ -210,7 +225,7 @@ impl Stream {
             }
             GroupChange::Acknowledge { ids } => {
                 let ids = ids.iter().filter_map(Id::parse);
-                count(ids.filter(|id| group.forget(*id)).count())
+                count(ids.filter(|id| group.remove_pending(*id)).count())
             }
             GroupChange::Claim {
                 claim,
@@ -220,9 +235,10 @@ impl Stream {
                 is_forced,
                 last,
             } => {
+                // `LASTID` can only move the group forward.
                 group.last = group.last.max(last);
                 let mut claiming = group.begin_claim(&self.entries, now, claim);
-                claiming.pretend(delivered, count);
+                claiming.override_delivery(delivered, count);
                 for id in ids.iter().filter_map(Id::parse) {
                     claiming.take(id, is_forced);
                 }
@@ -236,11 +252,15 @@ impl Stream {
                 .begin_claim(&self.entries, now, claim)
                 .take_next(start, count),
         };
+
+        // Acknowledgements and claims are invisible to `WATCH` and to subscribers.
         (outcome, Effect::Quiet)
     }
 }
 
 impl Entries {
+    /// The id for a new entry, with the parts that the client left open filled in, or an error if
+    /// it would not exceed the last id.
     fn next_id(
         &self,
         millis: Option<u64>,
@@ -250,7 +270,9 @@ impl Entries {
         let least = self.last.next();
         let least = least
             .ok_or("ERR The stream has exhausted the last possible ID, unable to add more items")?;
+
         let id = match (millis, sequence) {
+            // Ids keep growing even if the time is behind the last id.
             (None, _) => least.max(Id::new(now.0, 0)),
             (Some(millis), None) if millis == least.millis => least,
             (Some(millis), sequence) => Id::new(millis, sequence.unwrap_or(0)),
@@ -260,23 +282,27 @@ impl Entries {
         )
     }
 
-    /// Returns how many were removed.
+    /// Removes the oldest entries, and returns their number.
     fn trim(&mut self, trim: Trim) -> usize {
         let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
         let mut surplus = match trim.keep {
             Keep::Newest { len } => self.len().saturating_sub(size(len)),
             Keep::From { id } => self.by_id.rank(&id, trim.roughly.map_or(usize::MAX, size)),
         };
+
+        // Approximate trimming removes whole blocks only, unless it empties the stream.
         if let Some(limit) = trim.roughly {
             surplus = surplus.min(size(limit));
             if surplus < self.len() {
                 surplus -= surplus % ROUGH_STEP;
             }
         }
+
         self.by_id.remove_first(surplus);
         surplus
     }
 
+    /// Removes an entry, and returns whether it existed.
     fn delete(&mut self, id: Id) -> bool {
         let was_there = self.by_id.remove(&id).is_some();
         if was_there {
@@ -285,7 +311,14 @@ impl Entries {
         was_there
     }
 
-    fn set_past(&mut self, last: Id, added: Option<u64>, deleted: Id) -> Result<(), &'static str> {
+    /// Applies `XSETID`, unless its values contradict the stream. A `deleted` of zero keeps the
+    /// current value.
+    fn set_metadata(
+        &mut self,
+        last: Id,
+        added: Option<u64>,
+        deleted: Id,
+    ) -> Result<(), &'static str> {
         if last < self.deleted {
             return Err(
                 "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
@@ -301,7 +334,9 @@ impl Entries {
                 "ERR The entries_added specified in XSETID is smaller than the target stream length",
             );
         }
-        (self.last, self.added) = (last, added.unwrap_or(self.added));
+
+        self.last = last;
+        self.added = added.unwrap_or(self.added);
         if deleted != Id::ZERO {
             self.deleted = deleted;
         }

@@ -1,4 +1,4 @@
-//! Commands about the entries of streams. Those about groups are in [`group_command`].
+//! Parses the commands about the entries of streams. Those about groups are in [`group_command`].
 
 use core::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::state::command::{
 use crate::state::types::Registered;
 use resp::decode::Args;
 
-/// How many entries go at once with `~`, unless `LIMIT` says otherwise.
+/// The most entries that approximate trimming (`~`) removes at once, unless `LIMIT` is given.
 const ROUGH_LIMIT: u64 = 10_000;
 
 const INVALID_ID: CommandError =
@@ -34,7 +34,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "xinfo" -2 Stream ReadOnly Second "STREAM GROUPS CONSUMERS" group_command::info, "Describes a stream, its groups or their consumers.";
 };
 
-/// A question about one stream.
+/// A read of one stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamRead<'a> {
     /// `XLEN`.
@@ -49,11 +49,11 @@ pub enum StreamRead<'a> {
     Pending {
         /// The group.
         group: &'a [u8],
-        /// Which entries.
+        /// The range of ids, and the most entries to return.
         span: Span,
         /// The minimum time since delivery, in milliseconds.
         idle_min: u64,
-        /// Only those of this consumer.
+        /// If given, only this consumer's entries are returned.
         consumer: Option<&'a [u8]>,
     },
     /// `XINFO STREAM`.
@@ -66,25 +66,25 @@ pub enum StreamRead<'a> {
     Consumers(&'a [u8]),
 }
 
-/// Some entries between two ids, both included.
+/// An inclusive range of ids, and a limit on the entries to return from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// The least id.
     pub start: Id,
-    /// The greatest.
+    /// The greatest id.
     pub end: Id,
-    /// How many at most.
+    /// The most entries to return.
     pub count: u64,
 }
 
-/// `XREAD`: the entries behind an id in each of some streams.
+/// The arguments of `XREAD`, which returns the entries after an id in each of several streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Follow<'a> {
-    /// How many entries of each stream at most.
+    /// The most entries to return from each stream.
     pub count: u64,
-    /// The streams.
+    /// The keys of the streams.
     pub keys: Args<'a>,
-    /// For each an id, `$` for what comes from now on, or `+` for the newest entry.
+    /// For each stream an id, `$` for entries added from now on, or `+` for the newest entry.
     pub ids: Args<'a>,
 }
 
@@ -101,7 +101,7 @@ pub(super) fn any_id(word: &[u8]) -> Result<Id, CommandError> {
     }
 }
 
-/// All words that are left, which have to be ids.
+/// The remaining words, which must all be ids.
 pub(super) fn ids(words: Words<'_>) -> Result<Args<'_>, CommandError> {
     words
         .rest()
@@ -110,7 +110,7 @@ pub(super) fn ids(words: Words<'_>) -> Result<Args<'_>, CommandError> {
     Ok(words.rest())
 }
 
-/// The lower end of a range; behind `(` it is left out.
+/// Parses the lower bound of a range. A leading `(` makes it exclusive.
 pub(super) fn start(word: &[u8]) -> Result<Id, CommandError> {
     let invalid = CommandError::Other("invalid start ID for the interval");
     match word.strip_prefix(b"(") {
@@ -119,11 +119,14 @@ pub(super) fn start(word: &[u8]) -> Result<Id, CommandError> {
     }
 }
 
-/// The upper end of a range. A millisecond alone stands for all its entries.
+/// Parses the upper bound of a range. An id without a sequence covers its whole millisecond.
 pub(super) fn end(word: &[u8]) -> Result<Id, CommandError> {
-    let filled = |id: Id| match word.contains(&b'-') {
-        true => id,
-        false => Id::new(id.millis, u64::MAX),
+    let filled = |id: Id| {
+        if word.contains(&b'-') {
+            id
+        } else {
+            Id::new(id.millis, u64::MAX)
+        }
     };
     let invalid = CommandError::Other("invalid end ID for the interval");
     match word.strip_prefix(b"(") {
@@ -137,27 +140,27 @@ pub(super) fn at_least_zero(words: &mut Words<'_>) -> Result<u64, CommandError> 
     Ok(words.integer()?.try_into().unwrap_or(0))
 }
 
-/// The next word as a number; a negative one is this error.
+/// The next word as a number. Fails with `error` if it is negative.
 fn not_negative(words: &mut Words<'_>, error: &'static str) -> Result<u64, CommandError> {
     let number = words.integer()?;
     number.try_into().map_err(|_| CommandError::Other(error))
 }
 
-/// For a count in which 0 means that there is no limit.
+/// Converts a count of 0, which means no limit, to the largest count.
 pub(super) fn or_all(count: u64) -> u64 {
     if count == 0 { u64::MAX } else { count }
 }
 
-/// The options of trimming, as far as they are read.
+/// The trimming options of `XADD` or `XTRIM` that have been parsed so far.
 #[derive(Default)]
-struct Trimming {
+struct TrimOptions {
     keep: Option<Keep>,
     is_rough: bool,
     limit: Option<u64>,
 }
 
-impl Trimming {
-    /// Says whether the word begins one of them.
+impl TrimOptions {
+    /// Consumes the arguments of `option` if it is a trimming option, and returns whether it is.
     fn take(&mut self, option: &[u8], words: &mut Words<'_>) -> Result<bool, CommandError> {
         if is(option, "LIMIT") {
             self.limit = Some(not_negative(words, "The LIMIT argument must be >= 0.")?);
@@ -170,21 +173,23 @@ impl Trimming {
             let text = "syntax error, MAXLEN and MINID options at the same time are not compatible";
             return Err(CommandError::Other(text));
         }
+
+        // `~` or `=` counts as a modifier only if another word follows it.
         if let Some(sign @ (b"~" | b"=")) = words.rest().at(0).filter(|_| words.rest().len() > 1) {
             self.is_rough = sign == b"~";
             words.next();
         }
-        self.keep = Some(match is(option, "MINID") {
-            true => Keep::From {
-                id: id(words.word()?)?,
-            },
-            false => Keep::Newest {
-                len: not_negative(words, "The MAXLEN argument must be >= 0.")?,
-            },
+        self.keep = Some(if is(option, "MINID") {
+            let id = id(words.word()?)?;
+            Keep::From { id }
+        } else {
+            let len = not_negative(words, "The MAXLEN argument must be >= 0.")?;
+            Keep::Newest { len }
         });
         Ok(true)
     }
 
+    /// Checks that the options fit together. Returns `None` if no trimming was asked for.
     fn end(self) -> Result<Option<Trim>, CommandError> {
         let text = match (self.keep, self.limit) {
             (None, Some(1..)) => {
@@ -205,7 +210,10 @@ impl Trimming {
 fn add(mut words: Words<'_>) -> Parsed<'_> {
     let arity = || CommandError::Arity("xadd".into());
     let key = words.word()?;
-    let (mut trimming, mut creates) = (Trimming::default(), true);
+    let mut trimming = TrimOptions::default();
+    let mut creates = true;
+
+    // The first word that is not an option is the id.
     let word = loop {
         match words.next().ok_or_else(arity)? {
             word if is(word, "NOMKSTREAM") => creates = false,
@@ -213,13 +221,16 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
             _ => {}
         }
     };
+    // `*` leaves the whole id to the server, and `MILLIS-*` only the sequence.
     let (millis, sequence) = match word.strip_suffix(b"-*") {
         None if word == b"*" => (None, None),
         None => id(word).map(|id| (Some(id.millis), Some(id.sequence)))?,
         Some(millis) if millis.contains(&b'-') => return Err(INVALID_ID),
         Some(millis) => (Some(id(millis)?.millis), None),
     };
-    let (trim, pairs) = (trimming.end()?, keys::pairs(words, "xadd")?);
+
+    let trim = trimming.end()?;
+    let pairs = keys::pairs(words, "xadd")?;
     if pairs.is_empty() {
         return Err(arity());
     }
@@ -228,20 +239,20 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
             "The ID specified in XADD must be greater than 0-0",
         ));
     }
-    Stream::write(
-        key,
-        StreamChange::Add {
-            millis,
-            sequence,
-            pairs,
-            trim,
-            creates,
-        },
-    )
+
+    let change = StreamChange::Add {
+        millis,
+        sequence,
+        pairs,
+        trim,
+        creates,
+    };
+    Stream::write(key, change)
 }
 
 fn trim(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, mut trimming) = (words.word()?, Trimming::default());
+    let key = words.word()?;
+    let mut trimming = TrimOptions::default();
     while let Some(option) = words.next() {
         if !trimming.take(option, &mut words)? {
             return Err(CommandError::Syntax);
@@ -252,13 +263,16 @@ fn trim(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn delete(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, ids) = (words.word()?, ids(words)?.into());
+    let key = words.word()?;
+    let ids = ids(words)?.into();
     Stream::write(key, StreamChange::Delete { ids })
 }
 
 fn set_id(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, last) = (words.word()?, id(words.word()?)?);
-    let (mut added, mut deleted) = (None, Id::ZERO);
+    let key = words.word()?;
+    let last = id(words.word()?)?;
+    let mut added = None;
+    let mut deleted = Id::ZERO;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"ENTRIESADDED" => {
@@ -272,14 +286,13 @@ fn set_id(mut words: Words<'_>) -> Parsed<'_> {
         let text = "The ID specified in XSETID is smaller than the provided max_deleted_entry_id";
         return Err(CommandError::Other(text));
     }
-    Stream::write(
-        key,
-        StreamChange::SetId {
-            last,
-            added,
-            deleted,
-        },
-    )
+
+    let change = StreamChange::SetId {
+        last,
+        added,
+        deleted,
+    };
+    Stream::write(key, change)
 }
 
 fn size(mut words: Words<'_>) -> Parsed<'_> {
@@ -287,17 +300,23 @@ fn size(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn range(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, lower, upper) = (words.word()?, words.word()?, words.word()?);
+    let key = words.word()?;
+    let lower = words.word()?;
+    let upper = words.word()?;
     Stream::read(key, StreamRead::Range(span(lower, upper, words)?))
 }
 
 fn reversed(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, upper, lower) = (words.word()?, words.word()?, words.word()?);
+    let key = words.word()?;
+    let upper = words.word()?;
+    let lower = words.word()?;
     Stream::read(key, StreamRead::Reversed(span(lower, upper, words)?))
 }
 
 fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, CommandError> {
-    let (start, end, mut count) = (start(lower)?, end(upper)?, u64::MAX);
+    let start = start(lower)?;
+    let end = end(upper)?;
+    let mut count = u64::MAX;
     while let Some(option) = words.next() {
         if !is(option, "COUNT") {
             return Err(CommandError::Syntax);
@@ -307,20 +326,26 @@ fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, Comman
     Ok(Span { start, end, count })
 }
 
-/// What `XREAD` and `XREADGROUP` say.
-struct Reading<'a> {
+/// The arguments of `XREAD` or `XREADGROUP`.
+struct ReadOptions<'a> {
     follow: Follow<'a>,
     block: Option<Block>,
     /// The group and the consumer.
     member: Option<(&'a [u8], &'a [u8])>,
+    /// False with `NOACK`.
     is_tracked: bool,
 }
 
-fn reading<'a>(
+/// Parses the options of both commands; the caller rejects those that do not apply. `unbalanced` is
+/// the error for unequal numbers of keys and ids.
+fn read_options<'a>(
     mut words: Words<'a>,
     unbalanced: &'static str,
-) -> Result<Reading<'a>, CommandError> {
-    let (mut count, mut block, mut member, mut is_tracked) = (u64::MAX, None, None, true);
+) -> Result<ReadOptions<'a>, CommandError> {
+    let mut count = u64::MAX;
+    let mut block = None;
+    let mut member = None;
+    let mut is_tracked = true;
     loop {
         match words.word()?.to_ascii_uppercase().as_slice() {
             b"COUNT" => count = or_all(at_least_zero(&mut words)?),
@@ -331,13 +356,16 @@ fn reading<'a>(
             _ => return Err(CommandError::Syntax),
         }
     }
+
+    // After `STREAMS` come all keys, and then all ids.
     let rest = words.rest();
     if rest.len() % 2 == 1 {
         return Err(CommandError::Other(unbalanced));
     }
-    let (keys, ids) = (rest.first(rest.len() / 2), rest.skip(rest.len() / 2));
+    let keys = rest.first(rest.len() / 2);
+    let ids = rest.skip(rest.len() / 2);
     let follow = Follow { count, keys, ids };
-    Ok(Reading {
+    Ok(ReadOptions {
         follow,
         block,
         member,
@@ -345,6 +373,7 @@ fn reading<'a>(
     })
 }
 
+/// Parses the milliseconds of `BLOCK`, where 0 means forever.
 fn timeout(word: &[u8]) -> Result<Block, CommandError> {
     match integer(word).map(u64::try_from) {
         Some(Ok(0)) => Ok(Block::Forever),
@@ -356,14 +385,16 @@ fn timeout(word: &[u8]) -> Result<Block, CommandError> {
     }
 }
 
+/// `XREAD`.
 fn follow(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.";
-    let Reading {
+    let ReadOptions {
         follow,
         block,
         member,
         is_tracked,
-    } = reading(words, unbalanced)?;
+    } = read_options(words, unbalanced)?;
+
     if member.is_some() {
         return Err(CommandError::Other(
             "The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
@@ -374,6 +405,7 @@ fn follow(words: Words<'_>) -> Parsed<'_> {
             "The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
         ));
     }
+
     follow.ids.iter().try_for_each(|word| match word {
         b"$" | b"+" => Ok(()),
         b">" => Err(CommandError::Other(
@@ -386,12 +418,13 @@ fn follow(words: Words<'_>) -> Parsed<'_> {
 
 fn read_group(words: Words<'_>) -> Parsed<'_> {
     let unbalanced = "Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
-    let Reading {
+    let ReadOptions {
         follow,
         block,
         member,
         is_tracked,
-    } = reading(words, unbalanced)?;
+    } = read_options(words, unbalanced)?;
+
     let (group, consumer) =
         member.ok_or(CommandError::Other("Missing GROUP option for XREADGROUP"))?;
     follow.ids.iter().try_for_each(|word| match word {
@@ -399,14 +432,14 @@ fn read_group(words: Words<'_>) -> Parsed<'_> {
         [sign @ (b'$' | b'+')] => Err(CommandError::GroupStart(char::from(*sign))),
         word => id(word).map(drop),
     })?;
-    let (count, keys, ids) = (follow.count, follow.keys.into(), follow.ids.into());
+
     let read = GroupRead {
         group,
         consumer,
-        count,
+        count: follow.count,
         is_tracked,
-        keys,
-        ids,
+        keys: follow.keys.into(),
+        ids: follow.ids.into(),
     };
     Ok(Command::Write(Write::ReadGroup(read, block)))
 }

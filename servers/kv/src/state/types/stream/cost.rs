@@ -1,6 +1,7 @@
-//! What a change to a stream costs. These numbers are part of the log's format.
+//! Estimates the cost of a change to a stream. Replicas must agree on which log entries exceed the
+//! budget, so these numbers are part of the log's format.
 
-use super::group::LOOKS_PER_CLAIM;
+use super::group::SCANNED_PER_CLAIM;
 use super::{
     BATCH_BYTES_MAX, BATCH_LEN_MAX, Consumer, Fields, Group, GroupChange, GroupRead, Id, Stream,
     StreamChange,
@@ -9,6 +10,7 @@ use crate::base::budget::{ITEM, VISIT};
 use crate::state::store::{Estimate, Footprint, ITEM_BYTES_MIN, total_len};
 
 impl<'a> Estimate<'a> {
+    /// Adds the work and the memory of one change to the stream at `key`.
     pub(super) fn stream(&mut self, key: &'a [u8], change: StreamChange<'a>) {
         self.spend(ITEM);
         let (group, change) = match change {
@@ -23,10 +25,13 @@ impl<'a> Estimate<'a> {
             }
             StreamChange::Group { group, change } => (group, change),
         };
+
         match change {
             GroupChange::Move { .. } => self.rewind(key),
             GroupChange::Destroy => {}
             GroupChange::DeleteConsumer { consumer } => {
+                // Each of the consumer's pending entries is removed, and earlier changes of the log
+                // entry may have given it more.
                 let held = self
                     .group(key, group)
                     .and_then(|(_, group)| group.consumer(consumer))
@@ -37,71 +42,83 @@ impl<'a> Estimate<'a> {
                 );
             }
             GroupChange::CreateConsumer { consumer } => {
-                self.join(key, group, consumer);
+                self.add_consumer(key, group, consumer);
                 self.grow_collection(key, consumer.len(), 3);
             }
             GroupChange::Acknowledge { ids } => self.spend(ids.len() * ITEM),
             GroupChange::Claim { claim, ids, .. } => {
-                self.join(key, group, claim.consumer);
+                self.add_consumer(key, group, claim.consumer);
                 self.spend(ids.len() * ITEM);
                 self.deliver(key, ids.len());
             }
             GroupChange::ClaimNext { claim, count, .. } => {
-                self.join(key, group, claim.consumer);
+                self.add_consumer(key, group, claim.consumer);
                 let held = self
                     .group(key, group)
                     .map_or(0, |(_, group)| group.pending_len());
+                // Each pending entry takes memory, so the footprint bounds their number too.
                 let pending = held
                     .saturating_add(self.added(key).pending)
                     .min(self.footprint(key) / ITEM_BYTES_MIN);
-                let looks = pending.min(batch_len(count) * LOOKS_PER_CLAIM);
+                let scanned = pending.min(batch_len(count) * SCANNED_PER_CLAIM);
                 let taken = pending.min(batch_len(count));
-                self.spend_on_key(taken * ITEM + looks * 4 * VISIT);
+                self.spend_on_key(taken * ITEM + scanned * 4 * VISIT);
                 self.deliver(key, taken);
             }
         }
     }
 
+    /// Adds the work and the memory of `XREADGROUP`.
     pub(crate) fn read_group(&mut self, read: &GroupRead<'a>) {
         let count = batch_len(read.count);
-        // The whole request enters the digest of each stream, from the cache of the CPU.
+        // The whole request is hashed into the digest of each stream. That is cheap for each byte,
+        // because the request stays in the CPU cache.
         let names = read.group.len() + read.consumer.len();
-        let request = names + total_len(read.keys) + total_len(read.ids) + 2 * read.keys.len();
+        let request_bytes =
+            names + total_len(read.keys) + total_len(read.ids) + 2 * read.keys.len();
+
         for (key, id) in read.keys.iter().zip(read.ids.iter()) {
             if self.is_exceeded() {
                 break;
             }
-            self.join(key, read.group, read.consumer);
-            let (behind, added) = (Id::parse(id), self.added(key));
-            let (held, bytes) = self.batch(key, read, behind);
-            let more = if behind.is_some() {
+            self.add_consumer(key, read.group, read.consumer);
+
+            // An id rereads pending entries, and `>` reads new ones. Earlier changes of the log
+            // entry may have added to either.
+            let after = Id::parse(id);
+            let added = self.added(key);
+            let (held, bytes) = self.batch(key, read, after);
+            let added_len = if after.is_some() {
                 added.pending
             } else {
                 added.unread
             };
-            let len = count.min(held.saturating_add(more));
-            self.spend_on_key(request / 16 + (1 + len) * ITEM + bytes);
-            if behind.is_none() {
+            let len = count.min(held.saturating_add(added_len));
+            self.spend_on_key(request_bytes / 16 + (1 + len) * ITEM + bytes);
+            if after.is_none() {
                 self.deliver(key, len);
             }
         }
     }
 
-    /// The entries and bytes that a read finds in a stream as it is before the log entry.
-    fn batch(&self, key: &[u8], read: &GroupRead<'_>, behind: Option<Id>) -> (usize, usize) {
+    /// The number of entries that a read finds, and their bytes, in the stream as it is before the
+    /// log entry.
+    fn batch(&self, key: &[u8], read: &GroupRead<'_>, after: Option<Id>) -> (usize, usize) {
         let Some((stream, group)) = self.group(key, read.group) else {
             return (0, 0);
         };
-        let (entries, count) = (stream.entries(), batch_len(read.count));
+        let entries = stream.entries();
+        let count = batch_len(read.count);
         let tally = |(len, bytes): (usize, usize), fields: Option<&Fields>| {
             (
                 len + 1,
                 BATCH_BYTES_MAX.min(bytes + fields.map_or(0, Fields::footprint)),
             )
         };
-        match behind {
+
+        match after {
             None => entries
-                .behind(group.last)
+                .after(group.last)
                 .map(|(_, fields)| Some(fields))
                 .take(count)
                 .fold((0, 0), tally),
@@ -113,12 +130,12 @@ impl<'a> Estimate<'a> {
         }
     }
 
-    /// A consumer comes into being, unless the group has it.
-    fn join(&mut self, key: &[u8], group: &[u8], consumer: &[u8]) {
-        if self
+    /// Counts the memory of a consumer that is created because the group does not have it yet.
+    fn add_consumer(&mut self, key: &[u8], group: &[u8], consumer: &[u8]) {
+        let is_new = self
             .group(key, group)
-            .is_some_and(|(_, group)| group.consumer(consumer).is_none())
-        {
+            .is_some_and(|(_, group)| group.consumer(consumer).is_none());
+        if is_new {
             self.cost.bookkeeping = self
                 .cost
                 .bookkeeping
@@ -132,6 +149,7 @@ impl<'a> Estimate<'a> {
         Some((stream, stream.group(name)?))
     }
 
+    /// Notes that up to `count` more entries become pending.
     fn deliver(&mut self, key: &'a [u8], count: usize) {
         self.note(key, |added| {
             added.pending += count;
@@ -139,13 +157,14 @@ impl<'a> Estimate<'a> {
         });
     }
 
-    /// A group may read all entries of a stream again.
+    /// Notes that a group was created or moved, and so may read all entries of the stream again.
     fn rewind(&mut self, key: &'a [u8]) {
         let items = self.footprint(key) / ITEM_BYTES_MIN;
         self.note(key, |added| added.unread = items);
     }
 }
 
+/// A client's `COUNT`, capped at the length of a batch.
 fn batch_len(count: u64) -> usize {
     usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX))
 }

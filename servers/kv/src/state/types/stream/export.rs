@@ -1,44 +1,53 @@
-//! The commands that rebuild a stream and its groups.
+//! Exports a stream as the commands that rebuild it and its groups.
 
 use std::io;
 
 use super::{Group, Id, Stream};
 use crate::state::types::Say;
 
-pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, say: &mut Say<'_>) -> io::Result<()> {
+/// Emits the commands that rebuild `stream` at `key`, which must not exist.
+pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, emit: &mut Say<'_>) -> io::Result<()> {
     let entries = stream.entries();
-    // Only an entry that is there can be made pending. So those that are gone come back for a moment, without their fields.
+
+    // Only an existing entry can be made pending. So pending entries that were removed from the
+    // stream are added again as placeholders, and removed once the groups are rebuilt.
     let pending = stream
         .groups()
         .flat_map(|(_, group)| group.pending(Id::ZERO, None));
-    let mut gone: Vec<Id> = pending
+    let mut removed: Vec<Id> = pending
         .map(|(id, _)| id)
         .filter(|id| entries.get(*id).is_none())
         .collect();
-    gone.sort_unstable();
-    gone.dedup();
-    let there = entries.up_from(Id::ZERO).map(|(id, _)| *id);
-    let mut ids: Vec<Id> = there.chain(gone.iter().copied()).collect();
+    removed.sort_unstable();
+    removed.dedup();
+
+    let present = entries.up_from(Id::ZERO).map(|(id, _)| *id);
+    let mut ids: Vec<Id> = present.chain(removed.iter().copied()).collect();
     ids.sort();
+    // Create an empty stream by adding an entry and trimming it at once.
     if ids.is_empty() {
-        say(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"", b""])?;
+        emit(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"", b""])?;
     }
     for id in ids {
-        let own = text(id);
-        let mut words = vec![b"XADD", key, &own];
+        let id_text = text(id);
+        let mut words = vec![b"XADD", key, &id_text];
         match entries.get(id) {
             Some(fields) => words.extend(fields.strings().iter()),
             None => words.extend([&b""[..]; 2]),
         }
-        say(&words)?;
+        emit(&words)?;
     }
+
     for (name, group) in stream.groups() {
-        rebuild_group(key, name, group, say)?;
+        rebuild_group(key, name, group, emit)?;
     }
+
+    // Remove the placeholders. Those before the first real entry are trimmed, because deleting them
+    // would raise the stream's greatest deleted id.
     let (trimmed, deleted) =
-        gone.split_at(gone.partition_point(|id| entries.is_empty() || *id < entries.first()));
+        removed.split_at(removed.partition_point(|id| entries.is_empty() || *id < entries.first()));
     if !trimmed.is_empty() {
-        say(&[
+        emit(&[
             b"XTRIM",
             key,
             b"MAXLEN",
@@ -47,13 +56,13 @@ pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, say: &mut Say<'_>) -> 
     }
     deleted
         .iter()
-        .try_for_each(|id| say(&[b"XDEL", key, &text(id)]))?;
-    let (last, added, deleted) = (
-        text(entries.last),
-        text(entries.added),
-        text(entries.deleted),
-    );
-    say(&[
+        .try_for_each(|id| emit(&[b"XDEL", key, &text(id)]))?;
+
+    // Restore the metadata, which the commands above have changed.
+    let last = text(entries.last);
+    let added = text(entries.added);
+    let deleted = text(entries.deleted);
+    emit(&[
         b"XSETID",
         key,
         &last,
@@ -62,10 +71,12 @@ pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, say: &mut Say<'_>) -> 
         b"MAXDELETEDID",
         &deleted,
     ])?;
-    // A group cannot have read more entries than the stream has got, so this comes last.
+
+    // A group's count of entries read is capped at the number ever added, so it must be set after
+    // `XSETID`.
     for (name, group) in stream.groups() {
         if let Some(read) = group.read {
-            say(&[
+            emit(&[
                 b"XGROUP",
                 b"SETID",
                 key,
@@ -79,16 +90,21 @@ pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, say: &mut Say<'_>) -> 
     Ok(())
 }
 
-fn rebuild_group(key: &[u8], name: &[u8], group: &Group, say: &mut Say<'_>) -> io::Result<()> {
-    say(&[b"XGROUP", b"CREATE", key, name, &text(group.last)])?;
+/// Emits the commands that create a group, its consumers and its pending entries.
+fn rebuild_group(key: &[u8], name: &[u8], group: &Group, emit: &mut Say<'_>) -> io::Result<()> {
+    emit(&[b"XGROUP", b"CREATE", key, name, &text(group.last)])?;
     for (consumer, _) in group.consumers() {
-        say(&[b"XGROUP", b"CREATECONSUMER", key, name, consumer])?;
+        emit(&[b"XGROUP", b"CREATECONSUMER", key, name, consumer])?;
     }
+
+    // A forced claim makes an entry pending, with its original delivery time and count.
     for (id, delivery) in group.pending(Id::ZERO, None) {
-        let (id, at, count) = (text(id), text(delivery.at.0), text(delivery.count));
+        let id = text(id);
+        let at = text(delivery.at.0);
+        let count = text(delivery.count);
         let claim: [&[u8]; 6] = [b"XCLAIM", key, name, &delivery.consumer, b"0", &id];
         let options: [&[u8]; 6] = [b"TIME", &at, b"RETRYCOUNT", &count, b"FORCE", b"JUSTID"];
-        say(&[claim, options].concat())?;
+        emit(&[claim, options].concat())?;
     }
     Ok(())
 }

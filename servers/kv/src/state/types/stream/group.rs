@@ -12,28 +12,28 @@ use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::{Footprint, Input, Outcome, Sorted};
 
 /// The number of pending entries that `XAUTOCLAIM` scans for each one that it may claim.
-pub(super) const LOOKS_PER_CLAIM: usize = 10;
+pub(super) const SCANNED_PER_CLAIM: usize = 10;
 
 /// A group of consumers that share the entries of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {
-    /// The last id that it has handed out.
+    /// The id of the last entry that was delivered to the group.
     pub last: Id,
-    /// How many entries the stream had got up to there, if that is known.
+    /// The number of entries ever added to the stream up to `last`, if it is known.
     pub read: Option<u64>,
-    /// Exactly the ids that are pending for its consumers.
+    /// All pending entries. Each is also in the `pending` set of exactly one consumer.
     pending: Sorted<Id, Delivery>,
     consumers: BTreeMap<Arc<[u8]>, Consumer>,
-    /// The bytes of their names.
+    /// The total length of the consumers' names.
     names_len: usize,
 }
 
 /// The latest delivery of a pending entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// The consumer that got it.
+    /// The consumer that received the entry.
     pub consumer: Arc<[u8]>,
-    /// When.
+    /// The time of the delivery.
     pub at: Timestamp,
     /// How often the entry has been delivered.
     pub count: u64,
@@ -42,28 +42,28 @@ pub struct Delivery {
 /// A member of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Consumer {
-    /// When it last tried to read or claim.
+    /// When the consumer last tried to read or claim.
     pub seen: Timestamp,
-    /// When it last got an entry that way.
+    /// When a read or a claim last gave it an entry.
     pub active: Option<Timestamp>,
     pending: Sorted<Id, ()>,
 }
 
-/// What a consumer has claimed.
+/// The result of `XCLAIM` or `XAUTOCLAIM`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claimed {
-    /// The entries that are pending for it now.
+    /// The entries that are now pending for the claiming consumer.
     pub items: Vec<Item>,
-    /// It wants to hear their ids alone.
+    /// Whether the reply has only their ids (`JUSTID`).
     pub is_id_only: bool,
-    /// Entries that were pending and are not in the stream any more.
+    /// The ids that were pending, but whose entries are no longer in the stream.
     pub deleted: Vec<Id>,
-    /// For `XAUTOCLAIM`: where to go on, or zero at the end.
+    /// For `XAUTOCLAIM`: the id at which to continue, or zero if the scan is complete.
     pub next: Option<Id>,
 }
 
 impl Footprint for Delivery {
-    /// With its id in the list of its consumer.
+    /// Includes the copy of the id in its consumer's `pending` set.
     fn footprint(&self) -> usize {
         48
     }
@@ -76,25 +76,25 @@ impl Footprint for Group {
 }
 
 impl Consumer {
-    /// How many entries are pending for it.
+    /// The number of entries that are pending for this consumer.
     pub fn pending_len(&self) -> usize {
         self.pending.len()
     }
 }
 
 impl Group {
-    /// The consumer of a name.
+    /// The consumer with this name.
     pub fn consumer(&self, name: &[u8]) -> Option<&Consumer> {
         self.consumers.get(name)
     }
 
-    /// Its consumers in the order of their names.
+    /// All consumers in the order of their names.
     pub fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], &Consumer)> {
         let consumers = self.consumers.iter();
         consumers.map(|(name, consumer)| (&**name, consumer))
     }
 
-    /// How many entries are pending.
+    /// The number of entries that are pending for any consumer.
     pub fn pending_len(&self) -> usize {
         self.pending.len()
     }
@@ -104,49 +104,56 @@ impl Group {
         Some((self.pending.first()?.0, self.pending.last()?.0))
     }
 
-    /// The pending entries from an id on: all of them, or those of one consumer.
+    /// The pending entries with ids of at least `start`: all of them, or those of one consumer.
     pub fn pending<'a>(
         &'a self,
         start: Id,
         consumer: Option<&[u8]>,
     ) -> impl Iterator<Item = (Id, &'a Delivery)> + use<'a> {
+        // At most one of `all` and `own` has items. Chaining them gives both cases the same type.
         let all = consumer.is_none().then(|| self.pending.up_from(start));
         let all = all.into_iter().flatten();
         let own = consumer.and_then(|name| self.consumers.get(name));
         let own = own
             .into_iter()
-            .flat_map(move |own| own.pending.up_from(start));
+            .flat_map(move |consumer| consumer.pending.up_from(start));
         let own = own.filter_map(|(id, ())| Some((*id, self.pending.get(id)?)));
         all.map(|(id, delivery)| (*id, delivery)).chain(own)
     }
 
-    /// How many entries it has not handed out yet, unless deletions leave that open.
+    /// The number of entries that have not been delivered to the group yet, or `None` if deletions
+    /// make it unknown.
     pub fn lag(&self, entries: &Entries) -> Option<u64> {
         let first = entries.first();
+        // A group that is before the first entry of a stream without gaps has all of it to read.
         if entries.is_empty() || (self.last < first && entries.deleted < first) {
             return Some(entries.len() as u64);
         }
+
+        // Deleted entries ahead of the group would count as lag, so the counter is of no use then.
         let read = self.read.filter(|_| !entries.has_gap_from(self.last));
         let read = read.or_else(|| entries.added_until(self.last))?;
         Some(entries.added.saturating_sub(read))
     }
 
+    /// Sets how far the group has read. Pending entries stay pending.
     pub(super) fn move_to(&mut self, entries: &Entries, position: Position) {
         self.last = position.last.unwrap_or(entries.last);
         self.read = position.read.map(|read| read.min(entries.added));
     }
 
-    /// Says whether the consumer is new.
-    pub(super) fn join(&mut self, name: &[u8], now: Timestamp) -> bool {
+    /// Creates a consumer unless it exists, and returns whether it is new.
+    pub(super) fn add_consumer(&mut self, name: &[u8], now: Timestamp) -> bool {
         let is_new = !self.consumers.contains_key(name);
         if is_new {
-            self.see(name, now);
+            self.mark_seen(name, now);
         }
         is_new
     }
 
-    /// Returns how many entries were pending for the consumer, if there was such a consumer.
-    pub(super) fn leave(&mut self, name: &[u8]) -> Option<usize> {
+    /// Removes a consumer and its pending entries. Returns their number, or `None` if there is no
+    /// such consumer.
+    pub(super) fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
         self.names_len -= name.len();
         for (id, ()) in consumer.pending.iter() {
@@ -155,8 +162,8 @@ impl Group {
         Some(consumer.pending.len())
     }
 
-    /// The entry is not pending any more. Says whether it was.
-    pub(super) fn forget(&mut self, id: Id) -> bool {
+    /// Removes an id from the pending entries, and returns whether it was pending.
+    pub(super) fn remove_pending(&mut self, id: Id) -> bool {
         let Some(delivery) = self.pending.remove(&id) else {
             return false;
         };
@@ -166,34 +173,41 @@ impl Group {
         true
     }
 
-    /// Hands out new entries, or once more those behind an id that are pending for the consumer.
+    /// Delivers new entries to a consumer. If `after` is given, it instead redelivers the
+    /// consumer's own pending entries with ids above `after`.
     pub(super) fn read(
         &mut self,
         entries: &Entries,
         now: Timestamp,
         read: &GroupRead<'_>,
-        behind: Option<Id>,
+        after: Option<Id>,
     ) -> Vec<Item> {
-        let name = self.see(read.consumer, now);
-        if let Some(behind) = behind {
-            let own = self.pending(behind, Some(&name));
-            let own = own.filter(|(id, _)| *id != behind);
+        let name = self.mark_seen(read.consumer, now);
+
+        if let Some(after) = after {
+            let own = self.pending(after, Some(&name));
+            let own = own.filter(|(id, _)| *id != after);
             let items = batch(
                 own.map(|(id, _)| (id, entries.get(id).cloned())),
                 read.count,
             );
+            // A deleted entry appears in the reply without fields, and does not count as delivered.
             for (id, _) in items.iter().filter(|(_, fields)| fields.is_some()) {
                 let count = self.pending.get(id).map_or(0, |before| before.count);
                 self.assign(*id, &name, now, count.saturating_add(1));
             }
             return items;
         }
+
         let items = entries.batch(self.last, read.count);
         for (id, _) in &items {
-            let is_next = self.last >= entries.first() && !entries.has_gap_from(self.last);
-            let counted = self.read.filter(|_| is_next);
+            // The counter can simply be incremented only if no entry was trimmed or deleted ahead
+            // of the group. Otherwise it is derived from the stream's metadata, if possible.
+            let is_contiguous = self.last >= entries.first() && !entries.has_gap_from(self.last);
+            let counted = self.read.filter(|_| is_contiguous);
             let counted = counted.map(|read| read.saturating_add(1));
-            (self.last, self.read) = (*id, counted.or_else(|| entries.added_until(*id)));
+            self.last = *id;
+            self.read = counted.or_else(|| entries.added_until(*id));
             if read.is_tracked {
                 self.assign(*id, &name, now, 1);
             }
@@ -204,6 +218,7 @@ impl Group {
         items
     }
 
+    /// Starts a claim, and creates the claiming consumer if it is new.
     pub(super) fn begin_claim<'a>(
         &'a mut self,
         entries: &'a Entries,
@@ -211,7 +226,7 @@ impl Group {
         claim: Claim<'_>,
     ) -> Claiming<'a> {
         Claiming {
-            consumer: self.see(claim.consumer, now),
+            consumer: self.mark_seen(claim.consumer, now),
             group: self,
             entries,
             now,
@@ -231,6 +246,8 @@ impl Group {
             consumer.seen = consumer.seen.saturating_add(millis);
             consumer.active = consumer.active.map(|at| at.saturating_add(millis));
         }
+
+        // The tree has no mutable iterator, so it is rebuilt.
         for (id, delivery) in core::mem::take(&mut self.pending).iter() {
             let at = delivery.at.saturating_add(millis);
             self.pending.insert(
@@ -243,8 +260,9 @@ impl Group {
         }
     }
 
-    /// A consumer is heard of, perhaps for the first time. Returns its name as its deliveries share it.
-    fn see(&mut self, name: &[u8], now: Timestamp) -> Arc<[u8]> {
+    /// Records that a consumer was seen at `now`, and creates it if it is new. Returns the shared
+    /// copy of its name, for its deliveries.
+    fn mark_seen(&mut self, name: &[u8], now: Timestamp) -> Arc<[u8]> {
         let known = self.consumers.get_key_value(name);
         self.names_len += known.map_or(name.len(), |_| 0);
         let name = known.map_or_else(|| name.into(), |(name, _)| Arc::clone(name));
@@ -258,7 +276,7 @@ impl Group {
         }
     }
 
-    /// From now on the entry is pending for this consumer, and for no other.
+    /// Makes an entry pending for the consumer `name`, taking it from its previous owner, if any.
     fn assign(&mut self, id: Id, name: &Arc<[u8]>, at: Timestamp, count: u64) {
         let consumer = Arc::clone(name);
         let delivery = Delivery {
@@ -276,9 +294,11 @@ impl Group {
         }
     }
 
+    /// Appends the group to a snapshot. Each pending entry is written under its consumer.
     pub(super) fn save(&self, out: &mut Vec<u8>, flush: &mut dyn FnMut(&mut Vec<u8>)) {
         self.last.put(out);
         self.read.put(out);
+
         (self.consumers.len() as u64).put(out);
         for (name, consumer) in self.consumers() {
             name.put(out);
@@ -300,9 +320,12 @@ impl Group {
             read: input.take()?,
             ..Self::default()
         };
+
         for _ in 0..input.take::<u64>()? {
+            // `item` may run the closure again with more input, so both the name and the time are
+            // decoded before the group changes.
             let name =
-                input.item(|rest| Ok(group.see(Layout::take(rest)?, Layout::take(rest)?)))?;
+                input.item(|rest| Ok(group.mark_seen(Layout::take(rest)?, Layout::take(rest)?)))?;
             if let Some(active) = input.take()? {
                 group.mark_active(&name, active);
             }
@@ -315,22 +338,24 @@ impl Group {
     }
 }
 
-/// A consumer takes over pending entries, one after the other.
+/// A claim in progress, in which one consumer takes over pending entries one by one.
 pub(super) struct Claiming<'a> {
     group: &'a mut Group,
     entries: &'a Entries,
     consumer: Arc<[u8]>,
     now: Timestamp,
     idle_min: u64,
-    /// When the entries count as delivered, and how often if the client said so.
+    /// The delivery time that claimed entries get.
     delivered: Timestamp,
+    /// The delivery count that claimed entries get, if the client gave one.
     count: Option<u64>,
     claimed: Claimed,
 }
 
 impl Claiming<'_> {
-    /// The client says when and how often the entries were delivered. A time that cannot be counts as now.
-    pub(super) fn pretend(&mut self, delivered: Delivered, count: Option<u64>) {
+    /// Sets the delivery time and count that the client asked for. A time in the future or before
+    /// the epoch counts as now.
+    pub(super) fn override_delivery(&mut self, delivered: Delivered, count: Option<u64>) {
         let at = match delivered {
             Delivered::Ago { millis } => self.now.0.checked_sub(millis).map(Timestamp),
             Delivered::At { time } => Some(time),
@@ -339,32 +364,40 @@ impl Claiming<'_> {
         self.count = count;
     }
 
-    /// Takes an entry if it has been idle for long enough.
+    /// Claims an entry if it has been idle for long enough. With `is_forced`, an entry that is not
+    /// pending is claimed too.
     pub(super) fn take(&mut self, id: Id, is_forced: bool) {
+        // An entry that is no longer in the stream cannot be processed, so it stops being pending.
         let Some(fields) = self.entries.get(id) else {
-            if self.group.forget(id) {
+            if self.group.remove_pending(id) {
                 self.claimed.deleted.push(id);
             }
             return;
         };
-        let before = match self.group.pending.get(&id) {
+
+        let deliveries = match self.group.pending.get(&id) {
             Some(delivery) if self.now.millis_since(delivery.at) >= self.idle_min => delivery.count,
             None if is_forced => 1,
             _ => return,
         };
-        let counted = before.saturating_add(u64::from(!self.claimed.is_id_only));
+        // With `JUSTID` the consumer does not get the fields, so the claim is not a delivery.
+        let counted = deliveries.saturating_add(u64::from(!self.claimed.is_id_only));
         let count = self.count.unwrap_or(counted);
+
         self.group.assign(id, &self.consumer, self.delivered, count);
         self.group.mark_active(&self.consumer, self.now);
         self.claimed.items.push((id, Some(fields.clone())));
     }
 
-    /// Takes up to `count` pending entries from an id on.
+    /// Applies `XAUTOCLAIM`: claims up to `count` idle entries with ids of at least `start`.
+    /// Deleted entries count towards that limit.
     pub(super) fn take_next(mut self, start: Id, count: u64) -> Outcome {
         let count = usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
         let pending_from = |group: &Group, id| group.pending.up_from(id).next().map(|(id, _)| *id);
+
+        // The scan is bounded even if few entries are idle. The client continues from `next`.
         let mut next = pending_from(self.group, start);
-        for _ in 0..count * LOOKS_PER_CLAIM {
+        for _ in 0..count * SCANNED_PER_CLAIM {
             let taken = self.claimed.items.len() + self.claimed.deleted.len();
             let Some(id) = next.filter(|_| taken < count) else {
                 break;
@@ -375,6 +408,7 @@ impl Claiming<'_> {
         self.end(Some(next.unwrap_or(Id::ZERO)))
     }
 
+    /// Finishes the claim. `next` is the cursor of `XAUTOCLAIM`.
     pub(super) fn end(mut self, next: Option<Id>) -> Outcome {
         self.claimed.next = next;
         Outcome::Claimed(Box::new(self.claimed))

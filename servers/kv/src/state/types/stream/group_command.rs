@@ -1,4 +1,4 @@
-//! Commands about the consumer groups of a stream, and `XINFO`.
+//! Parses the commands about the consumer groups of a stream, and `XINFO`.
 
 use super::command::{self, Span, StreamRead, any_id, at_least_zero, id, or_all};
 use super::{Claim, Delivered, GroupChange, Id, Position, Stream, StreamChange};
@@ -6,11 +6,12 @@ use crate::base::timestamp::Timestamp;
 use crate::state::command::{Command, CommandError, Describe, Parsed, Words, integer, is};
 use crate::state::types::Registered;
 
-/// How many entries `XAUTOCLAIM` takes unless it is told.
+/// The default `COUNT` of `XAUTOCLAIM`.
 const CLAIM_COUNT: u64 = 100;
-/// How many items `XINFO STREAM … FULL` shows of each list unless it is told.
+/// The default `COUNT` of `XINFO STREAM … FULL`, which limits each list in the reply.
 const INFO_COUNT: u64 = 10;
 
+/// The command for a change to an existing group.
 fn change<'a>(key: &'a [u8], group: &'a [u8], change: GroupChange<'a>) -> Parsed<'a> {
     Stream::write(key, StreamChange::Group { group, change })
 }
@@ -19,6 +20,8 @@ fn change<'a>(key: &'a [u8], group: &'a [u8], change: GroupChange<'a>) -> Parsed
 pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     let name = word.to_ascii_uppercase();
+
+    // Check the subcommand and its number of arguments first, so that the rest can rely on both.
     match (name.as_slice(), words.rest().len()) {
         (b"HELP", 0) => return Ok(Command::Describe(Describe::Help("XGROUP"))),
         (b"CREATE" | b"SETID", 3..) | (b"DESTROY", 2) | (b"CREATECONSUMER" | b"DELCONSUMER", 3) => {
@@ -28,7 +31,10 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
         }
         _ => return Err(CommandError::subcommand("XGROUP", word)),
     }
-    let (key, group) = (words.word()?, words.word()?);
+
+    let key = words.word()?;
+    let group = words.word()?;
+    // Only `DESTROY` has no third argument.
     let Some(third) = words.next() else {
         return change(key, group, GroupChange::Destroy);
     };
@@ -41,34 +47,38 @@ pub(super) fn manage(mut words: Words<'_>) -> Parsed<'_> {
         }
         _ => {}
     }
-    let is_new = name == b"CREATE";
-    let (mut read, mut creates) = (None, false);
+
+    // That leaves `CREATE` and `SETID`, whose third argument is an id.
+    let is_create = name == b"CREATE";
+    let mut read = None;
+    let mut creates = false;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
-            b"MKSTREAM" if is_new => creates = true,
+            b"MKSTREAM" if is_create => creates = true,
             b"ENTRIESREAD" if !words.rest().is_empty() => read = entries_read(&mut words)?,
             _ => return Err(CommandError::suboption("XGROUP", word)),
         }
     }
+
     let last = match third {
         b"$" => None,
-        word if is_new => Some(id(word)?),
+        word if is_create => Some(id(word)?),
         word => Some(any_id(word)?),
     };
     let position = Position { last, read };
-    match is_new {
-        true => Stream::write(
-            key,
-            StreamChange::CreateGroup {
-                group,
-                position,
-                creates,
-            },
-        ),
-        false => change(key, group, GroupChange::Move { position }),
+    if is_create {
+        let create = StreamChange::CreateGroup {
+            group,
+            position,
+            creates,
+        };
+        Stream::write(key, create)
+    } else {
+        change(key, group, GroupChange::Move { position })
     }
 }
 
+/// Parses the argument of `ENTRIESREAD`, where -1 means unknown.
 fn entries_read(words: &mut Words<'_>) -> Result<Option<u64>, CommandError> {
     match words.integer()? {
         ..-1 => Err(CommandError::Other(
@@ -79,17 +89,20 @@ fn entries_read(words: &mut Words<'_>) -> Result<Option<u64>, CommandError> {
 }
 
 pub(super) fn acknowledge(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, group, ids) = (words.word()?, words.word()?, command::ids(words)?.into());
+    let key = words.word()?;
+    let group = words.word()?;
+    let ids = command::ids(words)?.into();
     change(key, group, GroupChange::Acknowledge { ids })
 }
 
-/// The next word as a number, if that is not negative; what is no number is this error.
+/// The next word as a number, or `None` if it is negative. Fails with `error` if it is not an
+/// integer.
 fn number(words: &mut Words<'_>, error: &'static str) -> Result<Option<u64>, CommandError> {
     let number = integer(words.word()?).ok_or(CommandError::Other(error))?;
     Ok(number.try_into().ok())
 }
 
-/// The consumer and the least idle time, which is this error if it is no number.
+/// Parses the consumer and the minimum idle time. Fails with `error` if the time is not an integer.
 fn claimant<'a>(words: &mut Words<'a>, error: &'static str) -> Result<Claim<'a>, CommandError> {
     Ok(Claim {
         consumer: words.word()?,
@@ -100,11 +113,18 @@ fn claimant<'a>(words: &mut Words<'a>, error: &'static str) -> Result<Claim<'a>,
 
 pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
     const NOW: Delivered = Delivered::Ago { millis: 0 };
-    let (key, group) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let group = words.word()?;
     let mut claim = claimant(&mut words, "Invalid min-idle-time argument for XCLAIM")?;
+
+    // The ids end at the first word that is not an id, where the options begin.
     let rest = words.rest();
     let ids = words.take(rest.iter().map_while(Id::parse).count());
-    let (mut delivered, mut count, mut is_forced, mut last) = (NOW, None, false, Id::ZERO);
+
+    let mut delivered = NOW;
+    let mut count = None;
+    let mut is_forced = false;
+    let mut last = Id::ZERO;
     while let Some(option) = words.next() {
         let has_more = !words.rest().is_empty();
         match option.to_ascii_uppercase().as_slice() {
@@ -127,6 +147,7 @@ pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
             _ => return Err(CommandError::option("Unrecognized XCLAIM option", option)),
         }
     }
+
     let ids = ids.into();
     change(
         key,
@@ -142,13 +163,18 @@ pub(super) fn claim(mut words: Words<'_>) -> Parsed<'_> {
     )
 }
 
+/// `XAUTOCLAIM`.
 pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
     const NO_COUNT: &str = "COUNT must be > 0";
-    /// As in Redis.
+    /// The largest `COUNT` that Redis accepts.
     const COUNT_MAX: u64 = i64::MAX as u64 / 16;
-    let (key, group) = (words.word()?, words.word()?);
+
+    let key = words.word()?;
+    let group = words.word()?;
     let mut claim = claimant(&mut words, "Invalid min-idle-time argument for XAUTOCLAIM")?;
-    let (start, mut count) = (command::start(words.word()?)?, CLAIM_COUNT);
+
+    let start = command::start(words.word()?)?;
+    let mut count = CLAIM_COUNT;
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"JUSTID" => claim.is_id_only = true,
@@ -172,28 +198,32 @@ pub(super) fn claim_next(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn pending(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, group) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let group = words.word()?;
     let Some(mut lower) = words.next() else {
         return Stream::read(key, StreamRead::PendingSummary(group));
     };
+
     let mut idle_min = 0;
     if is(lower, "IDLE") {
-        (idle_min, lower) = (at_least_zero(&mut words)?, words.word()?);
+        idle_min = at_least_zero(&mut words)?;
+        lower = words.word()?;
     }
-    let (upper, count) = (words.word()?, at_least_zero(&mut words)?);
+    let upper = words.word()?;
+    let count = at_least_zero(&mut words)?;
     let consumer = words.next();
     words.end()?;
-    let (start, end) = (command::start(lower)?, command::end(upper)?);
+
+    let start = command::start(lower)?;
+    let end = command::end(upper)?;
     let span = Span { start, end, count };
-    Stream::read(
-        key,
-        StreamRead::Pending {
-            group,
-            span,
-            idle_min,
-            consumer,
-        },
-    )
+    let read = StreamRead::Pending {
+        group,
+        span,
+        idle_min,
+        consumer,
+    };
+    Stream::read(key, read)
 }
 
 pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
@@ -204,10 +234,12 @@ pub(super) fn info(mut words: Words<'_>) -> Parsed<'_> {
         (b"CONSUMERS", 2) => Stream::read(words.word()?, StreamRead::Consumers(words.word()?)),
         (b"STREAM", 1) => Stream::read(words.word()?, StreamRead::Info),
         (b"STREAM", 2..) => {
-            let (key, is_full) = (words.word()?, is(words.word()?, "FULL"));
+            let key = words.word()?;
+            let is_full = is(words.word()?, "FULL");
             let count = match words.next() {
                 None if is_full => INFO_COUNT,
                 Some(option) if is_full && is(option, "COUNT") && words.rest().len() == 1 => {
+                    // A negative count means the default, and 0 means no limit.
                     words.integer()?.try_into().map_or(INFO_COUNT, or_all)
                 }
                 _ => return Err(CommandError::suboption("XINFO", word)),

@@ -1,4 +1,4 @@
-//! What `XINFO` says of a stream, its groups and their consumers.
+//! The replies to `XINFO`, which describe a stream, its groups and their consumers.
 
 use super::answer::{entry, id, number};
 use super::{Entries, Group, Id, Stream};
@@ -6,14 +6,14 @@ use crate::base::budget::VISIT;
 use crate::base::timestamp::Timestamp;
 use resp::encode::Encoder;
 
-/// Writes the name of a fact; its value has to follow.
+/// Writes the name of a field of the reply, and returns the encoder for writing its value.
 fn named<'a, 'b>(name: &str, encoder: &'a mut Encoder<'b>) -> &'a mut Encoder<'b> {
     encoder.bulk(name.as_bytes());
     encoder
 }
 
-/// The seven facts with which both forms of `XINFO STREAM` begin.
-fn head(entries: &Entries, encoder: &mut Encoder<'_>) {
+/// Writes the seven fields with which both forms of `XINFO STREAM` begin.
+fn common_fields(entries: &Entries, encoder: &mut Encoder<'_>) {
     named("length", encoder).count(entries.len());
     // There is no radix tree here, but clients expect these two.
     named("radix-tree-keys", encoder).count(0);
@@ -24,29 +24,32 @@ fn head(entries: &Entries, encoder: &mut Encoder<'_>) {
     id(entries.first(), named("recorded-first-entry-id", encoder));
 }
 
-/// The three facts that say how far a group has read.
+/// Writes the three fields that say how far a group has read.
 fn progress(group: &Group, entries: &Entries, encoder: &mut Encoder<'_>) {
     id(group.last, named("last-delivered-id", encoder));
-    for (name, known) in [("entries-read", group.read), ("lag", group.lag(entries))] {
-        match known {
-            Some(known) => number(known, named(name, encoder)),
+    for (name, value) in [("entries-read", group.read), ("lag", group.lag(entries))] {
+        match value {
+            Some(value) => number(value, named(name, encoder)),
             None => named(name, encoder).null(),
         }
     }
 }
 
-fn number_or_never(known: Option<u64>, encoder: &mut Encoder<'_>) {
-    match known {
-        Some(known) => number(known, encoder),
+/// Writes a time, or -1 for an event that has never happened.
+fn number_or_never(value: Option<u64>, encoder: &mut Encoder<'_>) {
+    match value {
+        Some(value) => number(value, encoder),
         None => encoder.integer(-1),
     }
 }
 
+/// `XINFO STREAM`.
 pub(super) fn stream(stream: &Stream, encoder: &mut Encoder<'_>) {
     let entries = stream.entries();
     encoder.map(10);
-    head(entries, encoder);
+    common_fields(entries, encoder);
     named("groups", encoder).count(stream.groups().len());
+
     let first = ("first-entry", entries.up_from(Id::ZERO).next());
     let last = ("last-entry", entries.down_from(Id::MAX).next());
     for (name, found) in [first, last] {
@@ -57,6 +60,7 @@ pub(super) fn stream(stream: &Stream, encoder: &mut Encoder<'_>) {
     }
 }
 
+/// `XINFO GROUPS`.
 pub(super) fn groups(stream: &Stream, encoder: &mut Encoder<'_>) {
     encoder.array(stream.groups().len());
     for (name, group) in stream.groups() {
@@ -71,6 +75,7 @@ pub(super) fn groups(stream: &Stream, encoder: &mut Encoder<'_>) {
     }
 }
 
+/// `XINFO CONSUMERS`.
 pub(super) fn consumers(group: &Group, now: Timestamp, encoder: &mut Encoder<'_>) {
     encoder.array(group.consumers().len());
     for (name, consumer) in group.consumers() {
@@ -86,15 +91,17 @@ pub(super) fn consumers(group: &Group, now: Timestamp, encoder: &mut Encoder<'_>
     }
 }
 
-/// With at most `count` entries in each list.
+/// `XINFO STREAM … FULL`, with at most `count` items in each list of entries or pending entries.
 pub(super) fn full(stream: &Stream, count: usize, encoder: &mut Encoder<'_>) {
     let entries = stream.entries();
     encoder.map(9);
-    head(entries, encoder);
+    common_fields(entries, encoder);
+
     named("entries", encoder).array(entries.len().min(count));
     for (id, fields) in entries.up_from(Id::ZERO).take(count) {
         entry(*id, Some(fields), encoder);
     }
+
     named("groups", encoder).array(stream.groups().len());
     for (name, group) in stream.groups() {
         if !encoder.spend(VISIT) {
@@ -105,6 +112,7 @@ pub(super) fn full(stream: &Stream, count: usize, encoder: &mut Encoder<'_>) {
         progress(group, entries, encoder);
         named("pel-count", encoder).count(group.pending_len());
         pending(group, None, count, encoder);
+
         named("consumers", encoder).array(group.consumers().len());
         for (name, consumer) in group.consumers() {
             if !encoder.spend(VISIT) {
@@ -123,15 +131,18 @@ pub(super) fn full(stream: &Stream, count: usize, encoder: &mut Encoder<'_>) {
     }
 }
 
+/// Writes the first `count` pending entries of a group, or of one consumer. Only the group's list
+/// names the consumer of each entry.
 fn pending(group: &Group, consumer: Option<&[u8]>, count: usize, encoder: &mut Encoder<'_>) {
     let shown: Vec<_> = group.pending(Id::ZERO, consumer).take(count).collect();
     if !encoder.spend(shown.len() * 4 * VISIT) {
         return;
     }
+
     named("pending", encoder).array(shown.len());
-    for (pending, delivery) in shown {
+    for (entry_id, delivery) in shown {
         encoder.array(3 + usize::from(consumer.is_none()));
-        id(pending, encoder);
+        id(entry_id, encoder);
         if consumer.is_none() {
             encoder.bulk(&delivery.consumer);
         }

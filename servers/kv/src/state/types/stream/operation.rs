@@ -1,7 +1,8 @@
-//! Changes to a stream and to its consumer groups.
+//! The changes to a stream and to its consumer groups, and their layout in the log.
 //!
-//! Reading as a member of a group is a change too: the group remembers what it has handed out, and to which consumer, until that is
-//! acknowledged. So a new leader neither forgets a delivery nor repeats it.
+//! Reading as a member of a group is a change too: the group records which entries it delivered to
+//! which consumer, until they are acknowledged. So a new leader neither forgets a delivery nor
+//! repeats it.
 
 use core::fmt;
 
@@ -28,23 +29,24 @@ impl Id {
         Self { millis, sequence }
     }
 
-    /// Reads `MILLIS-SEQUENCE`, or `MILLIS` alone with the sequence 0.
+    /// Parses `MILLIS-SEQUENCE`, or `MILLIS` alone with the sequence 0.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let text = core::str::from_utf8(text).ok()?;
         let (millis, sequence) = text.split_once('-').unwrap_or((text, "0"));
         Some(Self::new(millis.parse().ok()?, sequence.parse().ok()?))
     }
 
-    /// The least id that is greater.
+    /// The next greater id, or `None` for the greatest.
     pub fn next(self) -> Option<Self> {
         self.number().checked_add(1).map(Self::from_number)
     }
 
-    /// The greatest id that is less.
+    /// The next smaller id, or `None` for zero.
     pub fn previous(self) -> Option<Self> {
         self.number().checked_sub(1).map(Self::from_number)
     }
 
+    /// The id as one integer with the same order.
     fn number(self) -> u128 {
         u128::from(self.millis) << 64 | u128::from(self.sequence)
     }
@@ -65,20 +67,20 @@ impl fmt::Display for Id {
 pub enum StreamChange<'a> {
     /// Appends an entry (`XADD`).
     Add {
-        /// The first number of its id; without it, the time of the change.
+        /// The first part of the id. The default is the time of the change.
         millis: Option<u64>,
-        /// The second one; without it, the next that is free.
+        /// The second part of the id. The default is the next free number.
         sequence: Option<u64>,
-        /// Field, value, field, value.
+        /// Fields and their values, alternating.
         pairs: Strings<'a>,
-        /// What to remove afterwards.
+        /// How to trim the stream afterwards.
         trim: Option<Trim>,
         /// Whether a missing stream is created.
         creates: bool,
     },
     /// Removes the oldest entries (`XTRIM`).
     Trim {
-        /// How many.
+        /// Which entries to remove.
         trim: Trim,
     },
     /// Removes entries (`XDEL`).
@@ -86,11 +88,11 @@ pub enum StreamChange<'a> {
         /// Their ids, as text.
         ids: Strings<'a>,
     },
-    /// Sets what a stream knows of its past (`XSETID`).
+    /// Sets a stream's metadata (`XSETID`).
     SetId {
-        /// The id that the next one has to exceed.
+        /// The id that the next entry's id must exceed.
         last: Id,
-        /// How many entries were ever added.
+        /// The number of entries that were ever added.
         added: Option<u64>,
         /// The greatest id that was deleted; zero changes nothing.
         deleted: Id,
@@ -99,7 +101,7 @@ pub enum StreamChange<'a> {
     CreateGroup {
         /// Its name.
         group: &'a [u8],
-        /// Where it begins to read.
+        /// Where the group begins to read.
         position: Position,
         /// Whether a missing stream is created.
         creates: bool,
@@ -108,7 +110,7 @@ pub enum StreamChange<'a> {
     Group {
         /// Its name.
         group: &'a [u8],
-        /// What to do.
+        /// The change to the group.
         change: GroupChange<'a>,
     },
 }
@@ -116,50 +118,50 @@ pub enum StreamChange<'a> {
 /// A change to one consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupChange<'a> {
-    /// Lets it read on from somewhere else (`XGROUP SETID`).
+    /// Sets how far the group has read (`XGROUP SETID`).
     Move {
-        /// From where.
+        /// The new position.
         position: Position,
     },
-    /// Removes it (`XGROUP DESTROY`).
+    /// Removes the group (`XGROUP DESTROY`).
     Destroy,
     /// Adds a consumer (`XGROUP CREATECONSUMER`).
     CreateConsumer {
         /// Its name.
         consumer: &'a [u8],
     },
-    /// Removes a consumer and forgets what is pending for it (`XGROUP DELCONSUMER`).
+    /// Removes a consumer and its pending entries (`XGROUP DELCONSUMER`).
     DeleteConsumer {
         /// Its name.
         consumer: &'a [u8],
     },
-    /// Entries are not pending any more (`XACK`).
+    /// Acknowledges entries, which then are no longer pending (`XACK`).
     Acknowledge {
         /// Their ids, as text.
         ids: Strings<'a>,
     },
-    /// Hands these pending entries to another consumer (`XCLAIM`).
+    /// Transfers the given pending entries to a consumer (`XCLAIM`).
     Claim {
-        /// To which one, and on what condition.
+        /// The claiming consumer, and its conditions.
         claim: Claim<'a>,
         /// Their ids, as text.
         ids: Strings<'a>,
-        /// When they count as delivered.
+        /// The delivery time that the entries get.
         delivered: Delivered,
-        /// How often they count as delivered (`RETRYCOUNT`).
+        /// The delivery count that the entries get (`RETRYCOUNT`).
         count: Option<u64>,
-        /// Also entries that are not pending (`FORCE`).
+        /// Whether entries that are not pending are claimed too (`FORCE`).
         is_forced: bool,
-        /// The group has read at least up to here (`LASTID`).
+        /// The group's last delivered id is raised to at least this (`LASTID`).
         last: Id,
     },
-    /// The same for the next pending entries that meet the condition (`XAUTOCLAIM`).
+    /// Transfers the next pending entries that have been idle for long enough (`XAUTOCLAIM`).
     ClaimNext {
-        /// To which consumer, and on what condition.
+        /// The claiming consumer, and its conditions.
         claim: Claim<'a>,
-        /// The least id to look at.
+        /// The id at which the scan starts.
         start: Id,
-        /// How many at most.
+        /// The most entries to claim.
         count: u64,
     },
 }
@@ -167,23 +169,24 @@ pub enum GroupChange<'a> {
 /// Which of the oldest entries are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trim {
-    /// What stays.
+    /// The entries that stay.
     pub keep: Keep,
-    /// With `~`: entries are trimmed by the hundred, and at most this many at once.
+    /// Set for approximate trimming (`~`), which removes entries in blocks of a hundred, and at
+    /// most this many at once.
     pub roughly: Option<u64>,
 }
 
-/// What stays when a stream is trimmed.
+/// The entries that stay when a stream is trimmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     /// The newest entries (`MAXLEN`).
     Newest {
-        /// How many.
+        /// The number of entries to keep.
         len: u64,
     },
     /// The entries from an id on (`MINID`).
     From {
-        /// That id.
+        /// The least id to keep.
         id: Id,
     },
 }
@@ -191,9 +194,9 @@ pub enum Keep {
 /// How far a group has read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// The last id that it has read; without it, the last of the stream (`$`).
+    /// The last id that counts as read. `None` stands for the stream's last id (`$`).
     pub last: Option<Id>,
-    /// How many entries the stream had got up to there, if that is known (`ENTRIESREAD`).
+    /// The number of entries ever added up to that id, if it is known (`ENTRIESREAD`).
     pub read: Option<u64>,
 }
 
@@ -204,39 +207,41 @@ pub struct Claim<'a> {
     pub consumer: &'a [u8],
     /// Claims only entries that have been idle for at least this many milliseconds.
     pub idle_min: u64,
-    /// It is told the ids alone, which does not count as a delivery (`JUSTID`).
+    /// Whether the reply has only the ids, in which case the claim does not count as a delivery
+    /// (`JUSTID`).
     pub is_id_only: bool,
 }
 
 /// When a claimed entry counts as delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivered {
-    /// Before the change (`IDLE`).
+    /// Some time before the change (`IDLE`).
     Ago {
-        /// The amount, in milliseconds.
+        /// How long before, in milliseconds.
         millis: u64,
     },
     /// At a point in time (`TIME`).
     At {
-        /// That point.
+        /// The time of the delivery.
         time: Timestamp,
     },
 }
 
-/// A consumer reads from some streams as a member of a group (`XREADGROUP`).
+/// A read from one or more streams by a consumer of a group (`XREADGROUP`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupRead<'a> {
     /// The group.
     pub group: &'a [u8],
     /// The consumer.
     pub consumer: &'a [u8],
-    /// How many entries of each stream at most.
+    /// The most entries to deliver from each stream.
     pub count: u64,
-    /// Whether they are pending until they are acknowledged; not with `NOACK`.
+    /// Whether delivered entries stay pending until they are acknowledged. False with `NOACK`.
     pub is_tracked: bool,
-    /// The streams.
+    /// The keys of the streams.
     pub keys: Strings<'a>,
-    /// For each, `>` for new entries, or the id behind which the consumer wants its own pending entries again.
+    /// For each stream, `>` for new entries, or an id to reread the consumer's own pending entries
+    /// after it.
     pub ids: Strings<'a>,
 }
 
