@@ -1,7 +1,7 @@
-//! Sorted sets: distinct members in the order of their scores.
+//! The sorted set type: distinct members in the order of their scores.
 //!
 //! Finding a member, a rank or the end of a range takes logarithmic time. `SORT` is here too,
-//! because it shares the scores, the limits and the access to other types with the unions.
+//! because it shares its scores, its limits and its access to other types with `ZUNION`.
 
 mod answer;
 mod changes;
@@ -51,15 +51,15 @@ impl ValueType for SortedSet {
         matches!(change, Remove { .. } | RemoveRange { .. } | Pop { .. })
     }
 
-    fn other_keys<'a>(change: &Self::Change<'a>, show: &mut dyn FnMut(&'a [u8])) {
-        change.other_keys(show);
+    fn other_keys<'a>(change: &Self::Change<'a>, visit: &mut dyn FnMut(&'a [u8])) {
+        change.other_keys(visit);
     }
 
-    fn other_keys_read<'a>(read: &Self::Read<'a>, show: &mut dyn FnMut(&'a [u8])) {
+    fn other_keys_read<'a>(read: &Self::Read<'a>, visit: &mut dyn FnMut(&'a [u8])) {
         if let SortedSetRead::Combine(combination, _) | SortedSetRead::CountCommon(combination, _) =
             read
         {
-            combination.keys.iter().skip(1).for_each(show);
+            combination.keys.iter().skip(1).for_each(visit);
         }
     }
 
@@ -118,13 +118,15 @@ impl ValueType for SortedSet {
     fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {
         let mut set = Self::default();
         for _ in 0..input.take::<u64>()? {
+            // `item` may run the closure again with more input, so insert only a complete pair.
             input.item(|rest| Layout::take(rest).map(|pair| _ = set.insert(pair)))?;
         }
+        // No key holds an empty set.
         (set.len() > 0).then_some(set).ok_or(DecodeError::Length)
     }
 
-    fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()> {
+    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
         self.iter()
-            .try_for_each(|(score, member)| say(&[b"ZADD", key, score.text().as_bytes(), member]))
+            .try_for_each(|(score, member)| emit(&[b"ZADD", key, score.text().as_bytes(), member]))
     }
 }

@@ -1,4 +1,4 @@
-//! Replies about sorted sets.
+//! Reads of sorted sets, and their replies.
 
 use resp::Protocol;
 use resp::decode::Args;
@@ -18,7 +18,7 @@ use crate::state::answer::{KEYS_MAX, SCAN_MAX, limited, matches, too_many};
 use crate::state::store::{Store, WrongType};
 use crate::state::types::sample;
 
-/// A question about sorted sets.
+/// A read of one or more sorted sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SortedSetRead<'a> {
     /// `ZCARD`.
@@ -35,7 +35,7 @@ pub enum SortedSetRead<'a> {
     Range(Selection<'a>, Shown),
     /// `ZRANDMEMBER` without a count.
     Any,
-    /// `ZRANDMEMBER` with a count. If that is negative, a member may be drawn twice.
+    /// `ZRANDMEMBER` with a count. If the count is negative, a member may be drawn more than once.
     Sample(i64, Shown),
     /// `ZSCAN` with its cursor, `COUNT` and `MATCH`.
     Scan(u64, u64, &'a [u8]),
@@ -49,7 +49,7 @@ pub enum SortedSetRead<'a> {
     Geo(GeoRead<'a>),
 }
 
-/// Whether a reply has members, or both members and scores.
+/// Whether a reply has only members, or both members and scores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
     Member,
@@ -64,10 +64,13 @@ pub(super) fn read(
     encoder: &mut Encoder<'_>,
 ) -> Result<(), WrongType> {
     let empty = SortedSet::default();
+    // A wrong type is an error only in the arms that use `set`, because `SORT` and the combinations
+    // accept other types too.
     let set = store.get(key, now).map(|set| set.unwrap_or(&empty));
     if !encoder.spend(SEARCH) {
         return Ok(());
     }
+
     match *read {
         SortedSetRead::Size => encoder.count(set?.len()),
         SortedSetRead::Score(member) => score(set?, member, encoder),
@@ -86,16 +89,17 @@ pub(super) fn read(
         SortedSetRead::Count(interval) => encoder.count(interval.ranks(set?).len()),
         SortedSetRead::Range(selection, shown) => {
             let pairs = set?.range(selection.ranks(set?));
-            list(pairs.len(), selection.from.walk(pairs), shown, encoder);
+            encode_range(pairs.len(), selection.from.walk(pairs), shown, encoder);
         }
         SortedSetRead::Any => encoder.bulk_or_null(draw(set?, 1).next().map(|(_, member)| member)),
         SortedSetRead::Sample(count, shown) => sample(set?, count, shown, encoder),
         SortedSetRead::Scan(cursor, count, pattern) => scan(set?, cursor, count, pattern, encoder),
         SortedSetRead::Combine(combination, shown) => {
             let operands = combination.open(store, now)?;
-            if encoder.spend(combination.bounds(|key| Size::of(store.held(key, now))).0) {
+            let (steps, _) = combination.bounds(|key| Size::of(store.held(key, now)));
+            if encoder.spend(steps) {
                 let pairs = operands.pairs();
-                list(pairs.len(), pairs.into_iter(), shown, encoder);
+                encode_range(pairs.len(), pairs.into_iter(), shown, encoder);
             }
         }
         SortedSetRead::CountCommon(combination, limit) => {
@@ -108,12 +112,14 @@ pub(super) fn read(
     Ok(())
 }
 
-pub(super) fn show((score, member): Pair<'_>, encoder: &mut Encoder<'_>) {
+/// Writes a member and then its score, without an array around them.
+pub(super) fn encode_pair((score, member): Pair<'_>, encoder: &mut Encoder<'_>) {
     encoder.bulk(member);
     score.encode(encoder);
 }
 
-pub(super) fn nested<'a>(
+/// Writes an array of `len` pairs, each as an array of its own.
+pub(super) fn encode_nested<'a>(
     len: usize,
     pairs: impl Iterator<Item = Pair<'a>>,
     encoder: &mut Encoder<'_>,
@@ -121,11 +127,12 @@ pub(super) fn nested<'a>(
     encoder.array(len);
     for pair in pairs {
         encoder.array(2);
-        show(pair, encoder);
+        encode_pair(pair, encoder);
     }
 }
 
-pub(super) fn list<'a>(
+/// Writes `len` members as an array. With scores, the array is flat in RESP2 and nested in RESP3.
+pub(super) fn encode_range<'a>(
     len: usize,
     pairs: impl Iterator<Item = Pair<'a>>,
     shown: Shown,
@@ -140,9 +147,9 @@ pub(super) fn list<'a>(
         }
         (Shown::Both, Protocol::Resp2) => {
             encoder.array(2 * len);
-            pairs.for_each(|pair| show(pair, encoder));
+            pairs.for_each(|pair| encode_pair(pair, encoder));
         }
-        (Shown::Both, Protocol::Resp3) => nested(len, pairs, encoder),
+        (Shown::Both, Protocol::Resp3) => encode_nested(len, pairs, encoder),
     }
 }
 
@@ -159,36 +166,40 @@ fn draw(set: &SortedSet, count: i64) -> impl Iterator<Item = Pair<'_>> {
 }
 
 fn sample(set: &SortedSet, count: i64, shown: Shown, encoder: &mut Encoder<'_>) {
+    // With a negative count members repeat, so the set's size does not bound the reply.
     let repeats = count < 0 && set.len() > 0;
     let len = limited(
         count.unsigned_abs(),
         if repeats { usize::MAX } else { set.len() },
     );
     if encoder.spend(len.saturating_mul(ITEM)) {
-        list(len, draw(set, count), shown, encoder);
+        encode_range(len, draw(set, count), shown, encoder);
     }
 }
 
 fn scan(set: &SortedSet, cursor: u64, count: u64, pattern: &[u8], encoder: &mut Encoder<'_>) {
     let (next, mut pairs) = set.scan(cursor, limited(count, SCAN_MAX));
     pairs.retain(|(_, member)| matches(pattern, member, encoder) && encoder.spend(ITEM));
+
     encoder.array(2);
     encoder.bulk(next.to_string().as_bytes());
     encoder.array(2 * pairs.len());
     for (score, member) in pairs {
         encoder.bulk(member);
+        // A scan returns scores as strings, even in RESP3.
         encoder.bulk(score.text().as_bytes());
     }
 }
 
-/// It pays as it goes, so a limit makes it cheap on large sets.
+/// Answers `ZINTERCARD`. It pays for each candidate as it goes, so a low limit is cheap on large
+/// sets.
 fn count_common(
     operands: &Operands<'_>,
-    keys: usize,
+    key_count: usize,
     limit: Option<u64>,
     encoder: &mut Encoder<'_>,
 ) {
-    let is_paid = |member: &&[u8]| encoder.spend(keys.saturating_mul(ITEM + member.len()));
+    let is_paid = |member: &&[u8]| encoder.spend(key_count.saturating_mul(ITEM + member.len()));
     let common = operands
         .candidates()
         .take_while(is_paid)

@@ -1,10 +1,10 @@
-//! What changes do to sorted sets.
+//! Applies changes to sorted sets.
 
 use core::iter::once;
 
 use resp::encode::Encoder;
 
-use super::answer::{Shown, list, nested, show};
+use super::answer::{Shown, encode_nested, encode_pair, encode_range};
 use super::interval::End;
 use super::members::Pair;
 use super::operation::{Rule, Shape};
@@ -12,7 +12,7 @@ use super::{Score, SortedSet, SortedSetChange};
 use crate::state::store::member::Member;
 use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
 
-/// What a pop has taken from a sorted set.
+/// The members that a pop removed from a sorted set, kept for its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Popped {
     key: Member,
@@ -21,13 +21,13 @@ pub struct Popped {
 }
 
 impl Popped {
-    /// Writes it as a reply.
+    /// Writes the reply, in the shape that the command calls for.
     pub fn encode(&self, encoder: &mut Encoder<'_>) {
         let len = self.pairs.len();
         let pairs = self.pairs.iter().map(|(score, member)| (*score, &**member));
         match self.shape {
             Shape::Pair => encoder.array(2 * len),
-            Shape::Pairs => return list(len, pairs, Shown::Both, encoder),
+            Shape::Pairs => return encode_range(len, pairs, Shown::Both, encoder),
             Shape::KeyAndPair => {
                 encoder.array(1 + 2 * len);
                 encoder.bulk(&self.key);
@@ -35,10 +35,10 @@ impl Popped {
             Shape::KeyAndPairs => {
                 encoder.array(2);
                 encoder.bulk(&self.key);
-                return nested(len, pairs, encoder);
+                return encode_nested(len, pairs, encoder);
             }
         }
-        pairs.for_each(|pair| show(pair, encoder));
+        pairs.for_each(|pair| encode_pair(pair, encoder));
     }
 }
 
@@ -74,6 +74,7 @@ pub(super) fn apply(
                 let effect = Effect::of_removal(ranks.len(), set.len());
                 (count(ranks.len()), effect)
             });
+            // The members of a long range are still in the index, and are freed later.
             store.note_untidy(key);
             outcome
         }
@@ -83,14 +84,14 @@ pub(super) fn apply(
             count,
             shape,
         } => {
+            // Pop from the first key that exists. If it has another type, `edit` reports that.
             let mut keys = once(key).chain(others.iter());
             match (keys.find(|key| store.contains(key, now)), shape) {
                 (Some(key), _) => store.edit(key, |set| {
-                    let ((pairs, effect), key) = (pop(set, from, count, audience), key.into());
-                    (
-                        Outcome::Popped(Box::new(Popped { key, pairs, shape })),
-                        effect,
-                    )
+                    let (pairs, effect) = pop(set, from, count, audience);
+                    let key = key.into();
+                    let popped = Popped { key, pairs, shape };
+                    (Outcome::Popped(Box::new(popped)), effect)
                 }),
                 (None, Shape::Pair | Shape::Pairs) => Outcome::Array(Vec::new()),
                 (None, Shape::KeyAndPair | Shape::KeyAndPairs) => Outcome::NullArray,
@@ -111,6 +112,8 @@ pub(super) fn apply(
     })
 }
 
+/// Applies `ZADD` or `GEOADD`. The outcome is the number of new members, plus the number of changed
+/// scores if `counts_changes` is set.
 pub(super) fn add<'a>(
     store: &mut Store,
     key: &[u8],
@@ -119,18 +122,22 @@ pub(super) fn add<'a>(
     counts_changes: bool,
 ) -> Outcome {
     store.edit(key, |set: &mut SortedSet| {
-        let (before, mut changed) = (set.len(), 0);
+        let before = set.len();
+        let mut changed = 0;
         for (score, member) in pairs {
+            // Without conditions, the lookup of the old score can be skipped.
             if rule == Rule::ALWAYS || rule.allows(set.score(member), score) {
                 changed += usize::from(set.insert((score, member)));
             }
         }
+
         let new = set.len() - before;
         let outcome = count(if counts_changes { changed } else { new });
         (outcome, Effect::changed_if(changed > 0))
     })
 }
 
+/// Adds `by` to a member's score. A missing member starts at 0.
 fn increment(set: &mut SortedSet, (by, member): Pair<'_>, rule: Rule) -> (Outcome, Effect) {
     let held = set.score(member);
     match Score::new(held.map_or(0.0, Score::value) + by.value()) {
@@ -138,6 +145,7 @@ fn increment(set: &mut SortedSet, (by, member): Pair<'_>, rule: Rule) -> (Outcom
             set.insert((sum, member));
             (Outcome::Score(sum), Effect::changed_if(held != Some(sum)))
         }
+        // The sum of opposite infinities is an error, unless `NX` rules out the update anyway.
         None if rule.may_raise || rule.may_lower => {
             Outcome::failure("ERR resulting score is not a number (NaN)")
         }
@@ -145,6 +153,8 @@ fn increment(set: &mut SortedSet, (by, member): Pair<'_>, rule: Rule) -> (Outcom
     }
 }
 
+/// Removes up to `count` members from one end. They are returned only if a client of this node
+/// waits for the reply.
 fn pop(
     set: &mut SortedSet,
     from: End,
@@ -160,6 +170,7 @@ fn pop(
     (pairs, Effect::of_removal(ranks.len(), set.len()))
 }
 
+/// Replaces the value of `key` with `set`, or removes the key if the set is empty.
 fn put(store: &mut Store, key: &[u8], set: SortedSet) -> Outcome {
     let len = set.len();
     store.put_collection(key, (len > 0).then_some(set));

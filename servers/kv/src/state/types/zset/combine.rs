@@ -1,4 +1,4 @@
-//! Unions, intersections and differences of sorted sets and sets.
+//! Unions, intersections and differences of sorted sets. Plain sets can be operands too.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ use crate::state::store::{Store, Value, WrongType};
 pub struct Combination<'a> {
     pub(super) operator: Operator,
     pub(super) keys: Strings<'a>,
-    /// One for each key, or none.
+    /// The factor for the scores of each key, as the client wrote it. Empty if all are 1.
     pub(super) weights: Strings<'a>,
     pub(super) aggregate: Aggregate,
 }
@@ -26,6 +26,7 @@ pub(super) enum Operator {
     Difference,
 }
 
+/// How the scores that a member has in several operands are merged (`AGGREGATE`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Aggregate {
     Sum,
@@ -45,10 +46,11 @@ layout!(enum Aggregate {
     3 Max {}
 });
 
-/// A combination with the values of its keys.
+/// A combination whose keys have been looked up.
 pub(super) struct Operands<'a> {
     operator: Operator,
     aggregate: Aggregate,
+    /// Smallest first, except for a difference, which keeps the order of its keys.
     all: Vec<Operand<'a>>,
 }
 
@@ -59,12 +61,14 @@ struct Operand<'a> {
 }
 
 impl Combination<'_> {
+    /// Looks up the keys. Fails if one holds neither a sorted set nor a set.
     pub(super) fn open<'a>(
         &self,
         store: &'a Store,
         now: Timestamp,
     ) -> Result<Operands<'a>, WrongType> {
-        let (mut all, mut weights) = (Vec::new(), self.weights.iter());
+        let mut all = Vec::new();
+        let mut weights = self.weights.iter();
         for key in self.keys.iter() {
             let value @ (None | Some(Value::SortedSet(_) | Value::Set(_))) = store.held(key, now)
             else {
@@ -76,7 +80,9 @@ impl Combination<'_> {
                 .map_or(1.0, Score::value);
             all.push(Operand { value, weight });
         }
-        // Rounding makes the order of a sum matter. This is the order of Redis.
+
+        // Rounding makes a sum depend on the order of its terms. Redis adds the operands from the
+        // smallest to the largest, so do the same.
         if self.operator != Operator::Difference {
             all.sort_by_key(|operand| Size::of(operand.value).len);
         }
@@ -87,8 +93,11 @@ impl Combination<'_> {
         })
     }
 
-    /// The most steps that it takes, and the largest result, if its keys have at most these sizes.
+    /// Upper bounds on the steps and on the size of the result, given a bound on the size of each
+    /// key.
     pub(super) fn bounds(&self, size_of: impl Fn(&[u8]) -> Size) -> (usize, Size) {
+        // A union walks all operands once. An intersection walks the smallest and a difference the
+        // first, and both look each member up in the others.
         let mut sizes = self.keys.iter().map(size_of);
         let (walked, lookups) = match self.operator {
             Operator::Union => (sizes.reduce(Size::plus), 1),
@@ -101,7 +110,7 @@ impl Combination<'_> {
 }
 
 impl<'a> Operands<'a> {
-    /// The result, in order.
+    /// Computes the result, in the order of a sorted set.
     pub(super) fn pairs(self) -> Vec<Pair<'a>> {
         let scored = |(member, score)| (Score::new(score).unwrap_or(Score::ZERO), member);
         let mut pairs: Vec<_> = match self.operator {
@@ -114,19 +123,22 @@ impl<'a> Operands<'a> {
                 let first = self.all.iter().take(1).flat_map(Operand::iter);
                 first
                     .filter(|(member, _)| {
-                        self.all[1..]
-                            .iter()
-                            .all(|other| other.score(member).is_none())
+                        let others = &self.all[1..];
+                        others.iter().all(|other| other.score(member).is_none())
                     })
                     .map(scored)
                     .collect()
             }
         };
+
+        // Sorting also hides the iteration order of the union's hash map, which differs between
+        // replicas.
         pairs.sort_unstable();
         pairs
     }
 
-    /// The members of the operand that is cheapest to walk.
+    /// The members of the operand that is cheapest to walk, which are the only candidates for the
+    /// intersection.
     pub(super) fn candidates(&self) -> impl Iterator<Item = &'a [u8]> {
         let cheapest = self
             .all
@@ -138,7 +150,7 @@ impl<'a> Operands<'a> {
             .map(|(member, _)| member)
     }
 
-    /// The score of a member in the intersection.
+    /// The score of a member in the intersection, or `None` if an operand lacks the member.
     pub(super) fn common_score(&self, member: &[u8]) -> Option<f64> {
         let mut scores = self
             .all
@@ -192,7 +204,7 @@ impl Aggregate {
     }
 }
 
-/// Redis counts infinity times zero, and infinity minus infinity, as zero.
+/// Replaces NaN with zero, as Redis does for infinity times zero and for infinity minus infinity.
 fn or_zero(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }

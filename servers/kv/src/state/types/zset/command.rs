@@ -1,4 +1,5 @@
-//! Commands about sorted sets. Arguments are checked in the order in which Redis checks them.
+//! Parses the sorted set commands. Arguments are checked in the same order as in Redis, so that a
+//! request with several mistakes gets the same error.
 
 use super::answer::Shown;
 use super::combine::{Aggregate, Combination, Operator};
@@ -57,7 +58,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
 
 pub(super) type Checked<T> = Result<T, CommandError>;
 
-/// What the ends of a range are.
+/// Whether the ends of a range are ranks, scores or member names.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum By {
     Rank,
@@ -73,7 +74,7 @@ pub(super) fn float(word: &[u8]) -> Checked<Score> {
     Score::parse(word).ok_or(CommandError::Other("value is not a valid float"))
 }
 
-/// Takes the leading words that are among `names`, and says which were given.
+/// Consumes the leading words that are among `names`, and returns which names were given.
 pub(super) fn flags<const N: usize>(words: &mut Words<'_>, names: [&str; N]) -> [bool; N] {
     let mut given = [false; N];
     while let Some(word) = words.rest().at(0)
@@ -86,12 +87,14 @@ pub(super) fn flags<const N: usize>(words: &mut Words<'_>, names: [&str; N]) -> 
 }
 
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, names) = (words.word()?, ["NX", "XX", "GT", "LT", "CH", "INCR"]);
+    let key = words.word()?;
+    let names = ["NX", "XX", "GT", "LT", "CH", "INCR"];
     let [nx, xx, gt, lt, counts_changes, increments] = flags(&mut words, names);
     let pairs = Strings::from(words.rest());
     if pairs.is_empty() || pairs.len() % 2 == 1 {
         return Err(CommandError::Syntax);
     }
+
     refuse_if(
         nx && xx,
         "XX and NX options at the same time are not compatible",
@@ -105,6 +108,7 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
         may_raise: !nx && !lt,
         may_lower: !nx && !gt,
     };
+
     if increments {
         refuse_if(
             pairs.len() > 2,
@@ -113,27 +117,29 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
         let pair = (float(words.word()?)?, words.word()?);
         return SortedSet::write(key, Change::Increment { pair, rule });
     }
+
+    // The log stores the scores as text, so they are only validated here.
     for (score, _) in pairs.pairs() {
         float(score)?;
     }
-    SortedSet::write(
-        key,
-        Change::Add {
-            pairs,
-            rule,
-            counts_changes,
-        },
-    )
+    let change = Change::Add {
+        pairs,
+        rule,
+        counts_changes,
+    };
+    SortedSet::write(key, change)
 }
 
 fn increment(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, rule) = (words.word()?, Rule::ALWAYS);
+    let key = words.word()?;
+    let rule = Rule::ALWAYS;
     let pair = (float(words.word()?)?, words.word()?);
     SortedSet::write(key, Change::Increment { pair, rule })
 }
 
 fn remove(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, members) = (words.word()?, words.rest().into());
+    let key = words.word()?;
+    let members = words.rest().into();
     SortedSet::write(key, Change::Remove { members })
 }
 
@@ -154,12 +160,14 @@ fn rank(mut words: Words<'_>, from: End) -> Parsed<'_> {
 }
 
 fn count(mut words: Words<'_>, by: By) -> Parsed<'_> {
-    let (key, interval) = (words.word()?, interval(by, words.word()?, words.word()?)?);
+    let key = words.word()?;
+    let interval = interval(by, words.word()?, words.word()?)?;
     SortedSet::read(key, Read::Count(interval))
 }
 
 fn remove_range(mut words: Words<'_>, by: By) -> Parsed<'_> {
-    let (key, interval) = (words.word()?, interval(by, words.word()?, words.word()?)?);
+    let key = words.word()?;
+    let interval = interval(by, words.word()?, words.word()?)?;
     SortedSet::write(key, Change::RemoveRange { interval })
 }
 
@@ -170,11 +178,14 @@ fn interval<'a>(by: By, min: &'a [u8], max: &'a [u8]) -> Checked<Interval<'a>> {
             .ok_or(CommandError::NotAnInteger)?;
         return Ok(Interval::Ranks { first, last });
     }
-    let (min, max) = (cut(by, min, End::Min)?, cut(by, max, End::Max)?);
+    let min = cut(by, min, End::Min)?;
+    let max = cut(by, max, End::Max)?;
     Ok(Interval::Between { min, max })
 }
 
+/// Parses one `end` of a range of scores or names. A leading `(` makes it exclusive.
 fn cut(by: By, word: &[u8], end: End) -> Checked<Cut<'_>> {
+    // An exclusive minimum and an inclusive maximum both cut after the members that they name.
     let is_behind = word.starts_with(b"(") == (end == End::Min);
     match (by, word) {
         (By::Score, [b'(', number @ ..] | number) => Score::parse_leniently(number)
@@ -189,25 +200,34 @@ fn cut(by: By, word: &[u8], end: End) -> Checked<Cut<'_>> {
     }
 }
 
-/// The older commands have `fixed` what `ZRANGE` has options for.
+/// `ZRANGE` and its older forms. Their names imply the kind of range and its direction, which are
+/// passed as `fixed`.
 fn range(mut words: Words<'_>, fixed: Option<(By, End)>) -> Parsed<'_> {
-    let (key, (selection, shown)) = (words.word()?, selection(words, fixed, Shown::Both)?);
+    let key = words.word()?;
+    let (selection, shown) = selection(words, fixed, Shown::Both)?;
     SortedSet::read(key, Read::Range(selection, shown))
 }
 
 fn store_range(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, source) = (words.word()?, words.word()?);
+    let key = words.word()?;
+    let source = words.word()?;
     let (selection, _) = selection(words, None, Shown::Member)?;
     SortedSet::write(key, Change::StoreRange { source, selection })
 }
 
+/// Parses a range and its options. `WITHSCORES` is accepted only if `allowed` is `Shown::Both`.
 fn selection(
     mut words: Words<'_>,
     fixed: Option<(By, End)>,
     allowed: Shown,
 ) -> Checked<(Selection<'_>, Shown)> {
-    let (start, stop) = (words.word()?, words.word()?);
-    let ((mut by, mut from), mut shown, mut limit) = (fixed.unzip(), Shown::Member, [0, -1]);
+    let start = words.word()?;
+    let stop = words.word()?;
+
+    let (mut by, mut from) = fixed.unzip();
+    let mut shown = Shown::Member;
+    // The offset and the count of `LIMIT`.
+    let mut limit = [0, -1];
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"WITHSCORES" if allowed == Shown::Both => shown = Shown::Both,
@@ -218,41 +238,47 @@ fn selection(
             _ => return Err(CommandError::Syntax),
         }
     }
-    let (by, from) = (by.unwrap_or(By::Rank), from.unwrap_or(End::Min));
+
+    let by = by.unwrap_or(By::Rank);
+    let from = from.unwrap_or(End::Min);
     if by == By::Rank {
         refuse_if(
             limit[1] != -1,
             "syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
         )?;
+        // A range of ranks tolerates `LIMIT` with a count of -1, and ignores its offset.
         limit[0] = 0;
     }
     refuse_if(
         by == By::Name && shown == Shown::Both,
         "syntax error, WITHSCORES not supported in combination with BYLEX",
     )?;
+
+    // A reversed range names its upper end first.
     let mut interval = match from {
         End::Min => interval(by, start, stop)?,
         End::Max => interval(by, stop, start)?,
     };
     if let (End::Max, Interval::Ranks { first, last }) = (from, &mut interval) {
-        // Rank 0 from the top is rank -1 from the bottom.
-        (*first, *last) = (!*first, !*last);
+        // Rank `n` from the top is rank `-n - 1` from the bottom, which is `!n`.
+        *first = !*first;
+        *last = !*last;
     }
+
     // A negative offset skips everything, and a negative count takes everything.
     let [offset, count] = limit.map(i64::cast_unsigned);
-    Ok((
-        Selection {
-            interval,
-            from,
-            offset,
-            count,
-        },
-        shown,
-    ))
+    let selection = Selection {
+        interval,
+        from,
+        offset,
+        count,
+    };
+    Ok((selection, shown))
 }
 
 fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
-    let (key, others) = (words.word()?, words.take(0).into());
+    let key = words.word()?;
+    let others = words.take(0).into();
     let (count, shape) = match words.rest().len() {
         0 => (1, Shape::Pair),
         1 => (
@@ -261,17 +287,17 @@ fn pop(mut words: Words<'_>, from: End) -> Parsed<'_> {
         ),
         _ => return Err(CommandError::Syntax),
     };
-    SortedSet::write(
-        key,
-        Change::Pop {
-            others,
-            from,
-            count,
-            shape,
-        },
-    )
+
+    let change = Change::Pop {
+        others,
+        from,
+        count,
+        shape,
+    };
+    SortedSet::write(key, change)
 }
 
+/// `BZPOPMIN` and `BZPOPMAX`: keys, and then a timeout.
 fn pop_or_wait(mut words: Words<'_>, from: End) -> Parsed<'_> {
     let key = words.word()?;
     let others = words.take(words.rest().len().saturating_sub(1)).into();
@@ -290,16 +316,18 @@ fn pop_many(words: Words<'_>) -> Parsed<'_> {
 }
 
 fn pop_many_or_wait(mut words: Words<'_>) -> Parsed<'_> {
-    let (timeout, (key, change)) = (words.timeout(), counted_pop(words)?);
+    // The timeout comes first, but an error in the other arguments takes precedence.
+    let timeout = words.timeout();
+    let (key, change) = counted_pop(words)?;
     SortedSet::blocking(key, change, timeout?)
 }
 
+/// Parses the arguments that `ZMPOP` and `BZMPOP` share. Returns the first key and the change.
 fn counted_pop(mut words: Words<'_>) -> Checked<(&[u8], Change<'_>)> {
-    let keys = words.at_least(1, "numkeys should be greater than 0")?;
-    let (key, others) = (
-        words.word()?,
-        words.take(limited(keys - 1, usize::MAX)).into(),
-    );
+    let key_count = words.at_least(1, "numkeys should be greater than 0")?;
+    let key = words.word()?;
+    let others = words.take(limited(key_count - 1, usize::MAX)).into();
+
     let from = match words.word()? {
         word if is(word, "MIN") => End::Min,
         word if is(word, "MAX") => End::Max,
@@ -311,53 +339,58 @@ fn counted_pop(mut words: Words<'_>) -> Checked<(&[u8], Change<'_>)> {
         Some(_) => return Err(CommandError::Syntax),
     };
     words.end()?;
-    Ok((
-        key,
-        Change::Pop {
-            others,
-            from,
-            count,
-            shape: Shape::KeyAndPairs,
-        },
-    ))
+
+    let change = Change::Pop {
+        others,
+        from,
+        count,
+        shape: Shape::KeyAndPairs,
+    };
+    Ok((key, change))
 }
 
+/// `ZUNION`, `ZINTER` and `ZDIFF`. `name` is the command's name, for errors.
 fn combine<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Parsed<'a> {
-    let ((key, mut combination), mut shown) =
-        (operands(&mut words, operator, name)?, Shown::Member);
+    let (key, mut combination) = operands(&mut words, operator, name)?;
+    let mut shown = Shown::Member;
     while let Some(option) = words.next() {
-        match is(option, "WITHSCORES") {
-            true => shown = Shown::Both,
-            false => weigh(option, &mut words, &mut combination)?,
+        if is(option, "WITHSCORES") {
+            shown = Shown::Both;
+        } else {
+            score_option(option, &mut words, &mut combination)?;
         }
     }
     SortedSet::read(key, Read::Combine(combination, shown))
 }
 
+/// `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`. The first key is the destination.
 fn store<'a>(mut words: Words<'a>, operator: Operator, name: &'static str) -> Parsed<'a> {
-    let (key, (_, mut combination)) = (words.word()?, operands(&mut words, operator, name)?);
+    let key = words.word()?;
+    let (_, mut combination) = operands(&mut words, operator, name)?;
     while let Some(option) = words.next() {
-        weigh(option, &mut words, &mut combination)?;
+        score_option(option, &mut words, &mut combination)?;
     }
     SortedSet::write(key, Change::StoreCombined { combination })
 }
 
+/// `ZINTERCARD`.
 fn count_common(mut words: Words<'_>) -> Parsed<'_> {
     let (key, combination) = operands(&mut words, Operator::Intersection, "zintercard")?;
     let mut limit = 0;
     while let Some(option) = words.next() {
-        match is(option, "LIMIT") {
-            true => limit = words.at_least(0, "LIMIT can't be negative")?,
-            false => return Err(CommandError::Syntax),
+        if !is(option, "LIMIT") {
+            return Err(CommandError::Syntax);
         }
+        limit = words.at_least(0, "LIMIT can't be negative")?;
     }
-    SortedSet::read(
-        key,
-        Read::CountCommon(combination, (limit > 0).then_some(limit)),
-    )
+
+    // A limit of 0 means no limit.
+    let limit = (limit > 0).then_some(limit);
+    SortedSet::read(key, Read::CountCommon(combination, limit))
 }
 
-/// Takes keys behind their number. Returns the first of them, and their plain combination.
+/// Parses a number of keys, and then the keys. Returns the first key, and their combination with
+/// the default options.
 fn operands<'a>(
     words: &mut Words<'a>,
     operator: Operator,
@@ -368,6 +401,7 @@ fn operands<'a>(
     };
     let keys = words.take(count);
     let first = keys.at(0).filter(|_| keys.len() == count);
+
     let combination = Combination {
         operator,
         keys: keys.into(),
@@ -377,8 +411,9 @@ fn operands<'a>(
     Ok((first.ok_or(CommandError::Syntax)?, combination))
 }
 
-/// Takes the arguments of `WEIGHTS` or `AGGREGATE`.
-fn weigh<'a>(
+/// Parses the arguments of `WEIGHTS` or `AGGREGATE` into `combination`. A difference accepts
+/// neither.
+fn score_option<'a>(
     option: &[u8],
     words: &mut Words<'a>,
     combination: &mut Combination<'a>,
@@ -408,6 +443,7 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
     if words.rest().is_empty() {
         return SortedSet::read(key, Read::Any);
     }
+
     let count = words.integer()?;
     let (shown, count_max) = match words.next() {
         None => (Shown::Member, i64::MAX),

@@ -1,48 +1,41 @@
-//! Ranges by rank, by score and by name. Each comes down to a range of ranks.
+//! Ranges of a sorted set by rank, by score and by name. Each resolves to a range of ranks.
 
 use core::ops::Range;
 
 use super::{Score, SortedSet};
 use crate::state::operation::{DecodeError, Layout, layout};
 
-/// A place between members.
+/// A boundary between neighbouring members: one end of a range of scores or names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut<'a> {
+    /// Before all members.
     Start,
+    /// After all members.
     End,
-    /// In front of the members with this score, or behind them.
-    Score {
-        score: Score,
-        is_behind: bool,
-    },
-    /// In front of this member, or behind it.
-    Name {
-        name: &'a [u8],
-        is_behind: bool,
-    },
+    /// Before the members with this score, or after them if `is_behind` is set.
+    Score { score: Score, is_behind: bool },
+    /// Before the member with this name, or after it if `is_behind` is set.
+    Name { name: &'a [u8], is_behind: bool },
 }
 
+/// A contiguous range of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interval<'a> {
-    /// Both are included, and negative ones count from the end.
-    Ranks {
-        first: i64,
-        last: i64,
-    },
-    Between {
-        min: Cut<'a>,
-        max: Cut<'a>,
-    },
+    /// An inclusive range of ranks. Negative ranks count from the end.
+    Ranks { first: i64, last: i64 },
+    /// The members between two cuts.
+    Between { min: Cut<'a>, max: Cut<'a> },
 }
 
-/// One end of the order.
+/// One end of a sorted set: that of the lowest scores, or that of the highest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     Min,
     Max,
 }
 
-/// What `ZRANGE` selects: a part of an interval, counted from one end.
+/// The members that `ZRANGE` selects: up to `count` of an interval, after skipping `offset` from
+/// one end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection<'a> {
     pub(super) interval: Interval<'a>,
@@ -68,7 +61,9 @@ layout!(enum End {
 layout!(struct Selection<'a> { interval, from, offset, count });
 
 impl Cut<'_> {
+    /// The number of members before the cut.
     fn rank(self, set: &SortedSet) -> usize {
+        // `false < true`, so an equal member comes before the cut exactly if `is_behind` is set.
         let is_before = |(own_score, member): (Score, &[u8])| match self {
             Self::Start => false,
             Self::End => true,
@@ -78,14 +73,18 @@ impl Cut<'_> {
         if !self.is_name() || set.common_score().is_some() {
             return set.partition_point(is_before);
         }
-        // The names may be out of order, and Redis leaves the result unspecified. Replicas still
-        // have to agree on it, so the search must not follow the shape of the tree.
-        let (mut low, mut high) = (0, set.len());
+
+        // The scores differ, so the names may be out of order, and Redis leaves the result
+        // unspecified. Replicas still have to agree on it, so this binary search goes by rank and
+        // does not follow the shape of the tree, which differs between them.
+        let mut low = 0;
+        let mut high = set.len();
         while low < high {
             let middle = low.midpoint(high);
-            match set.nth(middle).is_some_and(is_before) {
-                true => low = middle + 1,
-                false => high = middle,
+            if set.nth(middle).is_some_and(is_before) {
+                low = middle + 1;
+            } else {
+                high = middle;
             }
         }
         low
@@ -97,6 +96,7 @@ impl Cut<'_> {
 }
 
 impl Interval<'_> {
+    /// The ranks in the interval, clamped to the set. Empty if the ends are in the wrong order.
     pub(super) fn ranks(self, set: &SortedSet) -> Range<usize> {
         let len = set.len() as i64;
         let absolute = |rank: i64| if rank < 0 { rank + len } else { rank };
@@ -110,7 +110,7 @@ impl Interval<'_> {
 }
 
 impl End {
-    /// At most `count` of some ranks, which are `offset` away from this end.
+    /// The subrange of at most `count` ranks that begins `offset` away from this end of `ranks`.
     pub(super) fn part(self, ranks: Range<usize>, offset: u64, count: u64) -> Range<usize> {
         let [near, far] = [offset, offset.saturating_add(count)]
             .map(|distance| distance.min(ranks.len() as u64) as usize);
@@ -120,7 +120,7 @@ impl End {
         }
     }
 
-    /// Ascending items, beginning at this end.
+    /// Iterates over ascending `items` from this end: forwards for `Min`, and backwards for `Max`.
     pub(super) fn walk<T>(
         self,
         mut items: impl DoubleEndedIterator<Item = T>,

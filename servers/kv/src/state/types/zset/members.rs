@@ -1,4 +1,10 @@
-//! The members of a sorted set: one tree in the order of scores, and one that finds their scores.
+//! The storage of a sorted set: one tree in the order of scores, and an index from each member to
+//! its score.
+//!
+//! Cutting a range out of the first tree takes logarithmic time, but its members must leave the
+//! index one by one. So a long range is only *detached*, and its stale entries in the index are
+//! freed later, in bounded steps. Until then, every hit in the index is checked against the first
+//! tree.
 
 use core::ops::Range;
 
@@ -14,21 +20,23 @@ use crate::state::store::{DELETED_MAX, Footprint};
 const UNINDEXED_MAX: usize = 16;
 /// As in Redis, a scan returns a set up to this size whole and in order.
 const SCANNED_WHOLE_MAX: usize = 128;
-/// What a member takes in the index, which shares long members with the other tree.
+/// The footprint of a member in the index, which shares the bytes of long members with the other
+/// tree.
 const INDEX_BYTES: usize = 48;
 
-/// A member behind its score, so that pairs compare in the order of the set.
+/// A score and its member. The score comes first, so that pairs compare in the order of the set.
 pub(super) type Pair<'a> = (Score, &'a [u8]);
 
 /// Distinct members in the order of their scores, and of their bytes where scores are equal.
 #[derive(Clone, Debug, Default)]
 pub struct SortedSet {
     order: Sorted<(Score, Member), ()>,
-    /// Empty until the set outgrows [`UNINDEXED_MAX`]. It may still have members of `detached`.
+    /// Empty until the set outgrows [`UNINDEXED_MAX`]. It may have stale entries for the members in
+    /// `detached`.
     index: Sorted<Hashed, Score>,
     /// Long ranges that have left `order`, and have yet to leave the index. None is empty.
     detached: Vec<Sorted<(Score, Member), ()>>,
-    /// The sum of the digests of all members.
+    /// The wrapping sum of the hashes of all members with their scores.
     pub(super) digest: u64,
     pub(super) lengths: Lengths,
 }
@@ -39,15 +47,12 @@ impl SortedSet {
     }
 
     pub(super) fn score(&self, member: &[u8]) -> Option<Score> {
-        match self.is_indexed() {
-            true => self
-                .index
-                .find(member)
-                .copied()
-                .filter(|score| self.is_current((*score, member))),
-            false => self
-                .iter()
-                .find_map(|(score, other)| (other == member).then_some(score)),
+        if self.is_indexed() {
+            let score = self.index.find(member).copied();
+            score.filter(|score| self.is_current((*score, member)))
+        } else {
+            self.iter()
+                .find_map(|(score, other)| (other == member).then_some(score))
         }
     }
 
@@ -71,7 +76,8 @@ impl SortedSet {
         self.order.range(ranks).map(|(key, ())| pair(key))
     }
 
-    /// Like [`range`](Self::range), for members that outlive their removal.
+    /// Like [`range`](Self::range), but returns cheap clones, which can outlive the members'
+    /// removal.
     pub(super) fn shared(
         &self,
         ranks: Range<usize>,
@@ -79,18 +85,19 @@ impl SortedSet {
         self.order.range(ranks).map(|(key, ())| key.clone())
     }
 
-    /// How many members satisfy a predicate, which must hold for a prefix of them.
+    /// The number of members that satisfy a predicate, which must hold for a prefix of them.
     pub(super) fn partition_point(&self, is_before: impl Fn(Pair<'_>) -> bool) -> usize {
         self.order.partition_point(|key| is_before(pair(key)))
     }
 
-    /// The score of all members, if they have the same.
+    /// The score that all members share, or `None` if the scores differ or the set is empty.
     pub(super) fn common_score(&self) -> Option<Score> {
         let (lowest, _) = self.nth(0)?;
         (self.nth(self.len() - 1)?.0 == lowest).then_some(lowest)
     }
 
-    /// The next cursor, which is 0 at the end, and about `count` members from a cursor on.
+    /// One step of `ZSCAN`. Returns the next cursor, which is 0 at the end, and about `count`
+    /// members starting at `cursor`.
     pub(super) fn scan(&self, cursor: u64, count: usize) -> (u64, Vec<Pair<'_>>) {
         if self.len() <= SCANNED_WHOLE_MAX {
             return (0, self.iter().collect());
@@ -100,14 +107,17 @@ impl SortedSet {
         (next, pairs.filter(|pair| self.is_current(*pair)).collect())
     }
 
-    /// Says whether that changed the set. One descent of the index both finds and sets the score.
+    /// Adds a member or updates its score, and returns whether the set changed.
     pub(super) fn insert(&mut self, (score, member): Pair<'_>) -> bool {
-        // A set that is never left alone frees members faster than it gets them.
+        // Free two stale entries for each insertion, so that they cannot pile up in a busy set.
         self.tidy(2);
+
         let shared = Member::from(member);
-        let held = match self.is_indexed() {
-            true => self.index.insert(Hashed::new(shared.clone()), score),
-            false => self.score(member),
+        // One descent of the index both finds the old score and sets the new one.
+        let held = if self.is_indexed() {
+            self.index.insert(Hashed::new(shared.clone()), score)
+        } else {
+            self.score(member)
         };
         let held = held.filter(|held| self.is_current((*held, member)));
         if held == Some(score) {
@@ -115,12 +125,15 @@ impl SortedSet {
             self.order.insert((score, shared), ());
             return false;
         }
+
         if let Some(held) = held {
             self.remove_from_order((held, member));
         }
         self.digest = self.digest.wrapping_add(digest((score, member)));
         self.lengths.add(member);
         self.order.insert((score, shared), ());
+
+        // Build the index when the set becomes too large for a linear search.
         if !self.is_indexed() && self.len() > UNINDEXED_MAX {
             for ((score, member), ()) in self.order.iter() {
                 self.index.insert(Hashed::new(member.clone()), *score);
@@ -129,7 +142,7 @@ impl SortedSet {
         true
     }
 
-    /// Says whether the member was there.
+    /// Removes a member, and returns whether it was in the set.
     pub(super) fn remove(&mut self, member: &[u8]) -> bool {
         let Some(score) = self.score(member) else {
             return false;
@@ -138,8 +151,10 @@ impl SortedSet {
         self.remove_from_order((score, member)).is_some()
     }
 
-    /// Each member has to leave the index, so it may be cheaper to start over with those that stay.
+    /// Removes a range from both trees at once.
     pub(super) fn remove_range(&mut self, ranks: Range<usize>) {
+        // Each removed member has to leave the index, so it may be cheaper to rebuild the set from
+        // the members that stay.
         let [removed, kept] =
             [ranks.len(), self.len() - ranks.len()].map(|len| self.lengths.longest(len));
         if kept.insertion_steps() < removed.removal_steps() {
@@ -149,6 +164,7 @@ impl SortedSet {
                 .collect();
             return;
         }
+
         for (key, ()) in self.order.range(ranks.clone()) {
             self.lengths.remove(&key.1);
             self.index.remove_by(Hashed::seek(&key.1));
@@ -158,42 +174,50 @@ impl SortedSet {
     }
 
     /// Removes a range of any size. The members of a long one leave the index [later](Self::tidy),
-    /// so this only reads, in their order, those that go or those that stay, whichever are fewer.
+    /// so this only makes one sequential pass over the removed or the remaining members, whichever
+    /// are fewer.
     pub(super) fn detach_range(&mut self, ranks: Range<usize>) {
         if ranks.len() <= DELETED_MAX {
             return self.remove_range(ranks);
         }
-        let mut gone = self.order.clone();
-        gone.remove_range(ranks.end..gone.len());
-        gone.remove_first(ranks.start);
+
+        // Clones share their nodes, so the range is split off without copying its members.
+        let mut removed = self.order.clone();
+        removed.remove_range(ranks.end..removed.len());
+        removed.remove_first(ranks.start);
         self.order.remove_range(ranks);
+
+        // A small remainder is simply rebuilt, which leaves no stale entries.
         if self.len() <= SCANNED_WHOLE_MAX {
             *self = self.iter().collect();
             return;
         }
-        if gone.len() < self.len() {
-            for (key, ()) in gone.iter() {
+
+        // Update the histogram and the digest from the smaller part.
+        if removed.len() < self.len() {
+            for (key, ()) in removed.iter() {
                 self.lengths.remove(&key.1);
                 self.digest = self.digest.wrapping_sub(digest(pair(key)));
             }
         } else {
-            (self.lengths, self.digest) = Default::default();
+            self.lengths = Lengths::default();
+            self.digest = 0;
             for (key, ()) in self.order.iter() {
                 self.lengths.add(&key.1);
                 self.digest = self.digest.wrapping_add(digest(pair(key)));
             }
         }
-        self.detached.push(gone);
+        self.detached.push(removed);
     }
 
     /// Frees up to `count` detached members.
     pub(crate) fn tidy(&mut self, count: usize) {
         for _ in 0..count {
-            let Some(((_, member), ())) = self.detached.last_mut().and_then(|it| it.remove_at(0))
-            else {
+            let last_range = self.detached.last_mut();
+            let Some(((_, member), ())) = last_range.and_then(|range| range.remove_at(0)) else {
                 return;
             };
-            // It may have been added again.
+            // The member may have been added again, and its entry in the index is then live.
             if self.score(&member).is_none() {
                 self.index.remove_by(Hashed::seek(&member));
             }
@@ -201,15 +225,17 @@ impl SortedSet {
         }
     }
 
+    /// Whether no detached members are left to free.
     pub(crate) fn is_tidy(&self) -> bool {
         self.detached.is_empty()
     }
 
-    /// Whether what the index says of a member is true.
+    /// Whether a pair that was found in the index is in the set, rather than a stale entry.
     fn is_current(&self, sought: Pair<'_>) -> bool {
         self.is_tidy() || self.order.search(|key| pair(key).cmp(&sought)).is_some()
     }
 
+    /// Removes a member from `order`, the digest and the histogram, but not from the index.
     fn remove_from_order(&mut self, sought: Pair<'_>) -> Option<Member> {
         let ((_, member), ()) = self.order.remove_by(|key| pair(key).cmp(&sought))?;
         self.digest = self.digest.wrapping_sub(digest(sought));
@@ -236,6 +262,7 @@ impl Footprint for SortedSet {
     }
 }
 
+/// Ignores the index and the detached ranges, which may differ between replicas.
 impl PartialEq for SortedSet {
     fn eq(&self, other: &Self) -> bool {
         self.digest == other.digest && self.lengths == other.lengths && self.order == other.order

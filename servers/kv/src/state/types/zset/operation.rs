@@ -1,4 +1,4 @@
-//! Changes to sorted sets, as the log has them.
+//! The changes to a sorted set, and their layout in the log.
 
 use super::Score;
 use super::combine::{Combination, Operator};
@@ -11,37 +11,38 @@ use crate::state::operation::{DecodeError, Layout, Strings, layout};
 pub enum SortedSetChange<'a> {
     /// `ZADD`.
     Add {
-        /// Score, member, score, member, as the client wrote them.
+        /// Scores and members, alternating, as the client wrote them.
         pairs: Strings<'a>,
-        /// What may happen to a member.
+        /// Which additions and updates are allowed.
         rule: Rule,
         /// Whether the reply also counts the members whose score changed (`CH`).
         counts_changes: bool,
     },
     /// `ZINCRBY`, `ZADD INCR`.
     Increment {
-        /// What to add, and to which member.
+        /// The increment, and the member.
         pair: (Score, &'a [u8]),
-        /// What may happen to the member.
+        /// Which additions and updates are allowed.
         rule: Rule,
     },
     /// `ZREM`.
     Remove {
-        /// The members.
+        /// The members to remove.
         members: Strings<'a>,
     },
     /// `ZREMRANGEBYRANK`, `ZREMRANGEBYSCORE`, `ZREMRANGEBYLEX`.
     RemoveRange {
-        /// The members.
+        /// The range to remove.
         interval: Interval<'a>,
     },
-    /// Takes members from the first key that has any.
+    /// Pops from the first key that exists (`ZPOPMIN`, `ZPOPMAX`, `ZMPOP`, and their blocking
+    /// forms).
     Pop {
-        /// The keys behind the first.
+        /// The keys after the first.
         others: Strings<'a>,
-        /// Where the members are taken.
+        /// The end to pop from.
         from: End,
-        /// The most members.
+        /// The most members to pop.
         count: u64,
         /// The form of the reply.
         shape: Shape,
@@ -55,7 +56,7 @@ pub enum SortedSetChange<'a> {
     },
     /// `ZUNIONSTORE`, `ZINTERSTORE`, `ZDIFFSTORE`.
     StoreCombined {
-        /// What is stored.
+        /// The sources, and how they are combined.
         combination: Combination<'a>,
     },
     /// `SORT STORE`.
@@ -67,7 +68,7 @@ pub enum SortedSetChange<'a> {
     },
 }
 
-/// What `NX`, `XX`, `GT` and `LT` leave allowed.
+/// Which additions and updates the options `NX`, `XX`, `GT` and `LT` allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
     pub(super) may_add: bool,
@@ -107,12 +108,14 @@ layout!(enum Shape {
 });
 
 impl Rule {
+    /// The rule without any option.
     pub(super) const ALWAYS: Self = Self {
         may_add: true,
         may_raise: true,
         may_lower: true,
     };
 
+    /// Whether a member may get `score`. `held` is its current score, or `None` if it is new.
     pub(super) fn allows(self, held: Option<Score>, score: Score) -> bool {
         held.map_or(self.may_add, |held| {
             (self.may_raise || score < held) && (self.may_lower || score > held)
@@ -121,6 +124,7 @@ impl Rule {
 }
 
 impl<'a> SortedSetChange<'a> {
+    /// The name of the change in keyspace notifications.
     pub(super) fn event(&self) -> &'static str {
         match self {
             Self::Add { .. } => "zadd",
@@ -146,16 +150,17 @@ impl<'a> SortedSetChange<'a> {
         }
     }
 
-    pub(super) fn other_keys(&self, show: &mut dyn FnMut(&'a [u8])) {
+    /// Visits every key but the first that the change reads or writes.
+    pub(super) fn other_keys(&self, visit: &mut dyn FnMut(&'a [u8])) {
         match *self {
             Self::Add { .. }
             | Self::Increment { .. }
             | Self::Remove { .. }
             | Self::RemoveRange { .. } => {}
-            Self::Pop { others, .. } => others.iter().for_each(show),
-            Self::StoreRange { source, .. } => show(source),
-            Self::StoreCombined { combination } => combination.keys.iter().for_each(show),
-            Self::StoreSorted { destination, .. } => show(destination),
+            Self::Pop { others, .. } => others.iter().for_each(visit),
+            Self::StoreRange { source, .. } => visit(source),
+            Self::StoreCombined { combination } => combination.keys.iter().for_each(visit),
+            Self::StoreSorted { destination, .. } => visit(destination),
         }
     }
 }

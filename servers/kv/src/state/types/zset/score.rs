@@ -1,4 +1,5 @@
-//! Scores, which Redis 7.0 reads with `strtod` and prints with `%.17g`.
+//! The scores of sorted sets. They are parsed and printed as in Redis 7.0, which uses `strtod` and
+//! `%.17g`.
 
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -10,16 +11,19 @@ use crate::state::store::Footprint;
 
 const SIGN: u64 = 1 << 63;
 
-/// A double that is neither NaN nor a negative zero, as an integer with the same order.
+/// A double that is neither NaN nor a negative zero, stored as an integer with the same order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Score(u64);
 
 impl Score {
     pub(super) const ZERO: Self = Self(SIGN);
 
+    /// Returns `None` for NaN.
     pub(super) fn new(value: f64) -> Option<Self> {
         // Adding zero takes the sign off a negative zero.
         let bits = (value + 0.0).to_bits();
+        // Setting the sign bit puts the positive numbers above the negative ones. Inverting a
+        // negative number makes a larger magnitude sort lower.
         (!value.is_nan()).then_some(Self(if bits < SIGN { bits | SIGN } else { !bits }))
     }
 
@@ -31,12 +35,16 @@ impl Score {
         })
     }
 
-    /// Refuses a number that is rounded to infinity or to zero.
+    /// Parses a decimal or hexadecimal number. Refuses one that would be rounded to infinity or to
+    /// zero.
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
         let (value, exponent) = match decimal(text) {
             Some(value) => (value, b'e'),
             None => (hexadecimal(text)?, b'p'),
         };
+
+        // Zero or infinity is the result of rounding if the mantissa has a nonzero digit. Stop at
+        // an `i` too, because the `f` of `inf` is a hexadecimal digit.
         let mut mantissa = text
             .iter()
             .map(u8::to_ascii_lowercase)
@@ -46,7 +54,8 @@ impl Score {
         Self::new(value).filter(|_| !is_out_of_range)
     }
 
-    /// The end of a range may also be empty, begin with blanks, or be too large.
+    /// Parses the end of a range, or an item for `SORT`. It may also be empty, begin with
+    /// whitespace, or be out of range.
     pub(super) fn parse_leniently(text: &[u8]) -> Option<Self> {
         let trimmed = text.trim_ascii_start();
         match text {
@@ -59,7 +68,7 @@ impl Score {
         float::decimal(self.value(), 17)
     }
 
-    /// Writes it as a reply.
+    /// Writes the score as a reply: a string in RESP2, and a double in RESP3.
     pub fn encode(self, encoder: &mut Encoder<'_>) {
         if !encoder.spend(ITEM / 2) {
             return;
@@ -84,12 +93,13 @@ impl Layout<'_> for Score {
 
     fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
         let bits = u64::take(rest)?;
+        // Refuse NaN and negative zero, so that each score has exactly one encoding.
         let score = Self::new(f64::from_bits(bits)).filter(|_| bits != SIGN);
         score.ok_or(DecodeError::Flags(bits.to_be_bytes()[0]))
     }
 }
 
-/// A number such as `-0x1.8p3`, of at most 32 significant digits.
+/// Parses a number such as `-0x1.8p3`, of at most 32 significant digits.
 fn hexadecimal(text: &[u8]) -> Option<f64> {
     let (sign, rest) = core::str::from_utf8(text).ok()?.split_once(['x', 'X'])?;
     let sign = match sign {
@@ -97,11 +107,15 @@ fn hexadecimal(text: &[u8]) -> Option<f64> {
         "-0" => -1.0,
         _ => return None,
     };
+
     let (digits, exponent) = rest.split_once(['p', 'P']).unwrap_or((rest, "0"));
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    // The leading `+` makes the parser refuse another sign among the digits.
     let mantissa = u128::from_str_radix(&format!("+{whole}{fraction}"), 16).ok()?;
     let exponent = i64::from(exponent.parse::<i32>().ok()?) - 4 * fraction.len() as i64;
-    // `powi` may differ between machines. In two factors, the power reaches subnormal numbers.
+
+    // `powi` may differ between machines, so powers of two are built from their bits. Applying the
+    // exponent in two halves lets the result reach the subnormal numbers.
     let power =
         |exponent: i64| f64::from_bits((exponent.clamp(-1022, 1023) + 1023).cast_unsigned() << 52);
     Some(sign * mantissa as f64 * power(exponent / 2) * power(exponent - exponent / 2))

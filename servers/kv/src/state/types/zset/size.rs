@@ -3,7 +3,7 @@
 use crate::base::budget::{ITEM, scan};
 use crate::state::store::{Footprint, VALUE_BYTES_MAX, Value};
 
-/// The longest member of each class.
+/// The greatest member length in each class of the `Lengths` histogram.
 const CLASSES: [usize; 8] = [
     1 << 6,
     1 << 8,
@@ -23,6 +23,7 @@ pub(super) struct Size {
 }
 
 impl Size {
+    /// The size of a sorted set, a set or a list. Any other value counts as empty.
     pub(super) fn of(value: Option<Value<'_>>) -> Self {
         let (len, bytes) = match value {
             Some(Value::SortedSet(set)) => (set.len(), set.lengths.bytes),
@@ -47,6 +48,7 @@ impl Size {
         }
     }
 
+    /// A bound on any `len` of these members.
     pub(super) fn at_most(self, len: usize) -> Self {
         Self {
             len: self.len.min(len),
@@ -59,20 +61,24 @@ impl Size {
         self.len.saturating_mul(ITEM).saturating_add(self.bytes)
     }
 
+    /// The steps for inserting each member into both trees of a sorted set.
     pub(super) fn insertion_steps(self) -> usize {
         self.steps().saturating_mul(2)
     }
 
+    /// The steps for removing each member, whose bytes are hashed but not copied.
     pub(super) fn removal_steps(self) -> usize {
         let bytes = scan(self.bytes);
         Self { bytes, ..self }.steps()
     }
 }
 
-/// A histogram of the lengths of a set's members.
+/// A histogram of the lengths of a set's members. It bounds the cost of a range without visiting
+/// its members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Lengths {
     counts: [u32; CLASSES.len()],
+    /// The exact total length of all members.
     bytes: usize,
 }
 
@@ -87,8 +93,9 @@ impl Lengths {
         self.bytes -= member.len();
     }
 
-    /// A bound on any `wanted` members, in constant time.
+    /// An upper bound on the size of any `wanted` members, in constant time.
     pub(super) fn longest(&self, wanted: usize) -> Size {
+        // Take members from the longest class downwards, each at the greatest length of its class.
         let mut size = Size::default();
         for (count, bytes) in self.counts.into_iter().zip(CLASSES).rev() {
             let taken = (wanted - size.len).min(count as usize);
@@ -98,6 +105,7 @@ impl Lengths {
         size
     }
 
+    /// The counter of the class that `member` belongs to.
     fn count(&mut self, member: &[u8]) -> &mut u32 {
         let class = CLASSES.iter().position(|max| member.len() <= *max);
         &mut self.counts[class.unwrap_or(CLASSES.len() - 1)]

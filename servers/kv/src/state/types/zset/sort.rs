@@ -17,7 +17,7 @@ use crate::state::store::{Outcome, Store, Value, WrongType, count};
 use crate::state::types::Registered;
 use crate::state::types::list::List;
 
-const NO_NUMBER: &str = "ERR One or more scores can't be converted into double";
+const NOT_A_NUMBER: &str = "ERR One or more scores can't be converted into double";
 const PATTERN: CommandError =
     CommandError::Other("BY and GET of SORT cannot look up other keys: read them in a script");
 
@@ -25,19 +25,21 @@ const PATTERN: CommandError =
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sort {
     is_alphabetic: bool,
-    /// `BY nosort`.
+    /// `BY` with a pattern that has no `*`, such as `BY nosort`: the items are not sorted.
     keeps_order: bool,
     from: End,
     offset: u64,
     count: u64,
-    /// How often `GET #` was given.
+    /// How often `GET #` was given. Each one returns the item itself.
     gets: u64,
 }
 
 layout!(struct Sort { is_alphabetic, keeps_order, from, offset, count, gets });
 
+/// Parses `SORT`, or, without `MAY_STORE`, `SORT_RO`.
 pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, mut destination) = (words.word()?, None);
+    let key = words.word()?;
+    let mut destination = None;
     let mut sort = Sort {
         is_alphabetic: false,
         keeps_order: false,
@@ -46,22 +48,27 @@ pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
         count: u64::MAX,
         gets: 0,
     };
+
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"ASC" => sort.from = End::Min,
             b"DESC" => sort.from = End::Max,
             b"ALPHA" => sort.is_alphabetic = true,
             b"LIMIT" if words.rest().len() >= 2 => {
+                // A negative offset counts as 0, and a negative count means no limit.
                 sort.offset = words.integer()?.try_into().unwrap_or(0);
                 sort.count = words.integer()?.try_into().unwrap_or(u64::MAX);
             }
             b"STORE" if MAY_STORE => destination = Some(words.word()?),
+            // These two guards consume the pattern. Any pattern that they do not accept would look
+            // up other keys.
             b"BY" if !words.word()?.contains(&b'*') => sort.keeps_order = true,
             b"GET" if words.word()? == b"#" => sort.gets += 1,
             b"BY" | b"GET" => return Err(PATTERN),
             _ => return Err(CommandError::Syntax),
         }
     }
+
     match destination {
         Some(destination) => {
             SortedSet::write(key, SortedSetChange::StoreSorted { destination, sort })
@@ -71,7 +78,7 @@ pub(super) fn parse<const MAY_STORE: bool>(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 impl Sort {
-    /// The most steps that it takes, and the largest result, for a value of at most this size.
+    /// Upper bounds on the steps and on the size of the result, for a value of at most this size.
     pub(super) fn bounds(self, size: Size) -> (usize, Size) {
         let result = size
             .at_most(limited(self.count, size.len))
@@ -84,15 +91,18 @@ impl Sort {
         value: Option<Value<'_>>,
         encoder: &mut Encoder<'_>,
     ) -> Result<(), WrongType> {
-        if encoder.spend(self.bounds(Size::of(value)).0) {
+        let (steps, _) = self.bounds(Size::of(value));
+        if encoder.spend(steps) {
             match self.sorted(value)? {
                 Some(items) => bulks(&items, encoder),
-                None => encoder.error(NO_NUMBER),
+                None => encoder.error(NOT_A_NUMBER),
             }
         }
         Ok(())
     }
 
+    /// Applies `SORT STORE`, which saves the result as a list. An empty result removes the
+    /// destination.
     pub(super) fn store(
         self,
         store: &mut Store,
@@ -100,22 +110,28 @@ impl Sort {
         destination: &[u8],
     ) -> Result<Outcome, WrongType> {
         let Some(items) = self.sorted(store.held(key, store.clock()))? else {
-            return Ok(Outcome::Failed(NO_NUMBER.into()));
+            return Ok(Outcome::Failed(NOT_A_NUMBER.into()));
         };
-        let (len, list) = (items.len(), List::from_iter(items));
+        let len = items.len();
+        let list = List::from_iter(items);
         store.put_collection(destination, (len > 0).then_some(list));
         Ok(count(len))
     }
 
+    /// How often each item appears in the result.
     fn copies(self) -> usize {
         limited(self.gets, usize::MAX).max(1)
     }
 
-    /// `None` if an item should be a number and is none.
+    /// The items of the result, or `None` if the sort is numeric and an item is not a number.
     fn sorted(self, value: Option<Value<'_>>) -> Result<Option<Vec<&[u8]>>, WrongType> {
-        let scored = |item| match self.is_alphabetic || self.keeps_order {
-            true => Some((Score::ZERO, item)),
-            false => Some((Score::parse_leniently(item)?, item)),
+        // With equal scores, pairs compare by their bytes, which is the order of `ALPHA`.
+        let scored = |item| {
+            if self.is_alphabetic || self.keeps_order {
+                Some((Score::ZERO, item))
+            } else {
+                Some((Score::parse_leniently(item)?, item))
+            }
         };
         let pairs: Option<Vec<_>> = match value {
             None => Some(Vec::new()),
@@ -124,6 +140,7 @@ impl Sort {
             Some(Value::SortedSet(set)) => set.iter().map(|(_, member)| scored(member)).collect(),
             Some(_) => return Err(WrongType),
         };
+
         Ok(pairs.map(|mut pairs| {
             // A set has no order to keep.
             if !self.keeps_order || matches!(value, Some(Value::Set(_))) {

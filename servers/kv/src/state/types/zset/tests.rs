@@ -1,3 +1,5 @@
+//! Tests of a sorted set's two trees, and of the cost of transactions on it.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::collection::vec;
@@ -16,11 +18,12 @@ fn score(number: impl Into<f64>) -> Score {
     Score::new(number.into()).unwrap()
 }
 
-/// Some are inline, and some are not.
+/// A member's name, padded so that some names are stored inline and others on the heap.
 fn name(number: u16) -> Vec<u8> {
     format!("{number:0width$}", width = usize::from(number % 30)).into()
 }
 
+/// A set that has one member for each number, with the number as its score.
 fn numbered(numbers: impl Iterator<Item = u16>) -> SortedSet {
     let mut set = SortedSet::default();
     numbers.for_each(|number| _ = set.insert((score(number), &name(number))));
@@ -29,15 +32,14 @@ fn numbered(numbers: impl Iterator<Item = u16>) -> SortedSet {
 
 #[test]
 fn replicas_with_different_trees_agree_on_names_that_are_out_of_order() {
-    let (one, other) = (numbered(0..500), numbered((0..500).rev()));
+    let one = numbered(0..500);
+    let other = numbered((0..500).rev());
     for name in (0..500).map(name) {
-        let (min, max) = (
-            Cut::Start,
-            Cut::Name {
-                name: &name,
-                is_behind: true,
-            },
-        );
+        let min = Cut::Start;
+        let max = Cut::Name {
+            name: &name,
+            is_behind: true,
+        };
         let interval = Interval::Between { min, max };
         assert_eq!(interval.ranks(&one), interval.ranks(&other));
     }
@@ -45,7 +47,9 @@ fn replicas_with_different_trees_agree_on_names_that_are_out_of_order() {
 
 #[test]
 fn a_scan_returns_each_lasting_member_once_while_scores_and_replicas_change() {
-    let (mut set, mut cursor, mut seen) = (numbered(0..600), 0, Vec::new());
+    let mut set = numbered(0..600);
+    let mut cursor = 0;
+    let mut seen = Vec::new();
     for turn in 0.. {
         let (next, pairs) = set.scan(cursor, 20);
         seen.extend(pairs.iter().map(|(_, member)| member.to_vec()));
@@ -54,13 +58,14 @@ fn a_scan_returns_each_lasting_member_once_while_scores_and_replicas_change() {
             break;
         }
         set.remove(&name(500 + turn));
-        (set, cursor) = (
-            set.iter()
-                .map(|(held, member)| (score(-held.value()), member))
-                .collect(),
-            next,
-        );
+        // Continue on a rebuilt set, as on another replica, with the order of the scores reversed.
+        set = set
+            .iter()
+            .map(|(held, member)| (score(-held.value()), member))
+            .collect();
+        cursor = next;
     }
+
     let distinct = BTreeSet::from_iter(&seen);
     assert!(
         distinct.len() == seen.len() && (0..500).all(|number| distinct.contains(&name(number)))
@@ -70,11 +75,14 @@ fn a_scan_returns_each_lasting_member_once_while_scores_and_replicas_change() {
 #[test]
 fn detached_members_are_gone_at_once_and_leave_the_index_in_steps() {
     for ranks in [100..1300, 0..2500, 10..2990] {
-        let (mut set, mut model) = (numbered(0..3000), numbered(0..3000));
+        let mut set = numbered(0..3000);
+        let mut model = numbered(0..3000);
         set.detach_range(ranks.clone());
         model.remove_range(ranks.clone());
+        // Only the last range leaves so few members that the set is rebuilt at once.
         assert_eq!(set.is_tidy(), model.len() == 20);
-        // Some come back, with their old score or another.
+
+        // Some of the removed members are added again, with their old score or another.
         for number in (0..3000).step_by(7) {
             let pair = (score(number + number % 2), &*name(number));
             assert_eq!(set.insert(pair), model.insert(pair));
@@ -83,6 +91,8 @@ fn detached_members_are_gone_at_once_and_leave_the_index_in_steps() {
                 model.remove(&name(number + 1))
             );
         }
+
+        // The set must agree with the model at every stage of tidying.
         for _ in 0..5 {
             assert_eq!((&set, set.footprint()), (&model, model.footprint()));
             assert!(
@@ -97,9 +107,12 @@ fn detached_members_are_gone_at_once_and_leave_the_index_in_steps() {
     }
 }
 
-/// The cost in items of a transaction on a map that has this set under `z`.
+/// The cost of a transaction, in units of `ITEM`, on a map that has `set` at the key `z`.
+/// `requests` are separated by commas.
 fn cost(set: &SortedSet, requests: &str) -> usize {
-    let (mut store, mut draft, stamp) = (Store::default(), Draft::default(), Timestamp(1));
+    let mut store = Store::default();
+    let mut draft = Draft::default();
+    let stamp = Timestamp(1);
     store.put_collection(b"z", Some(set.clone()));
     for request in requests.split(", ").map(|words| format!("{words}\r\n")) {
         accepted(request.as_bytes(), |args| match parse(args) {
@@ -156,7 +169,8 @@ fn pops_pay_once_for_a_long_member_that_a_removal_uncovers() {
 
 #[test]
 fn a_pop_pays_again_after_its_key_was_replaced() {
-    let (set, once) = (numbered(0..500), "COPY z y REPLACE, ZPOPMIN y 9999");
+    let set = numbered(0..500);
+    let once = "COPY z y REPLACE, ZPOPMIN y 9999";
     assert!(cost(&set, &format!("{once}, {once}")) >= 2 * cost(&set, once));
 }
 
@@ -172,9 +186,11 @@ proptest! {
 
     #[test]
     fn it_agrees_with_a_naive_model(steps in vec((0u8..5, 0u16..100, 1u16..40, -3i8..3), 1..30)) {
-        let (mut set, mut model) = (SortedSet::default(), BTreeMap::new());
+        let mut set = SortedSet::default();
+        let mut model = BTreeMap::new();
         for (kind, start, count, number) in steps {
-            let (names, score) = ((start..start + count).map(name), score(number));
+            let names = (start..start + count).map(name);
+            let score = score(number);
             match kind {
                 0..3 => names.for_each(|name| {
                     set.insert((score, &name));

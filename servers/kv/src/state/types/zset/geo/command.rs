@@ -1,4 +1,4 @@
-//! The commands about places.
+//! Parses the geospatial commands.
 
 use resp::decode::Args;
 
@@ -24,13 +24,15 @@ fn read<'a>(key: &'a [u8], read: GeoRead<'a>) -> Parsed<'a> {
     SortedSet::read(key, SortedSetRead::Geo(read))
 }
 
-/// Replicas parse the words again, so what this accepts is part of the log's format.
+/// Parses a longitude and a latitude. Replicas parse them again from the log, so the set of inputs
+/// that this accepts is part of the log's format.
 pub(super) fn point(x: &[u8], y: &[u8]) -> Checked<Point> {
     let [x, y] = [float(x)?, float(y)?].map(Score::value);
     let error = "invalid longitude,latitude pair: the limits are 180 and 85.05112878 degrees";
     refuse_if(x.abs() > LIMITS[0] || y.abs() > LIMITS[1], error).map(|()| [x, y])
 }
 
+/// The length of a unit in meters.
 fn unit(word: &[u8]) -> Checked<Score> {
     let units = [("M", 1.0), ("KM", 1000.0), ("FT", 0.3048), ("MI", 1609.34)];
     let found = units.iter().find(|(name, _)| is(word, name));
@@ -41,15 +43,19 @@ fn unit(word: &[u8]) -> Checked<Score> {
 }
 
 fn add(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, [nx, xx, counts_changes]) = (words.word()?, flags(&mut words, ["NX", "XX", "CH"]));
+    let key = words.word()?;
+    let [nx, xx, counts_changes] = flags(&mut words, ["NX", "XX", "CH"]);
     let triples = words.rest();
     if triples.is_empty() || !triples.len().is_multiple_of(3) || (nx && xx) {
         return Err(CommandError::Syntax);
     }
+
+    // The log stores the coordinates as text, so they are only validated here.
     while let Some(x) = words.next() {
         point(x, words.word()?)?;
         words.next();
     }
+
     let rule = Rule {
         may_add: !xx,
         may_raise: !nx,
@@ -64,7 +70,8 @@ fn add(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn distance(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, members) = (words.word()?, [words.word()?, words.word()?]);
+    let key = words.word()?;
+    let members = [words.word()?, words.word()?];
     let name = words.next().unwrap_or(b"M");
     words.end()?;
     read(key, GeoRead::Distance(members, unit(name)?))
@@ -72,13 +79,15 @@ fn distance(mut words: Words<'_>) -> Parsed<'_> {
 
 fn search(mut words: Words<'_>) -> Parsed<'_> {
     let args = words.rest();
+    // Reject bad options now. They are parsed again when the read is answered.
     options(args)?;
     read(words.word()?, GeoRead::Search(args))
 }
 
-/// The options of `GEOSEARCH`, which follow the key.
+/// Parses the options of `GEOSEARCH`. `args` begins with the key, which is skipped.
 pub(super) fn options(args: Args<'_>) -> Checked<Search<'_>> {
-    let (mut words, mut search) = (Words::behind(args), Search::default());
+    let mut words = Words::behind(args);
+    let mut search = Search::default();
     while let Some(word) = words.next() {
         match word.to_ascii_uppercase().as_slice() {
             b"FROMMEMBER" if search.center.is_none() => search.member = Some(words.word()?),
@@ -88,12 +97,15 @@ pub(super) fn options(args: Args<'_>) -> Checked<Search<'_>> {
             shape @ (b"BYRADIUS" | b"BYBOX") if search.reach.is_none() => {
                 search.is_box = shape == b"BYBOX";
                 let first = float(words.word()?)?.value();
-                let (reach, error) = match search.is_box {
-                    true => (
-                        [first / 2.0, float(words.word()?)?.value() / 2.0],
+                // A box is given by its full width and height, but the reach is from its center.
+                let (reach, error) = if search.is_box {
+                    let height = float(words.word()?)?.value();
+                    (
+                        [first / 2.0, height / 2.0],
                         "height or width cannot be negative",
-                    ),
-                    false => ([first; 2], "radius cannot be negative"),
+                    )
+                } else {
+                    ([first; 2], "radius cannot be negative")
                 };
                 refuse_if(reach[0] < 0.0 || reach[1] < 0.0, error)?;
                 search.unit = unit(words.word()?)?.value();
@@ -110,6 +122,7 @@ pub(super) fn options(args: Args<'_>) -> Checked<Search<'_>> {
             _ => return Err(CommandError::Syntax),
         }
     }
+
     let error = "exactly one of FROMMEMBER or FROMLONLAT can be specified for GEOSEARCH";
     refuse_if(search.member.is_none() && search.center.is_none(), error)?;
     let error = "exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH";
