@@ -87,13 +87,17 @@ macro_rules! search {
         if !$first.is_quorum(partition.first) || !$second.is_quorum(partition.second) {
             return Err(IntersectionError::NoQuorum);
         }
+        // A counterexample is a pair of quorums that share at most `shared_max` members. If no
+        // shared member is required, there is none.
         let Some(shared_max) = usize::checked_sub($shared_min, 1) else {
             return Ok(());
         };
+
         let mut steps = 0;
         while steps < STEPS_MAX {
             steps += 1;
-            // The other system has lost no member since it was last checked.
+            // Check only the system that last lost a member. The other has lost none since it was
+            // last checked.
             let has_quorum = match partition.last_reduced {
                 Side::First => $first.is_quorum(partition.first),
                 Side::Second => $second.is_quorum(partition.second),
@@ -101,8 +105,8 @@ macro_rules! search {
             let is_counterexample = if !has_quorum {
                 false
             } else if shared_max == 0 && partition.unassigned.len() <= VARYING {
-                // The second quorum gets the complement of the first, so bit `i` pairs with bit
-                // `63 - i`.
+                // Try all splits of the remaining members at once. The second quorum gets the
+                // complement of the first, so bit `i` pairs with bit `63 - i`.
                 steps += 63;
                 let first = $first.quorums_among(partition.first, partition.unassigned);
                 let second = $second.quorums_among(partition.second, partition.unassigned);
@@ -110,8 +114,10 @@ macro_rules! search {
             } else if partition.assign_next(shared_max) {
                 continue;
             } else {
+                // Both systems still have a quorum, and share at most `shared_max` members.
                 true
             };
+
             if is_counterexample {
                 return Err(IntersectionError::Apart {
                     first: minimal_quorum!($first, partition.first),
@@ -131,6 +137,8 @@ macro_rules! minimal_quorum {
     ($system:expr, $quorum:expr) => {{
         let mut quorum = $quorum;
         let mut untried = $quorum;
+        // One pass is enough. The system is monotone, so a member that is needed now is also needed
+        // in every smaller quorum.
         while !untried.is_empty() {
             let fewer = quorum.difference(MemberSet::single(Member::lowest(untried.bits())));
             if $system.is_quorum(fewer) {
@@ -185,6 +193,7 @@ pub fn always_share<A: System, B: System>(
     second: &B,
     shared_min: usize,
 ) -> Result<(), IntersectionError> {
+    // Two threshold systems have a closed form, and need no search.
     if let (Some(size), Some(other_size)) = (first.threshold(), second.threshold()) {
         let first = Threshold::unchecked(first.members(), size);
         let second = Threshold::unchecked(second.members(), other_size);
@@ -247,7 +256,9 @@ impl<const STEPS: usize> Expression<STEPS> {
 /// The state of the search: the members still available to each system. Members are assigned in
 /// ascending order, because the first ones matter most in many systems, which prunes early.
 struct Partition {
+    /// The members that a quorum of the first system may still use.
     first: MemberSet,
+    /// The members that a quorum of the second system may still use.
     second: MemberSet,
     /// Members of both systems.
     common: MemberSet,
@@ -257,6 +268,7 @@ struct Partition {
     last_reduced: Side,
 }
 
+/// One of the two systems that are compared.
 enum Side {
     First,
     Second,
@@ -315,13 +327,16 @@ impl Partition {
             if assigned.is_empty() {
                 return false;
             }
+
             let last = Member::highest(assigned.bits());
+            // It was in the first system only: move it to the second.
             if !self.second.contains(last) {
                 self.first.remove(last);
                 self.second.insert(last);
                 self.last_reduced = Side::First;
                 return true;
             }
+            // It was in the second only: put it in both, unless too many members are then shared.
             if !self.first.contains(last) {
                 self.first.insert(last);
                 if assigned
@@ -333,6 +348,8 @@ impl Partition {
                     return true;
                 }
             }
+
+            // No assignment is left for this member, so go back to the one before it.
             self.unassigned.insert(last);
         }
     }

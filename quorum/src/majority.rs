@@ -120,11 +120,13 @@ impl Majority {
             Some(member) => value(member),
             None => 0,
         };
+
         // Find the size by removing members, which is cheaper than counting them on targets without
         // a popcount instruction.
         let after_1st = self.0.without_lowest();
         let after_3rd = after_1st.without_lowest().without_lowest();
         let after_5th = after_3rd.without_lowest().without_lowest();
+
         // An even count has the same quorum size as the next odd one, so padding with a 0 changes
         // nothing. Each network therefore serves two sizes.
         if after_1st.is_empty() {
@@ -139,10 +141,13 @@ impl Majority {
     }
 }
 
-/// Not inlined, so that the common sizes do not pay for its stack frame.
+/// [`Majority::committed`] for more than five members. It is not inlined, so that the common sizes
+/// do not pay for its stack frame.
 #[inline(never)]
 fn committed_beyond_5<F: Fn(Member) -> u64>(majority: &Majority, value: &F) -> u64 {
-    let (members, rank) = (majority.members(), majority.size());
+    let members = majority.members();
+    let rank = majority.size();
+    // Up to nine members, a smaller scratch array is enough.
     if rank <= 5 {
         nth_largest::<5, F>(members, rank, value)
     } else {
@@ -176,6 +181,7 @@ fn nth_largest<const RANK_MAX: usize, F: Fn(Member) -> u64>(
 ) -> u64 {
     let mut largest = [0; RANK_MAX];
     for member in members {
+        // Each slot keeps the larger of two values, and passes the smaller on to the next slot.
         let mut carried = value(member);
         for slot in largest.iter_mut().take(rank) {
             let larger = carried.max(*slot);

@@ -59,6 +59,7 @@ pub trait System {
         let agreeing = agreeing.difference(varying);
         let mut set = MemberSet::EMPTY;
         let mut quorums = 0;
+        // `subset` is the bit of the result, and `set` holds the varying members that it selects.
         for subset in 0..1 << varying.len().min(6) {
             // Supersets of a known quorum need no check.
             if quorums >> subset & 1 == 0 && self.is_quorum(agreeing.union(set)) {
@@ -101,6 +102,7 @@ pub trait System {
     {
         let members = self.members();
         let mut committed = 0;
+        // A result above 0 is the value of some member, so only those values need to be tried.
         for candidate in members.iter().map(&value) {
             let reached = || members.iter().filter(|member| value(*member) >= candidate);
             if candidate > committed && self.is_quorum(reached().collect()) {

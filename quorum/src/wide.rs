@@ -3,6 +3,8 @@
 //! A [`MemberSet`] is one machine word, which is fastest and fits almost every configuration.
 //! Larger systems, such as the validators of a blockchain or the sensors of a plant, use an array
 //! of them. Every operation takes one step per word.
+//!
+//! The loops match on slices, because a `const fn` cannot use iterators, and indexing could panic.
 
 #[cfg(feature = "serde")]
 mod serde;
@@ -84,10 +86,12 @@ impl<const WORDS: usize> WideSet<WORDS> {
     #[inline]
     #[must_use]
     pub const fn union(mut self, other: Self) -> Self {
-        let (mut words, mut others) = (self.0.as_mut_slice(), other.0.as_slice());
+        let mut words = self.0.as_mut_slice();
+        let mut others = other.0.as_slice();
         while let ([word, rest @ ..], [other, others_rest @ ..]) = (words, others) {
             *word = word.union(*other);
-            (words, others) = (rest, others_rest);
+            words = rest;
+            others = others_rest;
         }
         self
     }
@@ -96,10 +100,12 @@ impl<const WORDS: usize> WideSet<WORDS> {
     #[inline]
     #[must_use]
     pub const fn difference(mut self, other: Self) -> Self {
-        let (mut words, mut others) = (self.0.as_mut_slice(), other.0.as_slice());
+        let mut words = self.0.as_mut_slice();
+        let mut others = other.0.as_slice();
         while let ([word, rest @ ..], [other, others_rest @ ..]) = (words, others) {
             *word = word.difference(*other);
-            (words, others) = (rest, others_rest);
+            words = rest;
+            others = others_rest;
         }
         self
     }

@@ -11,6 +11,7 @@ use super::{Builder, Expression, Step};
 
 impl<const STEPS: usize, const WORDS: usize> Serialize for Expression<STEPS, WORDS> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // `Step::End` only pads the array, so leaving it out makes the list independent of `STEPS`.
         let used = || self.steps.iter().take_while(|step| **step != Step::End);
         let mut list = serializer.serialize_seq(Some(used().count()))?;
         used().try_for_each(|step| list.serialize_element(step))?;
@@ -41,6 +42,8 @@ impl<'de, const STEPS: usize, const WORDS: usize> Visitor<'de> for StepsVisitor<
                 None => return builder.build().map_err(A::Error::custom),
             }
         }
+
+        // The expression is full, so the list must end here.
         match list.next_element::<Step>()? {
             Some(_) => Err(A::Error::invalid_length(STEPS.saturating_add(1), &self)),
             None => builder.build().map_err(A::Error::custom),

@@ -61,6 +61,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     ///
     /// Takes one step, and one more for each further word that has members.
     pub const fn choose_wide(mut self, needed: u32, members: &WideSet<WORDS>) -> Self {
+        // `choose` takes only the first word, so add the others beforehand, with a weight of 1.
         let mut word = 1;
         while word < WORDS {
             self = self.weigh_word(word, members, 1);
@@ -87,6 +88,8 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         if members.is_empty() {
             return self;
         }
+
+        // A step stores the index of its word in one byte.
         if word > u8::MAX as usize {
             return self.fail(super::ExpressionError::TooWide);
         }

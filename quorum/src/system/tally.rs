@@ -18,7 +18,7 @@ const SETS_WITH: [u64; 6] = [
     0xffff_ffff_0000_0000,
 ];
 
-/// The supersets of set `subset`, including itself.
+/// The supersets of set number `subset`, including itself, as one bit per set.
 pub(super) fn supersets(subset: u32) -> u64 {
     let members = SETS_WITH.iter().enumerate();
     members
@@ -56,8 +56,12 @@ impl<const DIGITS: usize> Tally<DIGITS> {
     /// Adds `weight` for each of `members` that is in a set.
     #[inline]
     pub(crate) const fn add_members(&mut self, members: MemberSet, weight: u32) {
+        // The agreeing members are in every set.
         let common = self.agreeing.intersection(members).bits().count_ones();
         self.common = self.common.wrapping_add(common.wrapping_mul(weight));
+
+        // Walk the varying members in step with `SETS_WITH`, until all those in `members` are
+        // counted. Members after the sixth are in no set.
         let mut to_count = self.varying.intersection(members);
         let mut varying = self.varying;
         let mut sets_with = SETS_WITH.as_slice();
@@ -94,8 +98,11 @@ impl<const DIGITS: usize> Tally<DIGITS> {
     /// The sets whose sums are at least `needed`. All sums are 0 afterwards.
     #[inline]
     pub(crate) const fn take_at_least(&mut self, needed: u32) -> u64 {
+        // From here on, `needed` is the amount that the varying part must contribute.
         let mut needed = needed.saturating_sub(self.common);
+
         // Compare from the lowest digit up. A higher digit overrides the result unless it is equal.
+        // The loop ends when neither `needed` nor any sum has a higher digit.
         let mut reached = u64::MAX;
         let mut digits = self.digits.as_mut_slice();
         while let ([digit, rest @ ..], 1..) = (digits, needed | self.varying_max) {
@@ -110,6 +117,7 @@ impl<const DIGITS: usize> Tally<DIGITS> {
             digits = rest;
         }
         self.common = 0;
+
         // If bits of `needed` remain, it exceeds every sum.
         if needed == 0 { reached } else { 0 }
     }

@@ -91,6 +91,7 @@ pub fn change<A: System, B: System>(old: A, new: B) -> Result<Change<A, B>, Inte
     match always_meet(&old, &new) {
         Ok(()) => Ok(Change::Direct),
         Err(IntersectionError::NoQuorum) => Err(IntersectionError::NoQuorum),
+        // The joint rule is always safe, so it also serves if the check did not finish.
         Err(reason) => Ok(Change::Joint {
             rule: Both {
                 first: old,

@@ -146,6 +146,7 @@ pub const fn fast(members: MemberSet, classic_size: usize) -> Result<Fast, Inter
     match classic.always_shares(&classic, 1) {
         Ok(()) => Ok(Fast {
             classic,
+            // The smallest size with `2 * fast + classic > 2 * n`.
             fast: Threshold::unchecked(members, (2 * members.len() - classic_size) / 2 + 1),
         }),
         Err(error) => Err(error),
@@ -211,6 +212,8 @@ const fn byzantine(
     if members.len() < members_min {
         return Err(TooFewMembers { members_min });
     }
+
+    // Two quorums of `size` share at least `2 * size - n` members, which must exceed `shared`.
     Ok(Threshold::unchecked(
         members,
         (members.len() + shared + 1).div_ceil(2),

@@ -54,9 +54,9 @@ pub const fn weighted_majority<const STEPS: usize>(
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Level {
-    /// How many must agree.
+    /// How many parts of a group must agree.
     pub needed: u32,
-    /// How many there are.
+    /// How many parts a group has: members at the lowest level, and subgroups at the others.
     pub of: u8,
 }
 
@@ -106,6 +106,7 @@ pub const fn hierarchical<const STEPS: usize>(
     let Some((bottom, above)) = levels.split_last() else {
         return builder.build();
     };
+
     let mut ungrouped = members;
     let mut groups = 0u32;
     // The levels that the last group did not complete.
@@ -118,6 +119,7 @@ pub const fn hierarchical<const STEPS: usize>(
         ungrouped = ungrouped.difference(group);
         builder = builder.choose(bottom.needed, group);
         groups += 1;
+
         // Combine each level that this group completes, from the lowest up.
         let mut completed_groups = groups;
         incomplete = above;
@@ -130,6 +132,8 @@ pub const fn hierarchical<const STEPS: usize>(
             incomplete = above;
         }
     }
+
+    // The builder can succeed although the members ran out before the upper levels were complete.
     match builder.build() {
         Ok(_) if !incomplete.is_empty() => Err(ExpressionError::MissingGroups),
         built => built,
@@ -165,6 +169,8 @@ pub const fn grid<const STEPS: usize>(
     let (mut read, mut write) = (Builder::new(), Builder::new());
     let mut count = 0u8;
     let mut used = MemberSet::EMPTY;
+
+    // Both reads and writes need one member of each row.
     let mut remaining = rows;
     while let [row, rest @ ..] = remaining {
         if let Err(error) = add_row(&mut used, *row) {
@@ -177,11 +183,15 @@ pub const fn grid<const STEPS: usize>(
         remaining = rest;
     }
     write = write.all_of(count);
+
+    // A write also needs a full row. `any_of` below accepts any one of these groups, and
+    // `all_of(2)` requires both conditions.
     let mut remaining = rows;
     while let [row, rest @ ..] = remaining {
         write = write.all(*row);
         remaining = rest;
     }
+
     match (
         read.all_of(count).build(),
         write.any_of(count).all_of(2).build(),
@@ -221,12 +231,12 @@ pub const fn wall<const STEPS: usize>(
     let mut used = MemberSet::EMPTY;
     let mut remaining = rows;
     while let [row, rest @ ..] = remaining {
-        let first = used.is_empty();
+        let is_first_row = used.is_empty();
         if let Err(error) = add_row(&mut used, *row) {
             return Err(error);
         }
         // Either a quorum of the rows above plus one member of this row, or this whole row.
-        builder = if first {
+        builder = if is_first_row {
             builder.all(*row)
         } else {
             builder.any(*row).all_of(2).all(*row).any_of(2)
@@ -282,13 +292,17 @@ pub const fn tree<const STEPS: usize>(
     if count < 2 {
         return Builder::new().all(members).build();
     }
+
     // Each inner node is a threshold that needs two of three: the member and its two subtrees. The
     // inner nodes are `0..inner_nodes`, and are visited in postorder.
     let inner_nodes = count / 2;
     let mut builder = Builder::new();
     let mut parent = leftmost(0, inner_nodes);
     loop {
-        let (left, right) = (2 * parent + 1, 2 * parent + 2);
+        let left = 2 * parent + 1;
+        let right = 2 * parent + 2;
+        // A child that is an inner node has already been added as a group. A leaf counts directly,
+        // as a member.
         let mut inputs = nth(members, parent);
         let mut groups = 0;
         if left < inner_nodes {
@@ -302,6 +316,8 @@ pub const fn tree<const STEPS: usize>(
             inputs = inputs.union(nth(members, right));
         }
         builder = builder.choose_with(2, inputs, groups);
+
+        // The root comes last in postorder.
         if parent == 0 {
             return builder.build();
         }

@@ -76,7 +76,8 @@ impl Threshold {
         }
     }
 
-    /// Skips validation. The caller checks the size afterwards.
+    /// Skips validation. The caller must rule out, or allow for, a size of 0 or one that exceeds
+    /// the number of members.
     pub(crate) const fn unchecked(members: MemberSet, size: usize) -> Self {
         Self { members, size }
     }
@@ -116,6 +117,7 @@ impl Threshold {
         if self.size > self.members.len() || other.size > other.members.len() {
             return Err(IntersectionError::NoQuorum);
         }
+
         // Build the two quorums with the least overlap. Each takes its exclusive members first.
         // Then one takes the lowest common members, and the other the highest.
         let common = self.members.intersection(other.members);
@@ -124,6 +126,7 @@ impl Threshold {
         let exclusive = lowest(other.members.difference(common), other.size);
         let skipped = common.len().saturating_sub(other.size - exclusive.len());
         let second = exclusive.union(common.difference(lowest(common, skipped)));
+
         if first.intersection(second).len() >= shared_min {
             Ok(())
         } else {
@@ -134,7 +137,8 @@ impl Threshold {
 
 /// The first `count` members of `set`, or all if there are fewer.
 pub(super) const fn lowest(set: MemberSet, count: usize) -> MemberSet {
-    let (mut rest, mut remaining) = (set, count);
+    let mut rest = set;
+    let mut remaining = count;
     while remaining > 0 {
         rest = rest.without_lowest();
         remaining -= 1;
