@@ -21,7 +21,8 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Counters<I, const N: usize> {
-    /// Sorted by id, without duplicates or zeros. The length is a `u16`, as in the encoding.
+    /// Pairs of `(id, counter)`, sorted by id, without duplicates or zeros. The length is a `u16`,
+    /// as in the encoding.
     entries: Vec<(I, u64), N, u16>,
 }
 
@@ -65,6 +66,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         match index.and_then(|index| self.entries.get_mut(index)) {
             Some(entry) => entry.1 = entry.1.max(minimum),
             None if minimum > 0 => self.merge_entries(&[(id, minimum)])?,
+            // Zero counters are not stored.
             None => {}
         }
         Ok(())
@@ -83,8 +85,13 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
 
     /// Compares the counters pointwise.
     pub(crate) fn causality(&self, other: &Self) -> Causality {
-        let (mut self_is_ahead, mut other_is_ahead) = (false, false);
-        let (mut ours, mut theirs) = (self.entries.as_slice(), other.entries.as_slice());
+        let mut self_is_ahead = false;
+        let mut other_is_ahead = false;
+        let mut ours = self.entries.as_slice();
+        let mut theirs = other.entries.as_slice();
+
+        // Walk both lists in order of id. An id that only one side has puts that side ahead,
+        // because stored counters are never zero.
         while let ([own, own_rest @ ..], [their, their_rest @ ..]) = (ours, theirs) {
             match own.0.cmp(&their.0) {
                 Ordering::Less => {
@@ -98,13 +105,15 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
                 Ordering::Equal => {
                     self_is_ahead |= own.1 > their.1;
                     other_is_ahead |= own.1 < their.1;
-                    (ours, theirs) = (own_rest, their_rest);
+                    ours = own_rest;
+                    theirs = their_rest;
                 }
             }
             if self_is_ahead & other_is_ahead {
                 return Causality::Concurrent;
             }
         }
+
         // A side with entries left over has counters that the other lacks, so it is ahead.
         Causality::from_news(
             self_is_ahead | !ours.is_empty(),
@@ -138,17 +147,22 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         let Some(&filler) = others.first() else {
             return Ok(());
         };
+
         // Our first `unmerged` entries have not been moved yet. `filler` only pads the new slots
         // until they are overwritten.
         let mut unmerged = self.entries.len();
         let len = unmerged.saturating_add(self.count_missing(others));
+        // Only this step can fail, and it comes before any change.
         self.entries.resize(len, filler).map_err(|_| Full)?;
+
         for index in (0..len).rev() {
+            // Once `others` is used up, our remaining entries are already in their slots.
             let Some((other, others_rest)) = others.split_last() else {
                 break;
             };
             let own_index = unmerged.checked_sub(1);
             let own = own_index.and_then(|own_index| self.entries.get(own_index).copied());
+            // The slot gets the highest id that is left in either list.
             let entry = match own {
                 Some(own) if own.0 > other.0 => {
                     unmerged = unmerged.saturating_sub(1);
@@ -171,6 +185,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         Ok(())
     }
 
+    /// The position of the entry for `id`, if it has one.
     #[inline]
     fn index(&self, id: I) -> Option<usize> {
         self.entries.binary_search_by(|entry| entry.0.cmp(&id)).ok()
@@ -180,6 +195,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
     fn count_missing(&self, others: &[(I, u64)]) -> usize {
         let mut ours = self.entries.iter().map(|entry| entry.0).peekable();
         let is_missing = |other: &&(I, u64)| {
+            // Both lists are sorted, so an id that is skipped here matches no later one either.
             while ours.next_if(|own| *own < other.0).is_some() {}
             ours.peek() != Some(&other.0)
         };

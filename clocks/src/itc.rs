@@ -176,6 +176,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     ///
     /// [`ReceiveError`]: nothing changed.
     pub fn receive(&mut self, message: &Events<LEAVES>) -> Result<(), ReceiveError> {
+        // Work on a copy, so that nothing changes if recording the event fails.
         let mut events = self.joined_events(message)?;
         events.0.event(&self.id)?;
         self.events = events;
@@ -223,7 +224,9 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         self.join_stamp(other)
     }
 
+    /// Adds the id and the events of `other` to this stamp.
     fn join_stamp(&mut self, other: &Self) -> Result<(), JoinError> {
+        // Both joins can fail, so the id is replaced only after the events have been joined.
         let id = self.id.sum(&other.id)?;
         self.events = self.joined_events(&other.events)?;
         self.id = id;
@@ -245,6 +248,8 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
 
     /// The join of both event trees. Fails if `other` has a higher counter within this stamp's id.
     fn joined_events(&self, other: &Events<LEAVES>) -> Result<Events<LEAVES>, JoinError> {
+        // Only this stamp raises counters within its id. A higher one there means that the id has
+        // a second user, or that this stamp is out of date.
         let both = overlay(self.events.0.leaves(), other.0.leaves());
         let mut owned = overlay(self.id.leaves(), both).filter(|(_, (owned, _))| *owned);
         if owned.any(|(_, (_, (ours, theirs)))| theirs > ours) {

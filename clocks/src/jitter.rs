@@ -77,6 +77,7 @@ impl Jitter {
         min.saturating_add(Duration::from_micros(self.below(width.as_micros())))
     }
 
+    /// [`below`](Jitter::below) with the limit as a parameter, so that a test can reach it.
     const fn below_with_draw_limit(&mut self, bound: u64, draws_max: u32) -> u64 {
         if bound <= 1 {
             return 0;

@@ -93,6 +93,7 @@ impl Latest {
         Reading::Current
     }
 
+    /// Handles a reading that is before the latest time.
     #[cold]
     #[inline(never)]
     fn observe_earlier(&mut self, now: Instant) -> Reading {
@@ -100,10 +101,13 @@ impl Latest {
         // code.
         let by = Duration::from_micros(self.now.as_micros().wrapping_sub(now.as_micros()));
         if by <= Self::FAR {
+            // Only a delay, which ends any sequence of readings that are far behind.
             self.far_behind = Instant::MAX;
         } else if now <= self.far_behind {
+            // The first reading that is far behind, or one that has not advanced since.
             self.far_behind = now;
         } else {
+            // Two advancing readings in a row are far behind, so the latest time was wrong.
             *self = Self::new(now);
             return Reading::Corrected { by };
         }

@@ -59,6 +59,8 @@ pub struct Words32 {
     slots: [Slot; SLOTS],
 }
 
+/// A `u64` in two halves. They are accessed separately, so a read that races with a write can be
+/// torn.
 #[derive(Debug)]
 struct Slot {
     high: AtomicU32,
@@ -68,13 +70,15 @@ struct Slot {
 impl Slot {
     #[cfg(not(loom))]
     const fn new() -> Self {
-        let (high, low) = (AtomicU32::new(0), AtomicU32::new(0));
+        let high = AtomicU32::new(0);
+        let low = AtomicU32::new(0);
         Self { high, low }
     }
 
     #[cfg(loom)]
     fn new() -> Self {
-        let (high, low) = (AtomicU32::new(0), AtomicU32::new(0));
+        let high = AtomicU32::new(0);
+        let low = AtomicU32::new(0);
         Self { high, low }
     }
 
@@ -122,6 +126,7 @@ impl SlotStates {
         self.0 & ((1 << SLOTS) - 1)
     }
 
+    /// The slot that holds the current value.
     #[inline]
     const fn current(self) -> SlotMask {
         self.fresh() & !self.claimed()
@@ -130,6 +135,7 @@ impl SlotStates {
     /// Claims a slot, if one is left.
     #[inline]
     const fn claim(self) -> (Self, Option<Claim>) {
+        // A free slot has neither bit set. The first operand is the mask of all slots.
         let free = Self::new(0, u32::MAX).fresh() & !(self.claimed() | self.fresh());
         if free == 0 {
             return (self, None);
@@ -226,10 +232,12 @@ impl Number for Words32 {
 
     #[inline]
     fn advance<E>(&self, next: impl Fn(u64) -> Result<u64, E>) -> Result<u64, Refused<E>> {
+        // Step 1 of the algorithm in the module's documentation.
         let mut claim = self
             .update_states(SlotStates::claim)
             .ok_or(Refused::Crowded)?;
         loop {
+            // Steps 2 and 3. They repeat with a renewed claim if another writer commits first.
             let Claim { own, current } = claim;
             let result = next(self.slot(current).read());
             let renewed = match result {

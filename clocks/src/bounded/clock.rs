@@ -58,6 +58,7 @@ use crate::{Duration, Estimate, Instant, Latest, Reading, WallTime};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock {
     drift: Drift,
+    /// How long an estimate may be used, in local time.
     validity: Duration,
     /// The latest reading of the local clock. Intervals are computed from it, so that their upper
     /// end does not fall when the local clock goes back.
@@ -68,6 +69,7 @@ pub struct Clock {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum State {
+    /// The last accepted estimate, which may have expired since.
     Estimate(Estimate),
     /// No estimate. Estimates dated before `valid_from` are ignored.
     NoEstimate {
@@ -113,11 +115,13 @@ impl Clock {
         if let Reading::Corrected { .. } = self.latest_reading.observe(local) {
             self.disrupt(local);
         }
+
         let latest_reading = self.latest_reading.now();
         let interval = self
             .estimate()?
             .carried_to(latest_reading, self.drift)
             .interval();
+        // If `local` is behind the latest reading, the interval must cover both.
         Ok(interval.extend_back(latest_reading.saturating_since(local)))
     }
 
@@ -138,6 +142,7 @@ impl Clock {
         if self.now(local)?.definitely_after(stamp.into()) {
             return Ok(None);
         }
+
         let estimate = self.estimate()?;
         // The wait is measured from the estimate. Its lower end may be before the epoch, which an
         // `Interval` cannot represent, so compute it in `i128`.
@@ -145,12 +150,14 @@ impl Clock {
             + i128::from(estimate.offset.as_micros())
             - i128::from(estimate.error.as_micros());
         let remaining = i128::from(stamp.as_micros()) - earliest;
+
         let until = u64::try_from(remaining.max(0))
             .ok()
             .and_then(|remaining| {
                 self.drift
                     .local_duration_exceeding(Duration::from_micros(remaining))
             })
+            // The estimate must still be valid when the wait ends.
             .filter(|wait| *wait <= self.validity)
             .and_then(|wait| estimate.at.checked_add(wait))
             // If the local clock went back, it must first reach its latest reading again.
@@ -171,6 +178,8 @@ impl Clock {
             }
             State::NoEstimate { .. } => Synchronised::First,
             State::Estimate(old) if estimate.at < old.at => return Synchronised::Outdated,
+            // The drift bound need not hold beyond `validity`, so an expired estimate cannot
+            // contradict the new one.
             State::Estimate(old) if estimate.at.saturating_since(old.at) > self.validity => {
                 Synchronised::First
             }
@@ -179,6 +188,7 @@ impl Clock {
             }
             State::Estimate(_) => Synchronised::Agrees,
         };
+
         self.state = if outcome == Synchronised::Contradicts {
             State::NoEstimate {
                 reason: Unknown::Contradicted,
@@ -187,6 +197,7 @@ impl Clock {
         } else {
             State::Estimate(estimate)
         };
+
         // This may detect that the local clock was set back, which needs no handling here. The
         // state was just replaced, and estimates from before a disruption were rejected above.
         let _: Reading = self.latest_reading.observe(estimate.at);
@@ -220,6 +231,7 @@ impl Clock {
         Some(estimate.at.saturating_add(self.validity))
     }
 
+    /// The current estimate, unless it has expired by the latest reading of the local clock.
     #[inline]
     fn estimate(&self) -> Result<Estimate, Unknown> {
         match self.state {

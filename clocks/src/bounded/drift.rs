@@ -86,7 +86,9 @@ impl Drift {
         let Some(target) = duration.as_micros().checked_add(1) else {
             return None;
         };
-        let (quotient, remainder) = (target / min_speed, target % min_speed);
+        let quotient = target / min_speed;
+        let remainder = target % min_speed;
+        // The quotient becomes the high half of the result, so it must fit in 32 bits.
         if quotient >> 32 != 0 {
             return None;
         }
@@ -97,7 +99,7 @@ impl Drift {
     }
 }
 
-/// The low 32 bits.
+/// Truncates `number` without an `as` cast, which the crate's lints deny.
 const fn low_32_bits(number: u64) -> u32 {
     let [.., a, b, c, d] = number.to_be_bytes();
     u32::from_be_bytes([a, b, c, d])

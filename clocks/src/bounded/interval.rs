@@ -43,14 +43,14 @@ impl Interval {
         }
     }
 
-    /// The true time is not before this.
+    /// The lower bound on the true time, inclusive.
     #[inline]
     #[must_use]
     pub const fn earliest(self) -> WallTime {
         self.earliest
     }
 
-    /// The true time is not after this.
+    /// The upper bound on the true time, inclusive.
     #[inline]
     #[must_use]
     pub const fn latest(self) -> WallTime {

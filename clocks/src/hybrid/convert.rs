@@ -40,6 +40,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         if seconds >> 32 != 0 {
             return None;
         }
+
+        // Round up to the first NTP64 value within the microsecond. The counter is added to that.
         let fraction = ((wall % MICROS_PER_SECOND) << 32).div_ceil(MICROS_PER_SECOND);
         Some((seconds << 32) | (fraction + self.logical()))
     }
@@ -50,8 +52,10 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     /// same timestamp, but their order is never reversed.
     #[must_use]
     pub const fn from_ntp64(ntp64: u64) -> Option<Self> {
-        let (seconds, fraction) = (ntp64 >> 32, ntp64 & 0xffff_ffff);
+        let seconds = ntp64 >> 32;
+        let fraction = ntp64 & 0xffff_ffff;
         let micros = (fraction * MICROS_PER_SECOND) >> 32;
+        // The counter is the distance from the first NTP64 value within that microsecond.
         let counter = fraction - (micros << 32).div_ceil(MICROS_PER_SECOND);
         let wall = WallTime::from_micros(seconds * MICROS_PER_SECOND + micros);
         Self::saturating_at(wall, counter)
@@ -76,6 +80,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         if millis >> 48 != 0 {
             return None;
         }
+
+        // Round up, so that the inverse, which rounds down, finds the same microsecond.
         let fraction = ((wall % MICROS_PER_MILLI) << 12).div_ceil(MICROS_PER_MILLI);
         let high = (millis << 16) | (UUID_VERSION << 12) | fraction;
         let low = (UUID_VARIANT << 62) | (self.logical() << UUID_COUNTER_SHIFT) | node as u64;
@@ -90,11 +96,14 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "each half has 64 bits")]
     pub const fn from_uuid_v7(uuid: u128) -> Option<Self> {
-        let (high, low) = ((uuid >> 64) as u64, uuid as u64);
+        let high = (uuid >> 64) as u64;
+        let low = uuid as u64;
         if (high >> 12) & 15 != UUID_VERSION || low >> 62 != UUID_VARIANT {
             return None;
         }
-        let (millis, fraction) = (high >> 16, high & 0xfff);
+
+        let millis = high >> 16;
+        let fraction = high & 0xfff;
         let micros = (fraction * MICROS_PER_MILLI) >> 12;
         // Another program's fraction may lie between two microseconds. Such a UUID sorts after
         // every counter value of the earlier microsecond, so a non-zero `excess` saturates the

@@ -101,6 +101,7 @@ use crate::{Duration, Latest, WallTime};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Persisted<const LOGICAL: u32 = 12> {
     clock: Clock<LOGICAL>,
+    /// The margin that a new bound adds to the physical time, beyond `mint_ahead`.
     reserve: Duration,
     /// The durable bound: the greatest timestamp that may be issued.
     durable_bound: Time<LOGICAL>,
@@ -207,9 +208,12 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         // No timestamp exists beyond the horizon, and such a bound would block every later
         // incarnation.
         let is_in_range = now <= Time::<LOGICAL>::HORIZON;
+        // Both `now` and a timestamp issued since the latest write can show that the stored bound
+        // is too far ahead, so pass the earlier of the two.
         if !is_in_range || now < self.write_due_at(now.min(self.issued_since_write.wall()))? {
             return None;
         }
+
         let covered_until = now
             .saturating_add(self.clock.issue_ahead_max())
             .saturating_add(self.reserve);
@@ -244,23 +248,25 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         if self.is_writing {
             return None;
         }
+        // A bound at the maximum timestamp is neither renewed nor lowered.
         let Some(first_uncovered) = self.durable_bound.bits().checked_add(1) else {
             return None;
         };
+
         // `renew_at` and `next` are the physical parts of timestamps, which may lead the physical
         // clock by `mint_ahead`, so that is subtracted at the end. The last timestamp is below
         // `first_uncovered`, so incrementing it does not wrap.
-        let (reserve, mint_ahead) = (
-            self.reserve.as_micros(),
-            self.clock.issue_ahead_max().as_micros(),
-        );
+        let reserve = self.reserve.as_micros();
+        let mint_ahead = self.clock.issue_ahead_max().as_micros();
         let renew_at = (first_uncovered >> LOGICAL).saturating_sub(reserve / 2);
         let next = self.clock.last().bits().wrapping_add(1) >> LOGICAL;
+
         // The horizon has at most 63 bits and `mint_ahead` 48, so this does not wrap either.
         let plausible_max = reading.as_micros().wrapping_add(mint_ahead);
         let plausible_max = plausible_max.wrapping_add(Latest::FAR.as_micros());
         let is_bound_far_ahead =
             renew_at > plausible_max && renew_at.wrapping_sub(plausible_max) > reserve;
+
         // No timestamp can be issued before `next`. An earlier write would only lengthen the pause
         // after the next crash, or store a bound below an issued timestamp.
         let due = if is_bound_far_ahead || renew_at < next {
@@ -333,6 +339,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         if ticket.start != self.start || ticket.write_number > self.write_number {
             return Err(ForeignTicket);
         }
+        // The ticket's write has already been reported or abandoned.
         if ticket.write_number < self.write_number || !self.is_writing {
             return Ok(None);
         }
@@ -409,8 +416,10 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "hand it back with handle_persisted or handle_persist_failed"]
 pub struct Ticket {
+    /// The incarnation of the clock that started the write.
     start: u64,
     write_number: u64,
+    /// The bits of the bound that is being written.
     bound: u64,
 }
 

@@ -157,7 +157,7 @@ impl Rule {
         }
     }
 
-    /// The last of `count` consecutive times, otherwise as [`tick`](Rule::tick).
+    /// The last of `count` consecutive timestamps, otherwise as [`tick`](Rule::tick).
     #[inline]
     pub(crate) fn tick_run<const LOGICAL: u32>(
         &self,
@@ -166,6 +166,7 @@ impl Rule {
         count: NonZeroU32,
     ) -> Result<Time<LOGICAL>, RunError> {
         let extra = count.get().saturating_sub(1);
+        // The run alone spans more than `mint_ahead`, so waiting would not help.
         if u64::from(extra) >> LOGICAL > self.limits.mint_ahead.as_micros() {
             return Err(RunError::TooLong);
         }

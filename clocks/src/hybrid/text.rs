@@ -50,9 +50,11 @@ impl core::error::Error for ParseError {}
 
 impl<const LOGICAL: u32> fmt::Display for Time<LOGICAL> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Pad each number to the width of its maximum, so that the texts sort in time order.
         let wall_width = const { Self::HORIZON.as_micros().ilog10() as usize + 1 };
         let counter_width = const { Self::COUNTER_MAX.ilog10() as usize + 1 };
-        let (wall, counter) = (self.wall().as_micros(), self.logical());
+        let wall = self.wall().as_micros();
+        let counter = self.logical();
         write!(f, "{wall:0wall_width$}-{counter:0counter_width$}")
     }
 }
@@ -62,10 +64,10 @@ impl<const LOGICAL: u32> FromStr for Time<LOGICAL> {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let (wall, counter) = split(text, b'-').ok_or(ParseError::Malformed)?;
-        let (wall, counter) = (
-            WallTime::from_micros(parse_decimal(wall)?),
-            parse_decimal(counter)?,
-        );
+        let wall = WallTime::from_micros(parse_decimal(wall)?);
+        let counter = parse_decimal(counter)?;
+
+        // A counter that had to be capped was out of range.
         let time = Self::saturating_at(wall, counter).filter(|time| time.logical() == counter);
         time.ok_or(ParseError::OutOfRange)
     }
@@ -94,6 +96,7 @@ fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
     Some((text.get(..at)?, text.get(at + 1..)?))
 }
 
+/// Parses ASCII digits. Unlike `str::parse`, it rejects a leading `+`.
 fn parse_decimal(digits: &str) -> Result<u64, ParseError> {
     if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
         return Err(ParseError::Malformed);

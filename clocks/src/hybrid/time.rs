@@ -78,7 +78,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         Some(Self(wall.as_micros() << Self::SHIFT))
     }
 
-    /// The timestamp with these parts, with the counter capped at its maximum.
+    /// The timestamp with these parts, with the counter capped at its maximum. Returns `None` if
+    /// `wall` is beyond the horizon.
     pub(super) const fn saturating_at(wall: WallTime, counter: u64) -> Option<Self> {
         match Self::first_at(wall) {
             Some(first) if counter <= Self::COUNTER_MAX => Some(Self(first.0 | counter)),

@@ -75,7 +75,10 @@ impl Watch {
         if back > self.tolerance {
             return Err(Jump::Back(back));
         }
-        (self.now, self.wall) = (self.now.max(now), wall);
+
+        // The next check starts from these readings, so drift does not accumulate across checks.
+        self.now = self.now.max(now);
+        self.wall = wall;
         Ok(())
     }
 

@@ -14,8 +14,9 @@ use super::tree::{Decoder, Tree};
 use super::{Events, Stamp};
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
+/// The number of value bits in each group of a varint.
 const GROUP_BITS: u32 = 4;
-/// The continuation bit.
+/// The bit of a group that says that another group follows.
 const CONTINUATION: u8 = 1 << GROUP_BITS;
 
 /// The value of a leaf, which is encoded relative to that of the `previous` leaf.
@@ -59,7 +60,8 @@ impl Value for u64 {
     }
 
     fn take(previous: Self, bits: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (mut number, mut shift) = (0_u64, 0);
+        let mut number = 0_u64;
+        let mut shift = 0;
         loop {
             let group = bits.take(GROUP_BITS + 1)?;
             let digit = u64::from(group & (CONTINUATION - 1));
@@ -69,6 +71,7 @@ impl Value for u64 {
                 if digit == 0 && shift > 0 {
                     return Err(DecodeError::NotCanonical);
                 }
+                // Undo the zigzag encoding.
                 let difference = (number >> 1) ^ 0_u64.wrapping_sub(number & 1);
                 return Ok(previous.wrapping_add(difference));
             }
@@ -164,6 +167,8 @@ impl<'a> Writer<'a> {
     fn put(&mut self, bits: u8, count: u32) -> Result<(), BufferTooSmall> {
         self.pending = (self.pending << count) | u16::from(bits);
         self.pending_bits = self.pending_bits.saturating_add(count);
+
+        // Write out a complete byte, if there is one. `count` bits then remain in the buffer.
         if let Some(count) = self.pending_bits.checked_sub(8) {
             let (slot, rest) = mem::take(&mut self.rest)
                 .split_first_mut()
@@ -175,6 +180,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// Pads the last byte with zeros, and returns the unused rest of the buffer.
     fn finish(mut self) -> Result<&'a mut [u8], BufferTooSmall> {
         if self.pending_bits > 0 {
             self.put(0, 8_u32.saturating_sub(self.pending_bits))?;

@@ -15,6 +15,7 @@ use super::walk::{Depths, Stack, overlay};
 #[derive(Clone, Copy)]
 struct CounterRange {
     lowest: u64,
+    /// For an owned leaf, `fill` and `grow` raise this to the leaf's new counter.
     highest: u64,
     /// The last leaf of the event tree that overlaps this leaf of the id.
     event_leaf: usize,
@@ -58,6 +59,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         let mut ranges = [CounterRange::EMPTY; LEAVES];
         self.find_ranges(id, &mut ranges);
         fill(id, &mut ranges);
+
         let mut owned = ranges.iter().zip(id.values()).filter(|(_, owned)| **owned);
         // If `fill` raises no counter, `grow` must increment one.
         if owned.all(|(range, _)| range.highest == range.lowest) {
@@ -66,6 +68,8 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
                 return Ok(None);
             };
             range.highest = range.highest.checked_add(1).ok_or(EventError::Exhausted)?;
+            // The owned part is exactly one leaf of the event tree, so the shape stays the same.
+            // That leaf cannot become equal to a sibling leaf, or `fill` would have raised it.
             if new_leaves == 0 {
                 if let Some(counter) = self.values_mut().get_mut(range.event_leaf) {
                     *counter = range.highest;
@@ -73,6 +77,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
                 return Ok(None);
             }
         }
+
         let mut raised = Self::empty();
         for ((opens, owned), range) in id.leaves().zip(&ranges) {
             raised.push(opens, if owned { range.highest } else { 0 })?;
@@ -82,6 +87,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
 
     /// Computes the range of counters within each leaf of the id.
     fn find_ranges(&self, id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange; LEAVES]) {
+        // Number the leaves of both trees, so that the overlay says which ones overlap.
         let indexes = id.opens().iter().copied().zip(0_usize..);
         let leaves = self.leaves().zip(0_usize..);
         let leaves = leaves.map(|((opens, value), event_leaf)| (opens, (value, event_leaf)));
@@ -106,6 +112,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         for (depth, opens) in leaf_depths.iter_mut().zip(self.opens()) {
             *depth = depths.next(*opens);
         }
+
         let mut depths = Depths::<LEAVES>::new();
         let costs = id.leaves().zip(ranges).enumerate();
         let costs = costs.filter_map(|(index, ((opens, owned), range))| {
@@ -135,6 +142,7 @@ fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange
             owned: owned.then_some(index),
             lowest: if owned { u64::MAX } else { lowest },
         };
+
         // A right child completes its parent, so combine it with its left sibling.
         while subtree.opens == 0
             && let Some(left) = left_siblings.pop()

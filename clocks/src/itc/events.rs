@@ -39,7 +39,8 @@ impl<const LEAVES: usize> Events<LEAVES> {
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
-        let (mut left_ahead, mut right_ahead) = (false, false);
+        let mut left_ahead = false;
+        let mut right_ahead = false;
         for (_, (left, right)) in overlay(self.0.leaves(), other.0.leaves()) {
             left_ahead |= left > right;
             right_ahead |= right > left;

@@ -9,6 +9,7 @@ use super::{Full, JoinError};
 impl<const LEAVES: usize> Tree<bool, LEAVES> {
     /// Whether the id owns no part of the interval.
     pub(super) fn owns_nothing(&self) -> bool {
+        // In normal form, a tree without an owned leaf has collapsed into a single leaf.
         self.values() == [false]
     }
 
@@ -35,6 +36,7 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
         let (mut left, mut right) = (Self::empty(), Self::empty());
         for (leaf, (opens, owned)) in self.leaves().enumerate() {
             if owned && first == last {
+                // The only owned leaf becomes an inner node, and each id gets one of its children.
                 let opens = opens.saturating_add(1);
                 left.push(opens, true)?;
                 left.push(0, false)?;

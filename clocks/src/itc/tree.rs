@@ -23,6 +23,7 @@ use crate::DecodeError;
 pub(super) struct Tree<V, const LEAVES: usize> {
     opens: [u8; LEAVES],
     values: [V; LEAVES],
+    /// The number of leaves in use. Both arrays may hold stale data beyond it.
     len: usize,
 }
 
@@ -93,12 +94,15 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         let mut values = [[V::default(); LEAVES]; 2];
         let mut len = 0;
         for (leaf_opens, (left, right)) in overlay(self.leaves(), other.leaves()) {
-            let (opens, values) = (opens.as_flattened_mut(), values.as_flattened_mut());
+            let opens = opens.as_flattened_mut();
+            let values = values.as_flattened_mut();
             len = push(opens, values, len, leaf_opens, combine(left, right))?;
         }
         if len > LEAVES {
             return Err(Full);
         }
+
+        // The result is in the first half of the scratch space.
         let ([opens, _], [values, _]) = (opens, values);
         Ok(Self { opens, values, len })
     }
@@ -158,6 +162,7 @@ where
                 f.write_str("(")?;
             }
             write!(f, "{value:?}")?;
+            // Close one parenthesis for each level that the walk goes up after this leaf.
             let depth = depths.next(opens);
             for _ in depths.next_subtree()..depth {
                 f.write_str(")")?;
@@ -199,15 +204,19 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Decoder<V, LEAVES> {
     /// Appends a leaf. Fails if the tree is complete, would not fit, or would not be in normal
     /// form.
     pub(super) fn push(&mut self, opens: u8, value: V) -> Result<(), DecodeError> {
+        // The leaf completes one pending subtree, and each node that it opens adds a right child.
         let pending = self.pending.checked_sub(1).ok_or(DecodeError::TooLong)?;
         let pending = pending.saturating_add(usize::from(opens));
         let len = self.tree.len.saturating_add(1);
+        // Each pending subtree needs at least one more leaf.
         if len.saturating_add(pending) > LEAVES {
             return Err(DecodeError::Capacity);
         }
+
         self.tree
             .push(opens, value)
             .map_err(|Full| DecodeError::Capacity)?;
+        // If the leaf collapsed with its sibling, the input was not in normal form.
         if self.tree.len != len {
             return Err(DecodeError::NotCanonical);
         }
@@ -215,6 +224,7 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Decoder<V, LEAVES> {
         Ok(())
     }
 
+    /// Returns the tree, or fails if the input ended before it was complete.
     pub(super) fn finish(self) -> Result<Tree<V, LEAVES>, DecodeError> {
         if self.is_complete() {
             Ok(self.tree)

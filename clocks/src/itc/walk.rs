@@ -22,6 +22,7 @@ pub(super) fn overlay<A: Copy, B: Copy>(
     }
 }
 
+/// The iterator behind [`overlay`].
 struct Overlay<L, R, A, B> {
     lefts: L,
     rights: R,
@@ -49,6 +50,8 @@ where
             Wider::Neither => {
                 let (left_opens, left) = self.lefts.next()?;
                 let (right_opens, right) = self.rights.next()?;
+                // Both leaves start at the same point. The one that opens fewer nodes is wider, and
+                // also spans the right child of each extra node in the other tree.
                 let pending = left_opens.abs_diff(right_opens);
                 self.wider = match left_opens.cmp(&right_opens) {
                     Ordering::Less => Wider::Left(left, pending),
@@ -110,6 +113,7 @@ impl<const LEAVES: usize> Depths<LEAVES> {
     /// The depth of the next leaf, which opens `opens` nodes.
     #[inline]
     pub(super) fn next(&mut self, opens: u8) -> u8 {
+        // Go down one level for each opened node, and remember the depth of its right child.
         for _ in 0..opens {
             self.next_subtree = self.next_subtree.saturating_add(1);
             self.pending_depths.push(self.next_subtree);
