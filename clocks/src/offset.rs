@@ -33,7 +33,9 @@ impl Offset {
     #[inline]
     #[must_use]
     pub const fn between(local: Instant, wall: WallTime) -> Self {
-        let (local, wall) = (local.as_micros(), wall.as_micros());
+        let local = local.as_micros();
+        let wall = wall.as_micros();
+        // The difference of two `u64`s may not fit in an `i64`, so cap its magnitude first.
         let distance = wall.abs_diff(local);
         let distance = if distance > i64::MAX.unsigned_abs() {
             i64::MAX

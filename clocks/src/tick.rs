@@ -79,12 +79,15 @@ impl Tick32 {
             .remainder_ticks
             .wrapping_add(u64::from(ticks.wrapping_sub(self.last)));
         self.last = ticks;
+
+        // Move whole seconds out of the remainder. The check saves two divisions if there are none.
         if self.remainder_ticks >= self.hertz.get() {
             self.whole_seconds = self
                 .whole_seconds
                 .saturating_add(Duration::from_secs(self.remainder_ticks / self.hertz));
             self.remainder_ticks %= self.hertz;
         }
+
         self.whole_seconds.saturating_add(Duration::from_micros(
             self.remainder_ticks.wrapping_mul(MICROS_PER_SEC) / self.hertz,
         ))

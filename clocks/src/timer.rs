@@ -144,6 +144,9 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         *slot = deadline;
         let was_empty = self.set == 0;
         self.set |= bit(index);
+
+        // Update the cache. Comparing `(deadline, index)` pairs breaks ties by the lowest index.
+        // If the earliest timer was postponed, another one may now come first, which needs a scan.
         let earliest = (self.earliest_deadline, usize::from(self.earliest));
         if was_empty || (deadline, index) <= earliest {
             self.cache_earliest(index, deadline);
@@ -167,6 +170,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         while self.set != 0 && self.earliest_deadline <= now {
             let index = usize::from(self.earliest);
             self.clear_index(index);
+            // Only an incorrect `TimerKey` has no key for the index. The timer is then dropped.
             if let Some(key) = K::from_index(index) {
                 return Some(key);
             }
@@ -198,6 +202,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
 
     fn clear_index(&mut self, index: usize) {
         if let Some(slot) = self.deadlines.get_mut(index) {
+            // `Eq` and `Hash` read all deadlines, so a cleared timer must not keep its old one.
             *slot = Instant::ZERO;
             self.set &= !bit(index);
             if index == usize::from(self.earliest) {
@@ -206,7 +211,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         }
     }
 
-    /// Recomputes the cached earliest timer.
+    /// Scans the table for the earliest timer, and caches it.
     fn recompute_earliest(&mut self) {
         let mut earliest: Option<(usize, Instant)> = None;
         for (index, deadline) in self.deadlines.iter().enumerate() {

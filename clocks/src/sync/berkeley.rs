@@ -98,6 +98,7 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
     ///
     /// [`Full`] if the round already has `N` other clocks. Nothing changed.
     pub fn handle_answer(&mut self, member: I, ahead: Offset) -> Result<(), Full> {
+        // The free slots come last, so the member's own slot is found first if it has one.
         let slot = self
             .clocks
             .iter_mut()
@@ -116,10 +117,13 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
     /// [`Disagreement`]: leave the clocks unchanged until the next round.
     pub fn average(&self) -> Result<Offset, Disagreement> {
         let answered = self.offsets().count();
+        // The count includes the coordinator's own clock.
         if answered < 2 {
             return Err(Disagreement::NobodyAnswered);
         }
-        // Every set has an earliest clock, so it is enough to try each clock as the earliest.
+
+        // Every set has an earliest clock, so it is enough to try each clock as the earliest. The
+        // tuples rank the sets: the largest wins, and among those the narrowest.
         let sets = self.offsets().map(|earliest| {
             let width = self.within_gamma(earliest).max();
             (
@@ -132,7 +136,9 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         else {
             return Err(Disagreement::NoMajority);
         };
-        // Sum the quotients and the remainders separately, so that the sum cannot overflow.
+
+        // Average the distances from `earliest`. Sum the quotients and the remainders separately,
+        // so that the sum cannot overflow.
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         let (quotients, remainders) = self
             .within_gamma(earliest)
@@ -159,8 +165,8 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         self.clocks.iter().flatten().map(|(_, offset)| *offset)
     }
 
-    /// The distances from `earliest`, in microseconds, of the clocks in `earliest..=earliest +
-    /// gamma`.
+    /// The distances from `earliest`, in microseconds, of the clocks that are between zero and
+    /// `gamma` ahead of it.
     fn within_gamma(&self, earliest: Offset) -> impl Iterator<Item = u64> {
         self.offsets()
             .filter(move |offset| *offset >= earliest)

@@ -58,6 +58,8 @@ impl Exchange {
         let [sent, received] = [self.sent, self.received].map(|at| i128::from(at.as_micros()));
         let [earliest, latest] =
             [self.server.earliest(), self.server.latest()].map(|time| i128::from(time.as_micros()));
+
+        // The server read its clock at least `delay_min` after `sent` and before `received`.
         // Readings are rounded down to a microsecond, so the true time may be up to 1 µs later.
         let offset_min = earliest - (received + 1) + delay_min;
         let offset_max = latest + 1 - sent - delay_min;

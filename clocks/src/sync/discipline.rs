@@ -128,10 +128,12 @@ struct Running {
     /// Set when the local clock is found to have been set back. If the displayed time is ahead of
     /// the model, it then stands still until the model reaches it, instead of slewing.
     is_paused: bool,
-    /// The instants of the first estimate and of the last one.
+    /// The instant of the first estimate. The effective time constant grows with the time since.
     first_estimate_at: Instant,
     last_estimate_at: Instant,
+    /// The best estimate of true time. It can move in either direction.
     model: FixedTime,
+    /// The time that callers see. It follows the model, and never decreases.
     displayed: FixedTime,
     /// The frequency correction, as a [`Rate`] with [`EXTRA_BITS`] more fractional bits.
     frequency: i64,
@@ -194,6 +196,7 @@ impl Discipline {
         if estimate.at <= running.last_estimate_at {
             return Steered::Outdated;
         }
+
         // An estimate may be old. Passing its instant directly could look as if the local clock had
         // been set back.
         running.advance_to(estimate.at.max(running.local.now()), self.slew);
@@ -206,6 +209,7 @@ impl Discipline {
 
         let difference = wall(measured.abs_diff(running.displayed)).as_micros();
         running.difference = Some(Duration::from_micros(difference));
+
         // In the worst case, the drift and the frequency correction are both maximal and add up.
         let elapsed = estimate
             .at
@@ -213,13 +217,16 @@ impl Discipline {
             .as_micros();
         let drift_bound = u128::from(elapsed) * u128::from(2 * self.drift_max.unsigned_abs());
         if measured.abs_diff(running.model) > drift_bound + step_min {
+            // Drift cannot explain this difference, so it must not change the frequency.
             running.model = measured;
         } else {
             running.correct_model(measured, elapsed, self.time_constant, self.drift_max);
         }
         running.last_estimate_at = estimate.at;
+        // A pause ends once the model has reached the displayed time.
         running.is_paused &= running.displayed > running.model;
 
+        // `behind` is zero if the displayed time is ahead, so it never steps back.
         let behind = running.model.saturating_sub(running.displayed);
         if behind <= step_min {
             return Steered::Slewing;
@@ -250,6 +257,7 @@ impl Discipline {
     #[must_use]
     pub fn remaining(&self) -> Offset {
         self.running.as_ref().map_or(Offset::default(), |running| {
+            // `Offset::between` is used only for its signed difference, hence the `Instant`.
             let displayed = Instant::from_micros(wall(running.displayed).as_micros());
             Offset::between(displayed, wall(running.model))
         })
@@ -286,9 +294,14 @@ impl Running {
     fn advance_to(&mut self, local: Instant, slew: Rate) {
         let elapsed = local.saturating_since(self.local.now());
         if let Reading::Corrected { .. } = self.local.observe(local) {
-            (self.first_estimate_at, self.last_estimate_at) = (local, local);
-            (self.is_paused, self.difference) = (true, None);
+            // The local clock was set back for good. The recorded instants may now lie in the
+            // future, which would make every new estimate look outdated.
+            self.first_estimate_at = local;
+            self.last_estimate_at = local;
+            self.is_paused = true;
+            self.difference = None;
         }
+
         let rate = self.rate();
         let model = advance(self.model, elapsed, rate);
         // Slewing ends when the two times meet. Both operands of `min` and `max` only grow with
@@ -303,6 +316,7 @@ impl Running {
     }
 
     /// One step of the controller: corrects the model's time and frequency towards `measured`.
+    /// `elapsed` is the time since the last estimate, in microseconds.
     fn correct_model(
         &mut self,
         measured: FixedTime,
@@ -310,18 +324,21 @@ impl Running {
         time_constant: Duration,
         drift_max: Rate,
     ) {
+        // Soon after the first estimate, use a shorter time constant to learn the frequency faster.
         let age = self
             .last_estimate_at
             .saturating_since(self.first_estimate_at)
             .as_micros();
         let age = age.saturating_add(elapsed);
         let time_constant = time_constant.as_micros().min(age / 8).max(1);
+
         // `gain` is `elapsed / time_constant` (`r` in the module documentation), in units of 2^-32.
         // The shift is split between both operands to avoid overflow.
         let shift = time_constant.leading_zeros().min(32);
         let gain = (elapsed.min(time_constant) << shift).checked_div(time_constant >> (32 - shift));
         let gain = gain.map_or(0, |gain| gain.min(1 << 32));
 
+        // The proportional term moves the model's time by the fraction `gain` of the difference.
         let is_ahead = measured < self.model;
         let difference = measured.abs_diff(self.model);
         let time_correction = ((difference >> 16) * u128::from(gain)) >> 16;
@@ -331,11 +348,12 @@ impl Running {
             self.model.saturating_add(time_correction)
         };
 
-        // The error divided by the time over which it arose, or by the time constant if that is
-        // longer.
+        // The integral term corrects the frequency. The frequency error is the difference divided
+        // by the time over which it arose, or by the time constant if that is longer.
         let frequency_error =
             u64::try_from(difference).unwrap_or(u64::MAX) / elapsed.max(time_constant);
         let frequency_error = frequency_error.min(RATE_MAX.unsigned_abs());
+        // The product keeps the 32 fractional bits of `gain`, which become the `EXTRA_BITS`.
         let frequency_correction = (frequency_error * gain / 4).cast_signed();
         let frequency_correction = if is_ahead {
             -frequency_correction
@@ -348,6 +366,7 @@ impl Running {
         self.frequency = frequency.max(-frequency_max).min(frequency_max);
     }
 
+    /// The frequency correction, without its extra fractional bits.
     #[inline]
     const fn rate(&self) -> Rate {
         self.frequency >> EXTRA_BITS
@@ -357,7 +376,8 @@ impl Running {
 /// The time `from`, advanced by `elapsed` of local time with the correction `rate`.
 fn advance(from: FixedTime, elapsed: Duration, rate: Rate) -> FixedTime {
     let elapsed = elapsed.as_micros();
-    // The rate's magnitude is below 1/2, so neither product overflows and time always advances.
+    // Multiply the two 32-bit halves of `elapsed` separately. The rate's magnitude is below 1/2, so
+    // neither product overflows and time always advances.
     let magnitude = rate.unsigned_abs();
     let [high, low] =
         [elapsed >> 32, elapsed & 0xffff_ffff].map(|half| u128::from(half * magnitude));
@@ -380,6 +400,7 @@ fn fixed_duration(duration: Duration) -> FixedTime {
     u128::from(duration.as_micros()) << 32
 }
 
+/// Converts a fixed-point time to a wall time, rounding down and saturating.
 #[inline]
 fn wall(fixed_time: FixedTime) -> WallTime {
     WallTime::from_micros(u64::try_from(fixed_time >> 32).unwrap_or(u64::MAX))

@@ -25,6 +25,8 @@ impl Path {
     /// The minimum delay of a message in either direction.
     #[must_use]
     pub const fn one_way_min(self) -> Duration {
+        // The faster direction is below the mean by half the asymmetry. Rounding that half up keeps
+        // the result a lower bound.
         let asymmetry = Duration::from_micros(self.asymmetry_max.as_micros().div_ceil(2));
         self.delay_min.saturating_sub(asymmetry)
     }
@@ -58,11 +60,14 @@ pub(super) fn estimate(
     if last < first {
         return Err(TooFast);
     }
+
     // The two bounds held at different moments, so allow for drift in between. Add 2 µs for two
     // readings that are rounded down: `last`, and the one that the estimate will be used with.
     let elapsed = last.saturating_since(first);
     let drift_error = drift.growth(elapsed.saturating_add(Duration::from_micros(2)));
 
+    // The error is half the width, rounded up, plus the drift. It is negative if the bounds cross
+    // by more than drift can explain, which means that the round trip was impossibly short.
     let width = offset_max.saturating_sub(offset_min);
     let half_width = (width >> 1).saturating_add(width & 1);
     let error = u128::try_from(half_width.saturating_add(i128::from(drift_error.as_micros())));

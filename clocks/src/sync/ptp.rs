@@ -81,9 +81,11 @@ impl Exchange {
     ///
     /// [`TooFast`] if the timestamps are impossible for this path.
     pub fn estimate(self, path: Path, drift: Drift) -> Result<Estimate, TooFast> {
-        let (received, sent) = (self.sync_received_nanos, self.request_sent_nanos);
+        let received = self.sync_received_nanos;
+        let sent = self.request_sent_nanos;
         let first = Instant::from_micros(received.min(sent) / 1_000);
         let last = Instant::from_micros(received.max(sent) / 1_000);
+
         let delay_min = i128::from(path.one_way_min().as_micros());
         let (min, max) = self.offset_bounds();
         // Round outwards to microseconds, and add one more for the truncation of readings and
@@ -100,13 +102,15 @@ impl Exchange {
         let request = self
             .request_received_nanos
             .wrapping_sub(self.request_sent_nanos);
-        (
-            // The shifts convert the correction fields to nanoseconds.
-            sync.cast_signed()
-                .saturating_add(self.sync_correction >> 16),
-            request
-                .cast_signed()
-                .saturating_sub(self.request_correction >> 16),
-        )
+
+        // `t1 - t2` is too low by the delay of `Sync`, and `t4 - t3` is too high by that of
+        // `Delay_Req`. The correction fields, shifted to nanoseconds, remove the time in switches.
+        let min = sync
+            .cast_signed()
+            .saturating_add(self.sync_correction >> 16);
+        let max = request
+            .cast_signed()
+            .saturating_sub(self.request_correction >> 16);
+        (min, max)
     }
 }

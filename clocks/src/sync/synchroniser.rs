@@ -7,6 +7,7 @@
 //! It sends each server an initial burst of eight requests. After that, the poll interval is the
 //! time in which the local clock can drift by as much as a sample's error. Polling faster would
 //! gain nothing.
+//!
 //! Samples pass through each server's [filter](crate::sync::ntp::Filter) and then through
 //! [selection](crate::sync::select::select), which assumes that fewer than half of the polled
 //! servers are wrong. The result is an [`Estimate`] whose error bound covers the true time.
@@ -196,11 +197,14 @@ pub struct Synchroniser<const SERVERS: usize> {
     poll_jitter: u64,
     /// The time of the latest state change.
     latest: Latest,
+    /// The state of each server, or `None` if it is not being polled.
     servers: [Option<Server>; SERVERS],
+    /// How the latest selection classified each server.
     standings: [Standing; SERVERS],
     timers: TimerTable<PollTimer<SERVERS>, SERVERS>,
     /// A bitmap of the servers with a request due.
     requests_due: u32,
+    /// The result of the latest selection.
     estimate: Option<Estimate>,
     /// The estimate that `poll_estimate` returned last. Its error is set to the maximum once it is
     /// no longer trusted.
@@ -240,6 +244,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     pub fn start(&mut self, now: Instant, server: usize) -> Result<(), NoSuchServer> {
         let state = self.servers.get_mut(server).ok_or(NoSuchServer)?;
         *state = Some(Server::new(&self.config));
+
         let now = self.advance_time(now);
         self.timers.set(PollTimer(server), now);
         self.forget_server(now, server);
@@ -267,6 +272,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             return;
         }
         self.record_time(now);
+
         while let Some(PollTimer(index)) = self.timers.pop_expired(now) {
             let Some(Some(server)) = self.servers.get_mut(index) else {
                 continue;
@@ -275,9 +281,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             if server.is_unreachable() {
                 self.events.mark_unreachable(index);
             }
+            // The request is built in `poll_transmit`, which knows the actual send time.
             self.requests_due |= bit(index);
             self.set_timer(index, now, wait);
         }
+
         // The samples have aged, and some may no longer be usable.
         self.reselect(now);
     }
@@ -296,11 +304,15 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         server: usize,
         datagram: &[u8],
     ) -> Result<(), Refusal> {
-        let (reading, now) = (now, now.max(self.latest.now()));
+        // The time is recorded only once the packet is accepted, so that a refusal changes nothing.
+        let reading = now;
+        let now = reading.max(self.latest.now());
+        // Bytes after the packet, such as extension fields, are ignored.
         let (packet, _) = Packet::take(datagram).map_err(|_| Refusal::TooShort)?;
         let Some(Some(state)) = self.servers.get_mut(server) else {
             return Err(Refusal::Bogus);
         };
+
         match state.validate(reading, now, &packet, &self.config.assumptions) {
             Ok(sample) => {
                 if let Some(wait) = state.on_sample(now, sample, &self.config) {
@@ -368,6 +380,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
                 return None;
             }
             if contradicts {
+                // One of the two estimates is wrong, so do not let this one hold back the next.
                 returned.error = Duration::MAX;
             }
         }
@@ -413,6 +426,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         self.requests_due &= !bit(server);
         self.events.forget_server(server);
         self.reselect(now);
+
+        // If the remaining servers give no estimate, stop trusting the last one returned.
         if self.estimate.is_none()
             && let Some(returned) = &mut self.returned
         {
@@ -438,13 +453,15 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     fn check_clock(&mut self, now: Instant) -> Instant {
         let before = self.latest.now();
         if let Reading::Corrected { .. } = self.latest.observe(now.min(before)) {
+            // All samples and deadlines refer to the clock as it was before it was set back.
             for (index, server) in self.servers.iter_mut().enumerate() {
                 if let Some(server) = server {
                     server.restart(&self.config);
                     self.timers.set(PollTimer(index), now);
                 }
             }
-            (self.requests_due, self.returned) = (0, None);
+            self.requests_due = 0;
+            self.returned = None;
             self.reselect(now);
         }
         now.max(self.latest.now())
@@ -466,20 +483,24 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         } else if let Some(Some(state)) = self.servers.get_mut(server)
             && let Some(wait) = state.on_kiss(kiss, &self.config)
         {
+            // A request that is already due must wait for the longer interval too.
             self.requests_due &= !bit(server);
             self.set_timer(server, now, wait);
         }
+        // This comes last, because `stop` drops the server's pending events.
         self.events.record_kiss(server, kiss);
     }
 
     /// Recomputes the estimate from the filters of all servers.
     fn reselect(&mut self, now: Instant) {
         let assumptions = self.config.assumptions;
+        // Leave out a server with a high dispersion: its samples are too few, old or inexact.
         let measures: [Option<Measure>; SERVERS] = array::from_fn(|server| {
             let state = self.servers.get(server)?.as_ref()?;
             let measure = state.measure(now, assumptions.drift)?;
             (measure.dispersion <= assumptions.error_max).then_some(measure)
         });
+
         // Compare the sources at the time of the latest sample. Extrapolating to `now` would only
         // add error.
         let times = measures.iter().flatten();
@@ -491,8 +512,12 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
                 jitter: measure.jitter,
             })
         });
+
+        // Allow for a minority of all polled servers to be wrong, not just of those with samples.
+        // Otherwise a falseticker that responds first would decide the time alone.
         let polled_servers = self.servers.iter().flatten().count();
-        let selection = select(&sources, polled_servers.saturating_sub(1) / 2)
+        let falsetickers_max = polled_servers.saturating_sub(1) / 2;
+        let selection = select(&sources, falsetickers_max)
             .ok()
             .filter(|selection| selection.estimate.error <= assumptions.error_max);
         self.estimate = selection.as_ref().map(|selection| selection.estimate);

@@ -111,6 +111,8 @@ impl Exchange {
         assumptions: &Assumptions,
     ) -> Result<Sample, Refusal> {
         self.check(answer)?;
+
+        // The time for which the server held the request, T3 - T2.
         let processing = answer
             .transmit
             .since(answer.receive)
@@ -118,7 +120,8 @@ impl Exchange {
         let elapsed = now.saturating_since(self.sent_at);
         let imprecision = precision(answer.precision).saturating_add(assumptions.precision);
 
-        // Neither packet can arrive before it was sent, which bounds the offset on both sides.
+        // Neither packet can arrive before it was sent, which bounds the offset on both sides. A
+        // known minimum delay narrows the bounds, and imprecise clock readings widen them.
         let server_received = i128::from(answer.receive.wall(assumptions.pivot).as_micros());
         let server_sent = server_received.saturating_add(i128::from(processing.as_micros()));
         let delay_min = i128::from(assumptions.path.one_way_min().as_micros())
@@ -131,6 +134,7 @@ impl Exchange {
         // The estimate holds throughout the exchange, so it can be dated at the end.
         estimate.at = now;
 
+        // Add the root distance, which is the server's own error against its reference clock.
         let half_root_delay = answer.root_delay.duration().as_micros().div_ceil(2);
         estimate.error = estimate
             .error
@@ -139,6 +143,7 @@ impl Exchange {
         if estimate.error > assumptions.error_max {
             return Err(Refusal::TooInexact);
         }
+
         Ok(Sample {
             estimate,
             delay: elapsed
@@ -149,6 +154,8 @@ impl Exchange {
 
     /// Checks that the packet is the response to this request, from a synchronised server.
     fn check(&self, response: &Packet) -> Result<(), Refusal> {
+        // The nonce is checked first, so that an off-path attacker cannot forge a kiss-o'-death
+        // packet either.
         if !response.header.is_server() || response.origin != self.nonce {
             return Err(Refusal::Bogus);
         }
@@ -156,9 +163,11 @@ impl Exchange {
         if !matches!(response.header.version(), 3 | 4) {
             return Err(Refusal::Version(response.header.version()));
         }
+        // Stratum 0 marks a kiss-o'-death packet, whose reference id holds the code.
         if response.stratum == 0 {
             return Err(Refusal::Kiss(Kiss::from(response.reference_id)));
         }
+
         let is_synchronised = response.stratum < 16
             && response.header.leap() != Leap::Unsynchronised
             && response.receive != Timestamp::UNKNOWN

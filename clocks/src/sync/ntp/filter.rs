@@ -29,6 +29,7 @@ pub struct Filter {
     len: u8,
 }
 
+/// The placeholder in a slot that has no sample yet.
 const UNUSED: Sample = Sample {
     estimate: Estimate {
         at: Instant::ZERO,
@@ -101,6 +102,7 @@ impl Filter {
             }
         }
         let (_, sample) = best?;
+
         // Fold from the largest error, halving at each stage.
         let dispersion = errors.iter().rev().fold(Duration::ZERO, |sum, error| {
             error.saturating_add(sum).saturating_div(2)

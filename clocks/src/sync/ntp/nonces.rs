@@ -13,6 +13,7 @@ use super::Timestamp;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Nonces {
     key: [u64; 2],
+    /// The number of nonces drawn so far. It is the counter that is hashed.
     drawn: u64,
 }
 

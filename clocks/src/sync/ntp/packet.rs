@@ -117,7 +117,8 @@ impl Canonical for Packet {
     }
 }
 
-/// The first byte: leap indicator, version and mode.
+/// The first byte of a packet. From the highest bit down, it has the leap indicator (2 bits), the
+/// version (3 bits) and the mode (3 bits).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]

@@ -50,10 +50,8 @@ impl Timestamp {
     /// microsecond.
     #[must_use]
     pub const fn at(wall: WallTime) -> Self {
-        let (secs, micros) = (
-            wall.as_micros() / MICROS_PER_SEC,
-            wall.as_micros() % MICROS_PER_SEC,
-        );
+        let secs = wall.as_micros() / MICROS_PER_SEC;
+        let micros = wall.as_micros() % MICROS_PER_SEC;
         // The shift drops the era number.
         let secs = secs.wrapping_add(SECS_1900_TO_1970) << 32;
         Self(secs | (micros << 32).div_ceil(MICROS_PER_SEC))
@@ -79,6 +77,7 @@ impl Timestamp {
     #[must_use]
     pub const fn since(self, earlier: Self) -> Option<Duration> {
         let units = self.0.wrapping_sub(earlier.0);
+        // A difference of half an era or more is a negative one that has wrapped.
         if units > u64::MAX / 2 {
             return None;
         }

@@ -99,6 +99,7 @@ pub fn select<const N: usize>(
     sources: &[Option<Source>; N],
     liars_max: usize,
 ) -> Result<Selection<N>, NoAgreement> {
+    // Pack the intervals of the sources that have an estimate into the front of an array.
     let mut intervals = [Interval::default(); N];
     let mut present = 0;
     for (slot, source) in intervals.iter_mut().zip(sources.iter().flatten()) {
@@ -106,9 +107,12 @@ pub fn select<const N: usize>(
         present += 1;
     }
     let intervals = intervals.get(..present).ok_or(NoAgreement)?;
+
     // `possible` contains the true offset if at most `liars_max` sources are wrong. `overlap` is
     // where a majority agrees, and only sources whose offset lies in it can survive.
     let possible = enclose(intervals, liars_max).ok_or(NoAgreement)?;
+    // On very asymmetric paths, the midpoints of correct sources can lie outside every overlap.
+    // `intersection` then fails, so fall back to the overlap of a majority.
     let overlap = intersection(intervals)
         .or_else(|| enclose(intervals, present.saturating_sub(1) / 2))
         .ok_or(NoAgreement)?;
@@ -122,6 +126,8 @@ pub fn select<const N: usize>(
             *standing = Standing::Outlier;
         }
     }
+
+    // A falseticker may be among the survivors, so the error must reach both ends of `possible`.
     let offset = mean(sources, &standings, overlap);
     let at = sources.iter().flatten().map(|source| source.estimate.at);
     Ok(Selection {
@@ -148,6 +154,7 @@ fn classify(source: &Source, overlap: Interval, possible: Interval) -> Standing 
     }
 }
 
+/// The sources whose status is [`Standing::Survivor`], with their indexes.
 fn survivors<'a>(
     sources: &'a [Option<Source>],
     standings: &'a [Standing],
@@ -177,6 +184,8 @@ fn next_outlier(sources: &[Option<Source>], standings: &[Standing]) -> Option<us
         .clone()
         .map(|(index, source)| (index, squared_distances(source)))
         .max_by_key(|(_, squared_distances)| *squared_distances)?;
+
+    // Compare sums of squares, which needs neither a division nor a square root.
     let others = u64::try_from(survivors.clone().count())
         .ok()?
         .saturating_sub(1);
@@ -194,12 +203,18 @@ fn mean(sources: &[Option<Source>], standings: &[Standing], overlap: Interval) -
     // With 16-bit weights and 42-bit distances (51 days), a sum of 32 products fits in a `u64`.
     const WEIGHT_MAX: u64 = 1 << 16;
     const DISTANCE_MAX: u64 = 1 << 42;
+
     let survivors = survivors(sources, standings).map(|(_, source)| source.estimate);
+    // The clamp rules out a division by zero and an overflow in the weights below.
     let error = |estimate: Estimate| estimate.error.as_micros().clamp(1, u64::MAX / WEIGHT_MAX);
     let Some(error_min) = survivors.clone().map(error).min() else {
         return overlap.middle();
     };
-    let (mut weight_sum, mut weighted_sum) = (0u64, 0u64);
+
+    // Average the distances from the start of `overlap`, which are small and never negative. The
+    // survivor with the smallest error has the weight `WEIGHT_MAX`.
+    let mut weight_sum = 0u64;
+    let mut weighted_sum = 0u64;
     for estimate in survivors {
         let weight = error_min * WEIGHT_MAX / error(estimate);
         let distance = estimate.offset.distance(overlap.earliest).as_micros();

@@ -27,7 +27,8 @@ impl Interval {
     #[inline]
     #[must_use]
     pub const fn middle(&self) -> Offset {
-        let (earliest, latest) = (self.earliest.as_micros(), self.latest.as_micros());
+        let earliest = self.earliest.as_micros();
+        let latest = self.latest.as_micros();
         // The sum could overflow, so add the common bits to half of the differing bits.
         Offset::from_micros((earliest & latest) + ((earliest ^ latest) >> 1))
     }
@@ -81,11 +82,13 @@ pub struct Agreement {
 #[must_use]
 pub fn marzullo(sources: &[Interval]) -> Option<Agreement> {
     let mut best: Option<Agreement> = None;
-    // Skip inverted intervals.
+    // Every overlap begins at the start of an interval, so try each start. An inverted interval
+    // does not contain its own start, and is skipped.
     let starts = sources
         .iter()
         .filter(|start| start.contains(start.earliest));
     for start in starts {
+        // Intersect all intervals that contain this start.
         let mut agreement = Agreement {
             interval: Interval {
                 earliest: start.earliest,
@@ -137,15 +140,16 @@ pub fn enclose(sources: &[Interval], liars: usize) -> Option<Interval> {
         .len()
         .checked_sub(liars)
         .filter(|correct| *correct > 0)?;
-    let agreed = |offset: &Offset| {
+    let is_agreed = |offset: &Offset| {
         let containing = sources.iter().filter(|source| source.contains(*offset));
         containing.count() >= correct
     };
+
     let starts = sources.iter().map(|source| source.earliest);
     let ends = sources.iter().map(|source| source.latest);
     Some(Interval {
-        earliest: starts.filter(agreed).min()?,
-        latest: ends.filter(agreed).max()?,
+        earliest: starts.filter(is_agreed).min()?,
+        latest: ends.filter(is_agreed).max()?,
     })
 }
 

@@ -62,6 +62,7 @@ impl Condition {
     /// The first server whose condition is unreported. It counts as reported from now on.
     fn next(&mut self) -> Option<usize> {
         let unreported = self.active & !self.reported;
+        // If no bit is set, `server` is 32, whose mask is zero, and the result is `None`.
         let server = usize::try_from(unreported.trailing_zeros()).ok()?;
         self.reported |= bit(server);
         (unreported != 0).then_some(server)
@@ -76,6 +77,7 @@ pub(super) struct PendingEvents<const SERVERS: usize> {
     falsetickers: Condition,
     /// The latest unreported kiss code of each server.
     kisses: [Option<Kiss>; SERVERS],
+    /// Whether the client had an estimate, according to the events reported so far.
     reported_synchronised: bool,
 }
 
@@ -130,6 +132,7 @@ impl<const SERVERS: usize> PendingEvents<SERVERS> {
         if let Some(server) = self.falsetickers.next() {
             return Some(Event::Liar { server });
         }
+
         if self.reported_synchronised == synchronised {
             return None;
         }

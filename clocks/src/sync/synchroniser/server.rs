@@ -13,13 +13,16 @@ use super::Config;
 /// mark a server unreachable.
 const BURST_LEN: u8 = 8;
 
+/// The time between the requests of a burst, unless the minimum poll interval is shorter.
 const BURST_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Server {
     filter: Filter,
+    /// The request in flight.
     exchange: Option<Exchange>,
+    /// The poll interval outside bursts, before jitter is added.
     interval: Duration,
     /// The configured minimum interval, or a longer one after a `RATE` kiss-o'-death packet.
     interval_min: Duration,
@@ -63,7 +66,8 @@ impl Server {
     pub(super) fn restart(&mut self, config: &Config) {
         let interval_min = self.interval_min;
         *self = Self::new(config);
-        (self.interval, self.interval_min) = (interval_min, interval_min);
+        self.interval = interval_min;
+        self.interval_min = interval_min;
     }
 
     pub(super) fn interval(&self) -> Duration {
@@ -90,8 +94,9 @@ impl Server {
         if self.burst_left > 0 {
             return config.burst_interval();
         }
-        // Retry early, because after a power cut the server or the network may start later than
-        // this client.
+
+        // Until the first valid response, retry early: after a power cut, the server or the network
+        // may start later than this client. The delay doubles after every `BURST_LEN` requests.
         if let Some(polls) = self.startup_polls {
             let wait = config
                 .burst_interval()
@@ -100,6 +105,8 @@ impl Server {
                 return wait;
             }
         }
+
+        // Back off exponentially from a server that does not respond.
         if self.is_unreachable() {
             self.interval = self
                 .interval
@@ -113,6 +120,7 @@ impl Server {
         self.interval.saturating_add(extra)
     }
 
+    /// Starts an exchange in place of any that is in flight, and returns its request packet.
     pub(super) fn request(&mut self, now: Instant, nonce: Timestamp) -> Packet {
         self.exchange.insert(Exchange::new(now, nonce)).question()
     }
@@ -144,6 +152,7 @@ impl Server {
         sample: Sample,
         config: &Config,
     ) -> Option<Duration> {
+        // A server that starts responding late, or comes back, gets a new burst to fill its filter.
         let missed_first_poll = self.startup_polls.take().is_some_and(|polls| polls > 1);
         let mut starts_burst = missed_first_poll || self.is_unreachable();
         if let Some(previous) = self.contradicted(now, sample, config) {
@@ -152,9 +161,11 @@ impl Server {
             // keeps jumping would get bursts forever.
             starts_burst |= previous.dispersion <= config.assumptions.error_max;
         }
+
         self.exchange = None;
         self.unanswered = 0;
         self.filter.insert(sample);
+
         if starts_burst {
             self.interval = self.interval_min;
             self.burst_left = BURST_LEN;
@@ -197,7 +208,10 @@ impl Server {
         if kiss != Kiss::Rate {
             return None;
         }
-        (self.burst_left, self.startup_polls) = (0, None);
+
+        // End the burst and the early retries, both of which ignore the poll interval.
+        self.burst_left = 0;
+        self.startup_polls = None;
         self.interval = self
             .interval
             .saturating_mul(2)
@@ -206,6 +220,7 @@ impl Server {
         Some(self.interval)
     }
 
+    /// Marks the server as unreachable at once, as if a whole burst had gone unanswered.
     pub(super) fn on_unreachable(&mut self) {
         self.exchange = None;
         self.unanswered = BURST_LEN;
