@@ -35,11 +35,13 @@ pub(super) fn char_count(text: impl Display) -> usize {
 pub(super) fn truncate(text: impl Display, len_max: usize) -> impl Display {
     fmt::from_fn(move |f| {
         let is_too_long = char_count(&text) > len_max;
+        // The ellipsis takes one of the `len_max` characters.
         let kept_max = if is_too_long {
             len_max.saturating_sub(1)
         } else {
             len_max
         };
+
         let mut position = 0;
         write!(
             CharWriter(|ch: char| {

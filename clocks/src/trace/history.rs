@@ -27,10 +27,10 @@ impl<'a, W, const N: usize> History<'a, W, N> {
     /// All pairs of concurrent events, with the lower index first.
     pub fn concurrent(&self) -> impl Iterator<Item = (usize, usize)> + use<'a, W, N> {
         let events = self.events;
-        events.iter().enumerate().flat_map(move |(second, b)| {
+        events.iter().enumerate().flat_map(move |(second, later)| {
             let earlier = events.iter().take(second).enumerate();
             earlier
-                .filter(|(_, a)| a.causality(b) == Causality::Concurrent)
+                .filter(|(_, event)| event.causality(later) == Causality::Concurrent)
                 .map(move |(first, _)| (first, second))
         })
     }

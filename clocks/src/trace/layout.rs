@@ -10,7 +10,7 @@ use super::{History, Kind};
 pub(super) const ROW_HEIGHT: i64 = 34;
 /// The top margin, which holds the legend and the process names.
 pub(super) const TOP_MARGIN: i64 = 70;
-/// The left margin.
+/// The left margin, which holds the time axis.
 pub(super) const LEFT_MARGIN: i64 = 44;
 /// The minimum width, which the legend needs.
 const WIDTH_MIN: i64 = 900;
@@ -21,7 +21,7 @@ const LABEL_LEN_MAX: usize = 24;
 
 /// The arrow of a message.
 pub(super) struct Arrow {
-    /// The send event, or `None` if either end of the message is missing.
+    /// The index of the send event, or `None` if either end of the message is missing.
     pub(super) send_event: Option<usize>,
     pub(super) from: (i64, i64),
     pub(super) to: (i64, i64),
@@ -31,14 +31,22 @@ impl Arrow {
     /// The height of the part of the arrow that crosses a label of `label_len` characters at
     /// `(x, y)`.
     fn overlap(&self, (x, y): (i64, i64), label_len: i64) -> i64 {
-        let ((from_x, from_y), (to_x, to_y)) = (self.from, self.to);
-        // Text extends from 11 pixels above its baseline `y` to 3 below.
-        let (top, bottom) = ((y - 11).max(from_y), (y + 3).min(to_y));
+        let (from_x, from_y) = self.from;
+        let (to_x, to_y) = self.to;
+
+        // The vertical range that the label and the arrow share. Text extends from 11 pixels above
+        // its baseline `y` to 3 below.
+        let top = (y - 11).max(from_y);
+        let bottom = (y + 3).min(to_y);
+
+        // The horizontal range that the arrow covers between `top` and `bottom`.
         let x_at = |y: i64| {
             let scaled_dx = (to_x - from_x) * (y - from_y);
             from_x + scaled_dx.checked_div(to_y - from_y).unwrap_or(0)
         };
-        let (left, right) = (x_at(top).min(x_at(bottom)), x_at(top).max(x_at(bottom)));
+        let left = x_at(top).min(x_at(bottom));
+        let right = x_at(top).max(x_at(bottom));
+
         let crosses = top < bottom && left < x + label_len * CHAR_WIDTH && right > x;
         if crosses { bottom - top } else { 0 }
     }
@@ -59,6 +67,8 @@ impl Layout {
         let labels = history.events.iter().map(|event| char_count(&event.what));
         let label_len = labels.chain(history.names.iter().map(char_count)).max();
         let label_len = label_len.unwrap_or(0).min(LABEL_LEN_MAX);
+
+        // Lanes are wide enough for the longest label, and together fill the minimum width.
         let lanes = scaled(N, 1).max(1);
         let lane_gap =
             (scaled(label_len, CHAR_WIDTH) + 34).max((WIDTH_MIN - LEFT_MARGIN - 10) / lanes);
@@ -91,6 +101,7 @@ impl Layout {
             .get(index)
             .filter(|event| event.process < N)?;
         let (x, y) = (self.x(event.process), self.y(index));
+
         // If one end of a message is missing, its arrow is a short stub at the other end.
         let (send_event, from, to) = match event.kind {
             Kind::Receive { from, .. } if from < N => match history.send_of(index) {
@@ -100,6 +111,7 @@ impl Layout {
             Kind::Send if !history.is_received(index) => (None, (x, y), (x + 34, y + 16)),
             Kind::Receive { .. } | Kind::Send | Kind::Local => return None,
         };
+
         // Shorten the arrow so that it ends at the edge of the event's mark.
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
         let length = (dx * dx + dy * dy).checked_isqrt().unwrap_or(0);
@@ -120,10 +132,9 @@ impl Layout {
         label_len: usize,
     ) -> (i64, i64) {
         let event = history.events.get(index);
-        let (x, y) = (
-            self.x(event.map_or(0, |event| event.process)) + 12,
-            self.y(index),
-        );
+        let x = self.x(event.map_or(0, |event| event.process)) + 12;
+        let y = self.y(index);
+
         // Each candidate is a baseline, paired with how much the arrows overlap the label there.
         let mut candidates = [(0, y + 4), (0, y - 5), (0, y + 15)];
         // The arrows of earlier events end above this label.
@@ -133,6 +144,8 @@ impl Layout {
                 *overlap_sum += arrow.overlap((x, *y), scaled(label_len, 1));
             }
         }
+
+        // Ties go to the first candidate, which is level with the event.
         let best = candidates
             .into_iter()
             .min_by_key(|(overlap_sum, _)| *overlap_sum);

@@ -29,6 +29,8 @@ pub fn shiviz_entry<'a>(
         f.write_char('\n')?;
         write_name(process, "", f)?;
         f.write_str(" {")?;
+
+        // The separator includes the opening quote of the next name.
         let mut separator = "\"";
         for (process, count) in clock.clone() {
             f.write_str(separator)?;
@@ -43,7 +45,8 @@ pub fn shiviz_entry<'a>(
 /// Writes the label on one line. If its first space is followed by `{`, that space is doubled, so
 /// that ShiViz does not read the label as a process and a clock.
 fn write_label(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let (mut spaces, mut is_after_space) = (0, false);
+    let mut spaces = 0;
+    let mut is_after_space = false;
     write!(
         CharWriter(|ch| {
             let ch = if is_control_or_newline(ch) { ' ' } else { ch };
@@ -63,6 +66,7 @@ fn write_label(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 fn write_name(name: &str, quote_prefix: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     name.chars().try_for_each(|ch| match ch {
         '"' | '\\' => write!(f, "{quote_prefix}{ch}"),
+        // JavaScript's patterns count the byte order mark as whitespace, but Rust does not.
         '\u{feff}' => f.write_char('_'),
         _ if ch.is_whitespace() || ch.is_control() => f.write_char('_'),
         _ => f.write_char(ch),

@@ -32,6 +32,7 @@ const LEGEND: [(Causality, &str); 4] = [
     (Causality::After, "its future: may be its effect"),
 ];
 
+/// Writes the whole diagram. `chosen` is the index of the event to highlight.
 pub(super) fn draw<W: Display, const N: usize>(
     history: &History<'_, W, N>,
     chosen: Option<usize>,
@@ -42,6 +43,8 @@ pub(super) fn draw<W: Display, const N: usize>(
         chosen: chosen.and_then(|chosen| history.events.get(chosen)),
         layout: Layout::of(history),
     };
+
+    // Later elements cover earlier ones, so the lanes come first, and the marks and labels last.
     canvas.header(f)?;
     for (lane, name) in history.names.iter().enumerate() {
         canvas.lane(lane, name, f)?;
@@ -59,6 +62,7 @@ pub(super) fn draw<W: Display, const N: usize>(
     f.write_str("</svg>\n")
 }
 
+/// The inputs that all parts of one diagram are drawn from.
 struct Canvas<'a, W, const N: usize> {
     history: &'a History<'a, W, N>,
     chosen: Option<&'a Event<W, N>>,
@@ -73,13 +77,16 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
 
     /// Writes the opening tag, the arrowhead definitions, the time axis and the legend.
     fn header(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (width, height) = (self.layout.width, self.layout.height);
+        let width = self.layout.width;
+        let height = self.layout.height;
         writeln!(
             f,
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
              height=\"{height}\" font-size=\"13\" font-family=\"Helvetica, Arial, Liberation Sans, sans-serif\">\n\
              <rect width=\"{width}\" height=\"{height}\" fill=\"#ffffff\"/>"
         )?;
+
+        // One arrowhead for each colour. Arrows refer to it by the name of the relation.
         for (relation, _) in LEGEND {
             let (colour, _) = colours(Some(relation));
             writeln!(
@@ -89,6 +96,8 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
                  <path d=\"M0 1L10 5L0 9z\" fill=\"{colour}\"/></marker>"
             )?;
         }
+
+        // The time axis borrows the grey arrowhead of concurrent messages.
         let bottom = height - 14;
         writeln!(
             f,
@@ -96,6 +105,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
              <text x=\"6\" y=\"{}\" fill=\"#666666\">time</text>",
             TOP_MARGIN - 10
         )?;
+
         if self.chosen.is_some() {
             let mut x = LEFT_MARGIN;
             for (relation, label) in LEGEND {
@@ -114,18 +124,27 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
 
     /// Draws the background, the line and the name of one process.
     fn lane(&self, lane: usize, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (x, bottom) = (self.layout.x(lane), self.layout.height - 10);
-        let (mut past_end, mut future_start) = (TOP_MARGIN, bottom);
+        let x = self.layout.x(lane);
+        let bottom = self.layout.height - 10;
+
+        // Find the heights at which the chosen event's past ends and its future starts in this
+        // lane. If no event is chosen, the middle part spans the whole lane.
+        let mut past_end = TOP_MARGIN;
+        let mut future_start = bottom;
         for (index, event) in self.history.events.iter().enumerate() {
             let y = self.layout.y(index);
             match self.relation(event) {
                 _ if event.process != lane => {}
                 Some(Causality::Before) => past_end = y + ROW_HEIGHT / 2,
-                Some(Causality::Equal) => (past_end, future_start) = (y, y),
+                Some(Causality::Equal) => {
+                    past_end = y;
+                    future_start = y;
+                }
                 Some(Causality::After) => future_start = future_start.min(y - ROW_HEIGHT / 2),
                 Some(Causality::Concurrent) | None => {}
             }
         }
+
         let width = self.layout.lane_gap - 4;
         for (from, to, relation) in [
             (TOP_MARGIN, past_end, Causality::Before),
@@ -143,6 +162,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
                 )?;
             }
         }
+
         let name = xml(truncate(name, self.layout.label_len));
         let (x, y) = (x - 14, TOP_MARGIN - 10);
         writeln!(
@@ -151,6 +171,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
         )
     }
 
+    /// Draws the arrow of `event`, which is a receive, or a send whose message is never received.
     fn arrow(&self, event: &Event<W, N>, arrow: &Arrow, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let send_event = arrow
             .send_event
@@ -161,13 +182,16 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
             send_event.and_then(|send_event| self.relation(send_event)),
             self.relation(event),
         ) {
+            // No event is chosen. `Equal` has the neutral colour.
             (_, None) => Causality::Equal,
             (_, Some(Causality::Before | Causality::Equal)) => Causality::Before,
             (Some(Causality::After | Causality::Equal), _) => Causality::After,
             _ => Causality::Concurrent,
         };
+
         let (colour, _) = colours(Some(relation));
-        let ((x, y), (to_x, to_y)) = (arrow.from, arrow.to);
+        let (x, y) = arrow.from;
+        let (to_x, to_y) = arrow.to;
         write!(
             f,
             "<path d=\"M{x} {y}L{to_x} {to_y}\" stroke=\"{colour}\" stroke-width=\"1.5\""
@@ -182,6 +206,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
         f.write_str("/>\n")
     }
 
+    /// Draws an event's mark and label.
     fn event(&self, index: usize, event: &Event<W, N>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let relation = self.relation(event);
         let (colour, tint) = colours(relation);
@@ -190,6 +215,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
             (self.layout.x(event.process), self.layout.y(index)),
             f,
         )?;
+
         let label = truncate(&event.what, self.layout.label_len);
         let (x, y) = self.layout.label(self.history, index, char_count(&label));
         let weight = if relation == Some(Causality::Equal) {
@@ -197,6 +223,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
         } else {
             "normal"
         };
+        // An outline in the background colour keeps the label readable where an arrow crosses it.
         writeln!(
             f,
             "<text x=\"{x}\" y=\"{y}\" font-weight=\"{weight}\" fill=\"{colour}\" stroke=\"{tint}\" \

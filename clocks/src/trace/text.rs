@@ -13,6 +13,7 @@ const MARGIN: usize = 5;
 /// The maximum distance between lanes, in columns.
 const GAP_MAX: usize = 32;
 
+/// Writes the whole diagram: a line of process names, then a line for each event.
 pub(super) fn draw<W: Display, const N: usize>(
     history: &History<'_, W, N>,
     f: &mut fmt::Formatter<'_>,
@@ -20,11 +21,13 @@ pub(super) fn draw<W: Display, const N: usize>(
     let gap = (WIDTH - MARGIN)
         .checked_div(N)
         .map_or(0, |gap| gap.min(GAP_MAX));
+
     let mut line = Line::new(gap);
     for (lane, name) in history.names.iter().enumerate() {
         line.put(line.lane(lane), truncate(name, gap.saturating_sub(1)))?;
     }
     writeln!(f, "{line}")?;
+
     for (index, event) in history.events.iter().enumerate() {
         if event.process < N {
             let mut line = Line::new(gap);
@@ -40,6 +43,7 @@ pub(super) fn draw<W: Display, const N: usize>(
 /// A buffer for one line. Text that does not fit is cut off.
 struct Line {
     chars: [char; WIDTH],
+    /// The distance between lanes, in columns.
     gap: usize,
 }
 
@@ -77,6 +81,7 @@ impl Line {
     ) -> fmt::Result {
         let column = self.lane(event.process);
         let is_lost = event.kind == Kind::Send && !history.is_received(index);
+
         // The column and the maximum width of the event's label.
         let mut label_span = (column + 2, self.gap.saturating_sub(3));
         if let Kind::Receive { from, .. } = event.kind
@@ -89,8 +94,9 @@ impl Line {
             });
             self.arrow(self.lane(from), column, &send_index)?;
             if from > event.process {
-                // The send event's index is printed between this lane and the next only if the
-                // sender is in the next lane.
+                // The arrow comes from the right, where the label goes, so the label must leave
+                // room for it. The send event's index is printed between this lane and the next
+                // only if the sender is in the next lane.
                 let is_adjacent = from == event.process + 1;
                 let arrow_width = 5 + if is_adjacent {
                     char_count(&send_index)
@@ -100,6 +106,7 @@ impl Line {
                 label_span = (column + 3, self.gap.saturating_sub(arrow_width));
             }
         }
+
         self.put(column, if is_lost { '○' } else { '●' })?;
         let (column, len_max) = label_span;
         self.put(
@@ -115,6 +122,7 @@ impl Line {
                 *slot = if *slot == '│' { '┼' } else { '─' };
             }
         }
+
         if from < to {
             self.put(from, format_args!("├{send_index}"))?;
             self.put(to.saturating_sub(1), '►')

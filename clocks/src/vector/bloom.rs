@@ -110,6 +110,8 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     ///
     /// [`Exhausted`]; nothing changed.
     pub fn observe(&mut self, event: u64, message: &Self) -> Result<(), Exhausted> {
+        // Each merged counter comes from one of the two clocks. Checking both first ensures that
+        // `tick` cannot fail after the merge has changed this one.
         self.check_overflow(event)?;
         message.check_overflow(event)?;
         self.merge(message);
@@ -130,11 +132,13 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     /// The probable relation between the events of these two timestamps.
     #[must_use]
     pub fn guess(&self, other: &Self) -> Guess {
-        let (mut greater_count, mut smaller_count) = (0_u64, 0_u64);
+        let mut greater_count = 0_u64;
+        let mut smaller_count = 0_u64;
         for (own, theirs) in self.counters.iter().zip(&other.counters) {
             greater_count += u64::from(own > theirs);
             smaller_count += u64::from(own < theirs);
         }
+
         let causality = Causality::from_news(greater_count > 0, smaller_count > 0);
         let doubt_ppm = match causality {
             Causality::Concurrent => 0,
@@ -156,12 +160,14 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     fn doubt_ppm(differing: u64) -> u32 {
         let total = M.max(1) as u64;
         let candidates = differing.saturating_add(K as u64).min(total);
+        // Each step rounds up, so that the result remains an upper bound.
         let probability = (0..K).fold(1_000_000, |ppm: u64, _| (ppm * candidates).div_ceil(total));
         u32::try_from(probability).unwrap_or(1_000_000)
     }
 
     /// The indexes of the counters that an event increments. They may repeat.
     fn indexes(event: u64) -> impl Iterator<Item = usize> {
+        // A pseudorandom generator that is seeded with the event serves as the `K` hash functions.
         let mut generator = Jitter::new(event);
         (0..K).filter_map(move |_| usize::try_from(generator.below(M as u64)).ok())
     }
@@ -191,7 +197,8 @@ impl<const M: usize, const K: usize> Canonical for Bloom<M, K> {
     }
 
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
-        let (mut clock, mut rest) = (Self::new(), bytes);
+        let mut clock = Self::new();
+        let mut rest = bytes;
         for counter in &mut clock.counters {
             (*counter, rest) = Canonical::take(rest)?;
         }

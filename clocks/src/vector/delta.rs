@@ -114,18 +114,22 @@ impl<const N: usize> Clock<N> {
     ///
     /// [`TickError`], with [`TickError::NoPlace`] if `to >= N`. Nothing changed.
     pub fn send(&mut self, to: usize) -> Result<Delta<N>, TickError> {
-        let sent = self.last_sent.get_mut(to).ok_or(TickError::NoPlace)?;
+        let last_sent = self.last_sent.get_mut(to).ok_or(TickError::NoPlace)?;
         self.clock.tick(self.own_index)?;
-        let since = core::mem::replace(sent, self.clock.get(self.own_index).unwrap_or(0));
+        let since = core::mem::replace(last_sent, self.clock.get(self.own_index).unwrap_or(0));
+        // The first message on a link, or the first after `resynchronise`, has the full vector.
         if since == 0 {
             let changed = self.clock.clone();
             return Ok(Delta { since, changed });
         }
+
         let mut changed = [0; N];
         let current = self.clock.counters().iter().zip(&self.last_update);
         for (process, (entry, (counter, last_update))) in
             changed.iter_mut().zip(current).enumerate()
         {
+            // This process's own counter is always sent, because it identifies the message. The
+            // receiver's counter is left out, because the receiver knows it best.
             let is_changed = process == self.own_index || (*last_update > since && process != to);
             *entry = if is_changed { *counter } else { 0 };
         }
@@ -139,25 +143,32 @@ impl<const N: usize> Clock<N> {
     ///
     /// [`ReceiveError`]; nothing changed.
     pub fn receive(&mut self, from: usize, delta: &Delta<N>) -> Result<(), ReceiveError> {
-        let received = self
+        let last_received = self
             .last_received
             .get_mut(from)
             .ok_or(ReceiveError::NoPlace)?;
+
+        // Check the FIFO order. The sender's own counter identifies this message, and `since` the
+        // one before it. A full vector has a `since` of zero, so it is accepted after any gap.
         let sent = delta.changed.get(from).unwrap_or(0);
-        if sent <= *received {
+        if sent <= *last_received {
             return Err(ReceiveError::Repeated);
         }
-        if delta.since > *received {
+        if delta.since > *last_received {
             return Err(ReceiveError::Missing);
         }
         let next = self
             .clock
             .counter_after_receive(self.own_index, &delta.changed)?;
-        *received = sent;
+
+        // Nothing can fail from here on. Each counter that grows is marked as updated at this
+        // event, so that the next delta on each link passes it on.
+        *last_received = sent;
         let counters = self.clock.counters.iter_mut().zip(&mut self.last_update);
         for ((counter, last_update), incoming) in counters.zip(delta.changed.counters()) {
             if incoming > counter {
-                (*counter, *last_update) = (*incoming, next);
+                *counter = *incoming;
+                *last_update = next;
             }
         }
         if let Some(counter) = self.clock.counters.get_mut(self.own_index) {
@@ -253,12 +264,14 @@ impl<const N: usize> Canonical for Delta<N> {
             for counter in group {
                 if bitmap & 1 > 0 {
                     (*counter, rest) = u64::take(rest)?;
+                    // A zero counter is encoded by a clear bit, and has no second encoding.
                     if *counter == 0 {
                         return Err(DecodeError::NotCanonical);
                     }
                 }
                 bitmap >>= 1;
             }
+            // A bit that is left over stands for a process beyond `N`.
             if bitmap > 0 {
                 return Err(DecodeError::NotCanonical);
             }

@@ -127,9 +127,12 @@ impl<const N: usize> Dense<N> {
     pub fn causality(&self, other: &Self) -> Causality {
         let (chunks, rest) = self.counters.as_chunks::<CHUNK>();
         let (other_chunks, other_rest) = other.counters.as_chunks::<CHUNK>();
-        let (mut self_is_ahead, mut other_is_ahead) = (false, false);
+
+        let mut self_is_ahead = false;
+        let mut other_is_ahead = false;
         for (own, theirs) in chunks.iter().zip(other_chunks) {
             compare(own, theirs, &mut self_is_ahead, &mut other_is_ahead);
+            // Once each side is ahead somewhere, the remaining counters cannot change the result.
             if self_is_ahead & other_is_ahead {
                 return Causality::Concurrent;
             }

@@ -41,6 +41,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 pub struct Matrix<const N: usize> {
     /// The index of the owning process, below `N`.
     place: u16,
+    /// The latest known vector clock of each process. Row `place` is the owner's own clock.
     #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     rows: [Dense<N>; N],
 }
@@ -99,7 +100,9 @@ impl<const N: usize> Matrix<N> {
     ///
     /// [`ObserveError`]; nothing changed.
     pub fn observe(&mut self, message: &Self) -> Result<(), ObserveError> {
+        // This is the only step that can fail, so it comes first.
         self.observe_vector(usize::from(message.place), message.clock())?;
+
         let rows = self.rows.iter_mut().zip(&message.rows).enumerate();
         for (process, (own, theirs)) in rows {
             // This process's own row is authoritative.
@@ -119,9 +122,11 @@ impl<const N: usize> Matrix<N> {
         if from >= N {
             return Err(ObserveError::NoPlace);
         }
+
         let place = usize::from(self.place);
         let own = self.rows.get_mut(place).ok_or(ObserveError::NoPlace)?;
         own.observe(place, message)?;
+        // The message also shows which events its sender has seen.
         if let Some(row) = self.rows.get_mut(from) {
             row.merge(message);
         }

@@ -91,7 +91,9 @@ impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
             return Err(ObserveError::Forgotten);
         }
         let next = known.checked_add(1).ok_or(ObserveError::Exhausted)?;
-        // The receiver's first event needs a slot in addition to those of the message.
+
+        // The receiver's first event needs a slot in addition to those of the message. Check that
+        // now, because `raise` must not fail after the merge has changed the clock.
         if known == 0 && self.counters.len_merged(&message.counters) >= N {
             return Err(ObserveError::NoPlace);
         }

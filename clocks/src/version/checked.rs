@@ -41,11 +41,13 @@ impl<I: Copy + Ord, V: Clone + PartialEq, const N: usize, const S: usize> Siblin
     ///
     /// [`SyncError`]; nothing changed.
     pub fn sync_checked(&mut self, id: I, other: &Self) -> Result<(), SyncError<I>> {
+        // A dot identifies one write, so it must have the same value in both sets.
         for (dot, value) in self.iter() {
             if other.value(dot).is_some_and(|theirs| theirs != value) {
                 return Err(SyncError::DotReused(dot));
             }
         }
+        // Only this replica makes updates under `id`, so no peer can know of more than it does.
         if other.context().get(id) > self.context().get(id) {
             return Err(SyncError::RolledBack);
         }

@@ -96,6 +96,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         if known.includes(dot.counter.get()) {
             return Ok(false);
         }
+
         let updated = known.with(dot.counter.get());
         let updated = updated.ok_or(InsertError::TooFarAhead)?;
         let index = self.index(dot.id);
@@ -103,6 +104,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
             entry.1 = updated;
             return Ok(true);
         }
+
         // The replica is new. Merging a set with this single entry inserts it in sorted order.
         let mut single = Self::new();
         let pushed = single.entries.push((dot.id, updated)).map_err(|_| Full);
@@ -130,6 +132,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     ///
     /// [`Full`] if the result would have more than `N` replicas. Nothing changed.
     pub fn merge(&mut self, other: &Self) -> Result<(), Full> {
+        // Build the result separately, so that a failure leaves this set unchanged.
         let mut merged = Vec::new();
         for (id, own, theirs) in self.pairs(other) {
             merged.push((id, own.merged(theirs))).map_err(|_| Full)?;
@@ -141,7 +144,8 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     /// Compares the two sets by inclusion.
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
-        let (mut self_is_ahead, mut other_is_ahead) = (false, false);
+        let mut self_is_ahead = false;
+        let mut other_is_ahead = false;
         for (_, own, theirs) in self.pairs(other) {
             self_is_ahead |= !theirs.is_superset_of(own);
             other_is_ahead |= !own.is_superset_of(theirs);
@@ -158,6 +162,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     ///
     /// [`RetireError`]; nothing changed.
     pub fn retire(&mut self, last: Dot<I>) -> Result<(), RetireError> {
+        // The entry must hold exactly the updates up to `last`: none after it, and no gaps.
         let complete = Entry {
             base: last.counter.get(),
             window: 0,
@@ -178,6 +183,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         self.entries.binary_search_by(|entry| entry.0.cmp(&id)).ok()
     }
 
+    /// The entry of a replica, which is empty if none of its updates is known.
     #[inline]
     fn entry(&self, id: I) -> Entry {
         let index = self.index(id);
@@ -186,7 +192,8 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
             .map_or(Entry::EMPTY, |entry| entry.1)
     }
 
-    /// Both sides' entries for each replica that either side has.
+    /// Each replica that either set has, in order of id, with its entries in `self` and in `other`.
+    /// A missing entry is given as an empty one.
     fn pairs(&self, other: &Self) -> impl Iterator<Item = (I, Entry, Entry)> {
         let mut ours = self.entries.iter().copied().peekable();
         let mut theirs = other.entries.iter().copied().peekable();
@@ -258,8 +265,9 @@ impl Entry {
         Self { window, ..high }.normalised()
     }
 
-    /// Whether this is a superset of `other`.
+    /// Whether this entry includes every update of `other`.
     fn is_superset_of(self, other: Self) -> bool {
+        // Update `self.base + 1` is always missing here, so `other` must not have a higher base.
         other.base <= self.base && other.window_from(self.base) & !self.window == 0
     }
 
@@ -274,10 +282,14 @@ impl Entry {
             if window == 0 {
                 return None;
             }
+
+            // The run of zeros at the low end of the window is the next gap.
             let first = base.saturating_add(1);
             let missing = window.trailing_zeros();
             window = shift_right(window, missing.into());
             let last = base.saturating_add(missing.into());
+
+            // Skip the known updates that follow the gap.
             let present = window.trailing_ones();
             window = shift_right(window, present.into());
             base = last.saturating_add(present.into());
@@ -287,6 +299,7 @@ impl Entry {
 
     /// Whether the entry is non-empty and normalised, and has no update beyond `u64::MAX`.
     fn is_valid(self) -> bool {
+        // The distance from the base to the highest known update.
         let highest = u64::BITS.saturating_sub(self.window.leading_zeros());
         self != Self::EMPTY
             && self.window & 1 == 0

@@ -165,6 +165,8 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         id: I,
         value: V,
     ) -> Result<Dot<I>, EventError<V>> {
+        // Work on a copy of the vector, so that a failure changes nothing. The context is merged
+        // first, so that the new dot is not one that the context already includes.
         let mut seen = self.seen.clone();
         let merged = seen.merge(context).map_err(|Full| IncrementError::NoPlace);
         let dot = match merged.and_then(|()| seen.increment(id)) {
@@ -172,11 +174,15 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
             Err(IncrementError::NoPlace) => return Err(EventError::NoPlace(value)),
             Err(IncrementError::Exhausted) => return Err(EventError::Exhausted(value)),
         };
+
+        // The new value must fit within this replica's share, next to its values that the client
+        // has not read.
         let survives = |(dot, _): &(Dot<I>, V)| !context.includes(*dot);
         let is_own_survivor = |sibling: &&(Dot<I>, V)| sibling.0.id == id && survives(sibling);
         if self.values.iter().filter(is_own_survivor).count() >= Self::PER_REPLICA {
             return Err(EventError::TooManySiblings(value));
         }
+
         self.values.retain(survives);
         self.insert(dot, value);
         self.seen = seen;
@@ -227,8 +233,12 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     {
         let seen_before = self.seen.clone();
         self.seen.merge(&other.seen)?;
+
+        // Drop the values that `other` has seen and no longer holds. Doing that first makes room
+        // for the new ones.
         self.values
             .retain(|(dot, _)| !other.seen.includes(*dot) || other.is_current(*dot));
+        // Add only values that are new here. One that was seen before is present, or was replaced.
         for (dot, value) in &other.values {
             if !seen_before.includes(*dot) {
                 self.insert(*dot, value.clone());
@@ -245,6 +255,9 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         let seen = self.seen.causality(&other.seen);
         let self_is_ahead = matches!(seen, Causality::After | Causality::Concurrent);
         let other_is_ahead = matches!(seen, Causality::Before | Causality::Concurrent);
+
+        // The vectors alone do not decide it: `discard` and `reconcile` can drop values without
+        // changing the vector.
         Causality::from_news(
             self_is_ahead || self.has_replaced_any_of(other),
             other_is_ahead || other.has_replaced_any_of(self),
@@ -304,6 +317,7 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         if !in_order || !self.seen.includes(dot) {
             return Err(DecodeError::NotCanonical);
         }
+
         // A replica's values are adjacent, so it has too many if the value `PER_REPLICA` positions
         // back is also its own.
         let first = self.values.len().checked_sub(Self::PER_REPLICA);
