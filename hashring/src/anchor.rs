@@ -51,7 +51,8 @@ pub struct Place<I> {
     working_after_removal: u16,
     /// The bucket that took this one's position when it was removed.
     successor: u16,
-    /// This bucket's position in `order`.
+    /// This bucket's position in `order`. A free bucket keeps the position that it had when it was
+    /// removed.
     position: u16,
     /// This field does not describe this bucket. Taken over all buckets, it forms a separate array
     /// of bucket indexes: the working buckets, then the free ones, most recently freed first.
@@ -122,6 +123,7 @@ pub struct Anchor<I, M> {
     /// The number of buckets, working or free. The memory may be larger.
     capacity: u16,
     working: u16,
+    /// The log index of the last change.
     applied: u64,
     /// The result of a lookup if `M` has shrunk since construction, which avoids a panic.
     fallback: I,
@@ -156,9 +158,13 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
         // removal. That case is unpredictable, so the second bucket is loaded without a branch.
         let second = self.bucket(hashes.below(initial.working_after_removal))?;
         let mut bucket = select_unpredictable(initial.working_after_removal == 0, initial, second);
+
+        // The last hash chose among this number of buckets: those that were working just after the
+        // removal of the bucket that led here.
         let mut candidates = initial.working_after_removal;
         while bucket.working_after_removal != 0 {
             bucket = if bucket.working_after_removal < candidates {
+                // This bucket was among the candidates, but was removed later, so hash again.
                 candidates = bucket.working_after_removal;
                 self.bucket(hashes.below(candidates))?
             } else {
@@ -201,6 +207,9 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
                 });
             }
         };
+
+        // Free the spare buckets from the last one down, so that insertions reuse them in
+        // ascending order.
         let mut anchor = Self::all_working(memory, capacity, fallback);
         for index in (working..capacity).rev() {
             anchor.free(index);
@@ -225,6 +234,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         if index <= self.applied {
             return Ok(Applied::Before);
         }
+
         match change {
             Change::Insert(node) => self.insert(node)?,
             Change::Remove(node) => match self.find(node) {
@@ -272,11 +282,15 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
     /// Frees a bucket. In `order`, the last working bucket takes its position, and the freed bucket
     /// becomes the first free one.
     fn free(&mut self, index: u16) {
+        // `boundary` is the last working position in `order`, and so also the number of working
+        // buckets afterwards. The closures say `slot` where they use a place as an element of
+        // `order`, and `bucket` where they use it as the bucket with that index.
         let boundary = self.working.saturating_sub(1);
         let last = self.bucket(boundary).map_or(index, |slot| slot.order);
         let position = self
             .bucket(index)
             .map_or(boundary, |bucket| bucket.position);
+
         self.update(position, |slot| slot.order = last);
         self.update(last, |bucket| bucket.position = position);
         self.update(boundary, |slot| slot.order = index);
@@ -289,8 +303,10 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         self.working = boundary;
     }
 
-    /// Undoes the most recent [`free`](Self::free) that is still in effect.
+    /// Undoes the most recent [`free`](Self::free) that is still in effect, and gives that bucket
+    /// to `node`.
     fn undo_free(&mut self, node: I) {
+        // The most recently freed bucket directly follows the working ones in `order`.
         let boundary = self.working;
         let index = self.bucket(boundary).map_or(boundary, |slot| slot.order);
         let Some(Place {
@@ -301,6 +317,8 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         else {
             return;
         };
+
+        // The successor returns to the last working position, and the bucket to its old one.
         self.update(boundary, |slot| slot.order = successor);
         self.update(successor, |bucket| bucket.position = boundary);
         self.update(position, |slot| slot.order = index);
@@ -313,6 +331,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         self.working = boundary.saturating_add(1);
     }
 
+    /// Changes the place with this index. It does nothing if the memory has shrunk.
     fn update(&mut self, index: u16, change: impl FnOnce(&mut Place<I>)) {
         if let Some(bucket) = self.buckets.as_mut().get_mut(usize::from(index)) {
             change(bucket);
@@ -356,6 +375,7 @@ impl KeyHashes {
         reason = "the result is below `end`, a u16"
     )]
     const fn below(self, end: u16) -> u16 {
+        // Mix `end` into the hash, and use the high half of the product, which is the better mixed.
         let mixed = self.0 ^ (end as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let (high, _) = halves(mixed.wrapping_mul(0xbf58_476d_1ce4_e5b9));
         uniform_below(end as u32, high) as u16

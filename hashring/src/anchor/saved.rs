@@ -46,6 +46,7 @@ impl core::error::Error for NotRestored {}
 impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
     /// The complete state, to store in a snapshot together with [`applied`](Self::applied).
     pub fn saved(&self) -> impl Iterator<Item = Saved<I>> {
+        // `order` lists the most recently freed bucket first, so read its free part backwards.
         let free = (self.working..self.capacity).rev();
         free.filter_map(|position| self.bucket(position))
             .map(|entry| Saved::Free(entry.order))
@@ -60,6 +61,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
     pub fn fingerprint(&self) -> u64 {
         self.saved()
             .fold(u64::from(self.capacity), |digest, entry| {
+                // The complement distinguishes a node from a free bucket with the same number.
                 hash::mix64(match entry {
                     Saved::Free(bucket) => hash::mix64(digest) ^ u64::from(bucket),
                     Saved::Node(node) => !hash::mix64(digest) ^ node.into(),
@@ -96,9 +98,12 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
                 needed: saved.len(),
             });
         }
+        // A table has at least one node, and nodes come last.
         let Some(Saved::Node(any)) = saved.last() else {
             return Err(NotRestored::Damaged);
         };
+
+        // Replay the removals in their original order, which rebuilds the successors and positions.
         let mut anchor = Self::all_working(memory, capacity, *any);
         let mut entries = saved.iter().peekable();
         while let Some(Saved::Free(number)) =
@@ -113,6 +118,8 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
             }
             anchor.free(*number);
         }
+
+        // The remaining entries are the nodes of the buckets that are still working.
         let working = anchor.buckets.as_mut().iter_mut().take(capacity.into());
         for (bucket, entry) in working
             .filter(|bucket| bucket.working_after_removal == 0)
@@ -123,6 +130,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
                 Saved::Free(_) => return Err(NotRestored::Damaged),
             }
         }
+
         // Reject a node that occurs in two buckets.
         if (0..capacity)
             .zip(anchor.all_buckets())
@@ -132,6 +140,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         {
             return Err(NotRestored::Damaged);
         }
+
         anchor.applied = applied;
         Ok(anchor)
     }

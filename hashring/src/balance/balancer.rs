@@ -22,6 +22,7 @@ pub struct Request<I> {
     node: I,
     /// The node's incarnation number when the request began.
     incarnation: u32,
+    /// When the request began, in nanoseconds.
     started_at: u64,
 }
 
@@ -115,6 +116,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         let Err(index) = index_of(&self.nodes, id) else {
             return Err(Refused::Duplicate(id));
         };
+
         let new_node = Node {
             id,
             weight,
@@ -125,8 +127,11 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         };
         let needed = NODES_MAX.saturating_add(1);
         list::insert(&mut self.nodes, index, new_node).map_err(|_| Refused::NoRoom { needed })?;
+
+        // The time is recorded only now, so that a refusal changes nothing.
         self.advance(now);
         self.next_incarnation = self.next_incarnation.wrapping_add(1);
+        // The nodes from `index` on have moved up by one, so the round-robin position follows.
         self.next_index += usize::from(index < self.next_index);
         Ok(())
     }
@@ -140,6 +145,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     pub fn remove(&mut self, node: I) -> Result<(), Refused<I>> {
         let index = index_of(&self.nodes, node).map_err(|_| Refused::Unknown(node))?;
         self.nodes.retain(|other| other.id != node);
+        // The nodes after `index` have moved down by one, so the round-robin position follows.
         self.next_index -= usize::from(index < self.next_index);
         Ok(())
     }
@@ -191,7 +197,9 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     pub fn abandon_requests(&mut self, node: I) -> Result<(), Refused<I>> {
         let incarnation = self.next_incarnation;
         let node = self.node_mut(node)?;
-        (node.in_flight, node.incarnation) = (0, incarnation);
+        node.in_flight = 0;
+        // With a new incarnation number, `end` ignores the node's earlier requests.
+        node.incarnation = incarnation;
         self.next_incarnation = incarnation.wrapping_add(1);
         Ok(())
     }
@@ -205,6 +213,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         let now = self.advance(now);
         let mut available = Open::new(&mut self.nodes, self.next_index, now, &self.health_config)?;
         let index = self.policy.choose(&mut available, key)?;
+
         let node = self.nodes.get_mut(index)?;
         node.in_flight = node.in_flight.saturating_add(1);
         self.next_index = index + 1;
@@ -219,6 +228,8 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     #[inline]
     pub fn end(&mut self, request: Request<I>, now: Duration, outcome: Outcome) {
         let now = self.advance(now);
+        // Another incarnation number means that the node was removed and added again, or that its
+        // requests were abandoned. Either way, this request is no longer counted as in flight.
         let Some(node) = index_of(&self.nodes, request.node)
             .ok()
             .and_then(|index| self.nodes.get_mut(index))
@@ -226,14 +237,17 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         else {
             return;
         };
+
         node.in_flight = node.in_flight.saturating_sub(1);
         match outcome {
             Outcome::Answered => node.health.on_success(request.started_at),
             Outcome::Failed => node
                 .health
                 .on_failure(request.started_at, now, &self.health_config),
+            // This says nothing about the node, so neither its health nor the policy is updated.
             Outcome::Abandoned => return,
         }
+
         let feedback = Lesson {
             has_failed: outcome == Outcome::Failed,
             latency_nanos: now.saturating_sub(request.started_at),
@@ -272,6 +286,8 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     fn advance(&mut self, now: Duration) -> u64 {
         let now = nanos(now).min(TIME_MAX);
         if let Reading::Corrected { .. } = self.clock.observe(Instant::from_micros(now >> 10)) {
+            // The clock was set back, so the recorded times may lie far in the future. With zero
+            // here, the maximum below is the new reading.
             self.now = 0;
             for node in &mut self.nodes {
                 node.health.reset_times();
