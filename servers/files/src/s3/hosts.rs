@@ -1,10 +1,13 @@
-//! Whether a request has its bucket in the host name or in the path.
+//! Decides whether a request names its bucket in the host name or in the path.
 //!
-//! Below a `--domain` it is in the host name, and everywhere else in the path. A client that puts
-//! it in another host name sends a valid request for the wrong bucket, and the two styles look the
-//! same. So a request is refused if it could mean either of two buckets, and only then: its host
-//! name begins with a bucket that exists and that its key may read, its path does not begin with
-//! that bucket, and neither the server's own names nor the query show that it is in path style.
+//! If the host name is below a `--domain`, the bucket is in the host name. Otherwise it is in the
+//! path. The two styles look the same, so a client that puts the bucket in any other host name
+//! sends a valid request for the wrong bucket. To prevent that, a request is refused if it could
+//! mean either of two buckets, which is when all of these hold:
+//!
+//! - Its host name begins with a bucket that exists, and that its access key may read.
+//! - Its path does not begin with that bucket.
+//! - Neither the servers' own host names nor the query show that it is in path style.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -23,16 +26,19 @@ use crate::lock;
 use crate::names::Rights;
 use crate::server::Node;
 
-/// For so long reads trust that a bucket does not exist, which saves each of them a query.
+/// How long reads may assume that a bucket still does not exist. This saves each of them a query.
 const ABSENCE_AGE_MAX: Duration = Duration::from_secs(1);
 /// Only requests about a whole bucket have these parameters.
 const BUCKET_PARAMETERS: &str =
     "cors delete delimiter list-type location marker max-keys prefix versioning versions";
 
+/// The meaning of a `Host` header.
 enum Host {
     /// An IP address, or a `--domain` itself.
     Plain,
+    /// `BUCKET.DOMAIN` for some `--domain`. Holds the bucket.
     Bucket(String),
+    /// Any other host name, in lower case and without the port.
     Unknown(String),
 }
 
@@ -44,10 +50,12 @@ fn classify(node: &Node, header: &str) -> Host {
     {
         return Host::Plain;
     }
+
+    // If several domains match, the longest one wins, which leaves the shortest bucket name.
     let buckets = domains
         .iter()
-        .filter_map(|it| name.strip_suffix(it)?.strip_suffix('.'));
-    match buckets.min_by_key(|it| it.len()) {
+        .filter_map(|domain| name.strip_suffix(domain)?.strip_suffix('.'));
+    match buckets.min_by_key(|bucket| bucket.len()) {
         Some(bucket) => Host::Bucket(bucket.to_owned()),
         None => Host::Unknown(name),
     }
@@ -62,7 +70,8 @@ impl S3Host for Api {
     }
 }
 
-/// The bucket and the key, as `s3s` will read them. It refuses wrong ones without saying why.
+/// Parses the bucket and the key as `s3s` will. This is done in advance because `s3s` refuses
+/// invalid ones without saying why.
 pub(super) fn path(node: &Node, headers: &HeaderMap, uri: &Uri) -> S3Result<S3Path> {
     let bucket = match classify(node, text(headers, "host").unwrap_or_default()) {
         Host::Bucket(bucket) => Some(bucket),
@@ -82,30 +91,39 @@ pub(super) fn path(node: &Node, headers: &HeaderMap, uri: &Uri) -> S3Result<S3Pa
     })
 }
 
-/// When the beginnings of recent host names were last found to be no buckets.
+/// A cache of host name prefixes that are not buckets, each with the time of its last lookup.
 #[derive(Default)]
 pub(crate) struct Absences(Mutex<BTreeMap<String, Instant>>);
 
 /// Whether the operator has given this name to a server, so that it is not `BUCKET.ENDPOINT`.
 fn is_own_name(node: &Node, host: &str) -> bool {
-    let parent = host.split_once('.').map_or("", |it| it.1);
-    // A certificate for buckets in host names also has a wildcard, or the endpoint's name.
-    let is_certified = node.certificate.as_ref().is_some_and(|it| {
-        it.has_name(host) && !it.has_name(parent) && !it.has_name(&format!("0.{parent}"))
+    let parent = host.split_once('.').map_or("", |(_, parent)| parent);
+
+    // A certificate that is meant for buckets in host names also covers the parent domain, or has a
+    // wildcard. Any other label, here `0`, tests for the wildcard.
+    let is_certified = node.certificate.as_ref().is_some_and(|certificate| {
+        certificate.has_name(host)
+            && !certificate.has_name(parent)
+            && !certificate.has_name(&format!("0.{parent}"))
     });
+
     let view = node.agent.view();
-    let mut peers = (view.servers.values()).filter_map(|it| it.profile.peer.split(':').next());
-    is_certified || peers.any(|it| it.eq_ignore_ascii_case(host))
+    let mut peers = view
+        .servers
+        .values()
+        .filter_map(|server| server.profile.peer.split(':').next());
+    is_certified || peers.any(|peer| peer.eq_ignore_ascii_case(host))
 }
 
-/// Whether the query contradicts a bucket in the host name, with which the path would be a key.
+/// Whether the query makes sense only in path style. If the bucket were in the host name, `/` would
+/// be a bucket and `/NAME` an object.
 fn is_path_style(request: &S3AccessContext<'_>) -> bool {
-    let shows_it = |(name, value): &(String, String)| match request.s3_path() {
+    let implies_path_style = |(name, value): &(String, String)| match request.s3_path() {
         S3Path::Root => name == "max-buckets" || name == "x-id" && value == "ListBuckets",
-        S3Path::Bucket { .. } => BUCKET_PARAMETERS.split(' ').any(|it| it == name),
+        S3Path::Bucket { .. } => BUCKET_PARAMETERS.split(' ').any(|known| known == name),
         S3Path::Object { .. } => false,
     };
-    parameters(request.uri()).iter().any(shows_it)
+    parameters(request.uri()).iter().any(implies_path_style)
 }
 
 /// Refuses a request that may mean the bucket with which its host name begins.
@@ -117,19 +135,28 @@ pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &R
     if is_own_name(node, &host) || is_path_style(request) {
         return Ok(());
     }
+
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    // The bucket `files` at files.example.com stays usable: both readings stay within it.
-    let in_path =
-        (request.s3_path().get_bucket_name()).filter(|_| request.s3_op().name() != "DeleteBucket");
+    // The bucket `files` at files.example.com stays usable, because both readings of the request
+    // stay within that bucket. The exception is a request to delete the bucket itself.
+    let in_path = request
+        .s3_path()
+        .get_bucket_name()
+        .filter(|_| request.s3_op().name() != "DeleteBucket");
     let is_fresh = |at: &Instant| at.elapsed() < ABSENCE_AGE_MAX;
-    let beginnings = host.match_indices('.').map(|(at, _)| &host[..at]);
-    let buckets = beginnings.filter(|it| check_bucket_name(it) && rights.can_read(it));
-    let checks = buckets.filter(|it| Some(*it) != in_path).map(|bucket| {
+
+    // A bucket's name may contain dots, so every prefix that ends at a dot is a candidate.
+    let prefixes = host.match_indices('.').map(|(at, _)| &host[..at]);
+    let buckets = prefixes.filter(|prefix| check_bucket_name(prefix) && rights.can_read(prefix));
+    let buckets = buckets.filter(|bucket| Some(*bucket) != in_path);
+    let checks = buckets.map(|bucket| {
         let host = &host;
         async move {
+            // Only reads trust the cache, because a write to the wrong bucket would do harm.
             if is_read && lock(&node.absences.0).get(bucket).is_some_and(is_fresh) {
                 return Ok(());
             }
+
             let began = Instant::now();
             match lists::check_bucket(node, bucket).await {
                 Err(error) if *error.code() == S3ErrorCode::NoSuchBucket => {

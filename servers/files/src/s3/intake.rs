@@ -1,7 +1,8 @@
-//! The body of a request as it arrives, for `s3s` or for the decoder of `aws-chunked`.
+//! The incoming body of a request, read either by `s3s` or by the decoder of `aws-chunked`.
 //!
-//! A write streams its body, and has buffers of its own. `s3s` holds any other body as a whole, so
-//! that has at most `XML_BYTES_MAX`, and a permit for what exceeds `FREE_BYTES`.
+//! A write of an object streams its body through buffers of its own. Any other body is an XML
+//! document, which `s3s` holds in memory as a whole. A document is therefore limited to
+//! `XML_BYTES_MAX`, and its bytes beyond `FREE_BYTES` need a permit from the buffer pool.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -24,6 +25,8 @@ pub(super) const XML_BYTES_MAX: usize = 4 << 20;
 /// A request or a response may hold this much XML without a permit.
 pub(super) const FREE_BYTES: usize = 128 << 10;
 
+/// A shared handle to a request's body. One clone is the body that `s3s` reads, and another reaches
+/// the handlers through the request's extensions.
 #[derive(Clone)]
 pub(super) struct Intake(Arc<Mutex<State>>);
 
@@ -31,15 +34,17 @@ struct State {
     body: Incoming,
     stall: Stall,
     has_ended: bool,
-    /// As the client sent it. The signatures of chunks continue this one.
+    /// The header as the client sent it, before any rewriting. The signatures of an `aws-chunked`
+    /// body are chained to its signature.
     authorization: String,
     trailers: HeaderMap,
-    /// The pieces that `s3s` holds, for their checksum. `None` once a write streams them.
+    /// The pieces that `s3s` holds, kept to verify their checksum. `None` once a write streams the
+    /// body.
     document: Option<Vec<Bytes>>,
     document_bytes: usize,
     pool: Pool,
     permit: Option<Permit>,
-    /// `s3s` would report it as an internal error.
+    /// Why reading the body failed. It is kept here because `s3s` would report an internal error.
     failure: Option<S3Error>,
 }
 
@@ -65,22 +70,25 @@ impl Intake {
         intake.ok_or_else(|| s3_error!(InternalError))
     }
 
-    /// The XML of a request. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
+    /// Takes the XML of a request. CDATA is refused, because `s3s` drops it, and would delete the
+    /// key `a` in place of `a<![CDATA[b]]>`.
     pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
         let pieces = lock(&Self::of(request)?.0).document.take();
         let document = pieces.unwrap_or_default().concat();
-        match document.windows(3).any(|it| it == b"<![") {
-            true => Err(unsupported("CDATA")),
-            false => Ok(document),
+        if document.windows(3).any(|window| window == b"<![") {
+            Err(unsupported("CDATA"))
+        } else {
+            Ok(document)
         }
     }
 
-    /// Lifts the bound, for a caller that keeps no piece without a buffer.
+    /// Lifts the size limit of documents. The caller must account for every piece that it keeps in
+    /// a buffer of its own.
     pub(super) fn stream(&self) {
         lock(&self.0).document = None;
     }
 
-    /// The next bytes as they were sent, past `s3s`.
+    /// Reads the next bytes as the client sent them, bypassing `s3s`.
     pub(super) async fn next_piece(&self) -> S3Result<Option<Bytes>> {
         poll_fn(|context| lock(&self.0).poll_piece(context)).await
     }
@@ -93,9 +101,11 @@ impl Intake {
         lock(&self.0).trailers = trailers;
     }
 
-    /// It is empty if it was not sent.
+    /// The value of a trailing header, or an empty string if it was not sent.
     pub(super) fn trailer(&self, name: &str) -> String {
-        (text(&lock(&self.0).trailers, name).unwrap_or_default()).to_owned()
+        text(&lock(&self.0).trailers, name)
+            .unwrap_or_default()
+            .to_owned()
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -115,15 +125,18 @@ impl State {
             .transpose()
             .map_err(|error| s3_error!(IncompleteBody, "{error}"))?;
         self.has_ended = frame.is_none() || self.body.is_end_stream();
-        Poll::Ready(Ok(frame.map(|it| it.into_data().unwrap_or_default())))
+        Poll::Ready(Ok(frame.map(|frame| frame.into_data().unwrap_or_default())))
     }
 
+    /// Adds a piece to the document, unless the body is streamed. Fails if the document becomes too
+    /// large, or if the pool has no room for it.
     fn hold(&mut self, piece: &Bytes) -> S3Result {
         let Some(document) = &mut self.document else {
             return Ok(());
         };
         document.push(piece.clone());
-        // The newest piece is still in the connection's own buffer.
+
+        // The newest piece is not charged, because it is still in the connection's own buffer.
         let charged = self.document_bytes.saturating_sub(FREE_BYTES);
         self.document_bytes += piece.len();
         if self.document_bytes > XML_BYTES_MAX {
@@ -132,6 +145,8 @@ impl State {
                 "a document has at most 4 MiB"
             ));
         }
+
+        // Return the old permit first, because the new one covers the same bytes again.
         self.permit = None;
         self.permit = Some(self.pool.try_take(charged)?);
         Ok(())
@@ -150,8 +165,8 @@ impl Body for Intake {
         let polled = ready!(state.poll_piece(context));
         Poll::Ready(polled.transpose().map(|piece| {
             piece
-                .and_then(|it| state.hold(&it).map(|()| Frame::data(it)))
-                .map_err(|it| state.failure.insert(it).to_string().into())
+                .and_then(|bytes| state.hold(&bytes).map(|()| Frame::data(bytes)))
+                .map_err(|error| state.failure.insert(error).to_string().into())
         }))
     }
 

@@ -1,6 +1,7 @@
-//! Buckets, and the lists of what they hold.
+//! Operations on buckets, and the listing of buckets, objects and multipart uploads.
 //!
-//! Each page is one linearizable query. The pages of a list are not one snapshot.
+//! Each page of a listing is one linearizable query. Successive pages are separate queries, so
+//! together they are not a snapshot.
 
 use base64_simd::URL_SAFE_NO_PAD as TOKEN;
 use s3s::dto::{self, CommonPrefix, EncodingType};
@@ -14,7 +15,7 @@ use crate::names::{Change, Found, Listing, PAGE_MAX, Page, Query, Setting, Summa
 use crate::server::Node;
 use crate::wire::take;
 
-/// The cluster owns everything; keys only have rights.
+/// The single owner of all buckets and objects. Access keys have rights, but own nothing.
 pub(super) fn owner() -> Option<dto::Owner> {
     Some(dto::Owner {
         display_name: Some("files".into()),
@@ -29,15 +30,13 @@ async fn objects(node: &Node, listing: Listing) -> S3Result<Page<Summary>> {
     ))
 }
 
+/// Fails unless the bucket exists. It asks for an empty page of the bucket's objects.
 pub(super) async fn check_bucket(node: &Node, bucket: &str) -> Reply<()> {
-    objects(
-        node,
-        Listing {
-            bucket: bucket.to_owned(),
-            ..Listing::default()
-        },
-    )
-    .await?;
+    let listing = Listing {
+        bucket: bucket.to_owned(),
+        ..Listing::default()
+    };
+    objects(node, listing).await?;
     Ok(S3Response::new(()))
 }
 
@@ -50,6 +49,7 @@ pub(super) async fn setting(
     Ok(take!(Found::Setting, node.agent.query(query).await?))
 }
 
+/// Replaces a setting of a bucket, or removes it if `value` is `None`.
 pub(super) async fn configure<T: Default>(
     node: &Node,
     bucket: String,
@@ -61,8 +61,8 @@ pub(super) async fn configure<T: Default>(
     Ok(S3Response::new(T::default()))
 }
 
-/// The location that a new bucket keeps. Clients sign with it, so it must be a region's name.
-/// S3 shows us-east-1 as no location.
+/// The location to store for a new bucket. Clients sign their requests with it, so only a valid
+/// region name is stored. S3 shows us-east-1 as no location.
 fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
     let name = constraint.as_str();
     let is_region = name.len() < 64 && name.parse::<s3s::region::Region>().is_ok();
@@ -85,6 +85,7 @@ pub(super) async fn create_bucket(
             "a bucket's name has no hyphen beside a dot"
         ));
     }
+
     let location = Some(format!("/{}", input.bucket));
     let plain = Change::CreateBucket(input.bucket.clone());
     match configuration.location_constraint.and_then(region) {
@@ -94,7 +95,8 @@ pub(super) async fn create_bucket(
             .change(Change::CreateBucketIn(input.bucket, region))
             .await
         {
-            // During an upgrade the location is dropped, as the older servers do.
+            // During a rolling upgrade the newer command is refused. Drop the location then, as the
+            // older servers do.
             Err(Error::Refused(_)) => node.agent.change(plain).await?,
             answer => answer?,
         },
@@ -131,6 +133,7 @@ pub(super) async fn get_bucket_location(
     }))
 }
 
+/// Answers with an empty configuration, which means that versioning was never enabled.
 pub(super) async fn get_bucket_versioning(
     node: &Node,
     request: S3Request<dto::GetBucketVersioningInput>,
@@ -144,21 +147,22 @@ pub(super) async fn list_buckets(
     node: &Node,
     request: S3Request<dto::ListBucketsInput>,
 ) -> Reply<dto::ListBucketsOutput> {
-    let (rights, input) = (
-        access::rights(node, request.credentials.as_ref())?,
-        request.input,
-    );
-    let (prefix, after) = (
-        input.prefix.as_deref().unwrap_or(""),
-        input.continuation_token.unwrap_or_default(),
-    );
+    let rights = access::rights(node, request.credentials.as_ref())?;
+    let input = request.input;
+    let prefix = input.prefix.as_deref().unwrap_or("");
+    let after = input.continuation_token.unwrap_or_default();
+
     let mut buckets = take!(Found::Buckets, node.agent.query(Query::Buckets).await?);
     buckets.retain(|(name, _)| rights.can_read(name) && name.starts_with(prefix) && *name > after);
+
     let limit = match input.max_buckets {
         Some(..=0) => return Err(s3_error!(InvalidArgument, "max-buckets is at least 1")),
-        most => most.map_or(usize::MAX, |it| it as usize),
+        asked => asked.map_or(usize::MAX, |max| max as usize),
     };
+
+    // The buckets are sorted by name, so the last name of this page serves as the token.
     let continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].0.clone());
+
     let show = |(name, created)| dto::Bucket {
         name: Some(name),
         creation_date: timestamp(created),
@@ -173,6 +177,7 @@ pub(super) async fn list_buckets(
     }))
 }
 
+/// The size of a page: the requested size, capped at `PAGE_MAX`, which is also the default.
 pub(super) fn limit(asked: Option<i32>) -> S3Result<usize> {
     let limit = asked.map_or(Ok(PAGE_MAX), usize::try_from);
     Ok(limit
@@ -180,7 +185,7 @@ pub(super) fn limit(asked: Option<i32>) -> S3Result<usize> {
         .min(PAGE_MAX))
 }
 
-/// The listing that an input asks for, and how keys are to be shown.
+/// Extracts the `Listing` and the `Encoding` from the input of any list operation.
 macro_rules! listing {
     ($input:ident, $after:expr, $limit:expr) => {{
         let listing = Listing {
@@ -194,6 +199,7 @@ macro_rules! listing {
     }};
 }
 
+/// How keys appear in a response. Clients ask for URL encoding because XML cannot hold every key.
 #[derive(Clone, Copy)]
 enum Encoding {
     Plain,
@@ -216,21 +222,21 @@ impl Encoding {
         })
     }
 
+    /// Like `show`, but omits an empty text.
     fn unless_empty(self, text: &str) -> Option<String> {
-        self.show(text).filter(|it| !it.is_empty())
+        self.show(text).filter(|shown| !shown.is_empty())
     }
 
+    /// The common prefixes of a page, which are its entries without a value.
     fn prefixes<T>(self, page: &Page<T>) -> Option<Vec<CommonPrefix>> {
-        let prefixes = page.entries.iter().filter(|it| it.1.is_none());
-        Some(
-            prefixes
-                .map(|it| CommonPrefix {
-                    prefix: self.show(&it.0),
-                })
-                .collect(),
-        )
+        let prefixes = page.entries.iter().filter(|(_, value)| value.is_none());
+        let prefixes = prefixes.map(|(prefix, _)| CommonPrefix {
+            prefix: self.show(prefix),
+        });
+        Some(prefixes.collect())
     }
 
+    /// Converts the entries that have a value. `show` gets the encoded key and the value.
     fn entries<T, Shown>(
         self,
         page: &Page<T>,
@@ -239,17 +245,17 @@ impl Encoding {
         Some(
             page.entries
                 .iter()
-                .filter_map(|(key, it)| Some(show(self.show(key), it.as_ref()?)))
+                .filter_map(|(key, value)| Some(show(self.show(key), value.as_ref()?)))
                 .collect(),
         )
     }
 
     fn objects(self, page: &Page<Summary>, owner: Option<dto::Owner>) -> Option<Vec<dto::Object>> {
-        self.entries(page, |key, it| dto::Object {
+        self.entries(page, |key, summary| dto::Object {
             key,
-            size: Some(it.size as i64),
-            e_tag: etag(&it.etag),
-            last_modified: timestamp(it.modified),
+            size: Some(summary.size as i64),
+            e_tag: etag(&summary.etag),
+            last_modified: timestamp(summary.modified),
             owner: owner.clone(),
             storage_class: Some(dto::ObjectStorageClass::from_static("STANDARD")),
             ..Default::default()
@@ -257,7 +263,7 @@ impl Encoding {
     }
 }
 
-/// The entry after which the next page begins.
+/// The entry after which the next page begins, or `None` on the last page.
 fn last<T>(page: &Page<T>) -> Option<&(String, Option<T>)> {
     page.entries.last().filter(|_| page.is_truncated)
 }
@@ -277,7 +283,7 @@ pub(super) async fn list_objects(
         max_keys: Some(listing.limit as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_marker: last(&page).and_then(|it| encoding.show(&it.0)),
+        next_marker: last(&page).and_then(|(key, _)| encoding.show(key)),
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner()),
         ..Default::default()
@@ -290,37 +296,40 @@ pub(super) async fn list_objects_v2(
 ) -> Reply<dto::ListObjectsV2Output> {
     let input = request.input;
     let (mut listing, encoding) = listing!(input, input.start_after, input.max_keys);
+
+    // A token is the last key of the previous page in base64. It overrides `start_after`.
     if let Some(token) = input
         .continuation_token
         .as_ref()
-        .filter(|it| !it.is_empty())
+        .filter(|token| !token.is_empty())
     {
         let after = TOKEN
             .decode_to_vec(token)
             .ok()
-            .and_then(|it| String::from_utf8(it).ok());
+            .and_then(|bytes| String::from_utf8(bytes).ok());
         listing.after =
             after.ok_or_else(|| s3_error!(InvalidArgument, "this is no continuation token"))?;
     }
+
     let page = objects(node, listing.clone()).await?;
     Ok(S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: encoding.show(&listing.prefix),
         delimiter: encoding.unless_empty(&listing.delimiter),
-        start_after: input.start_after.and_then(|it| encoding.show(&it)),
+        start_after: input.start_after.and_then(|key| encoding.show(&key)),
         continuation_token: input.continuation_token,
         max_keys: Some(listing.limit as i32),
         key_count: Some(page.entries.len() as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_continuation_token: last(&page).map(|it| TOKEN.encode_to_string(&it.0)),
+        next_continuation_token: last(&page).map(|(key, _)| TOKEN.encode_to_string(key)),
         common_prefixes: encoding.prefixes(&page),
         contents: encoding.objects(&page, owner().filter(|_| input.fetch_owner == Some(true))),
         ..Default::default()
     }))
 }
 
-/// Each object has the one version `null`.
+/// There is no versioning, so each object is listed once, with the version `null`.
 pub(super) async fn list_object_versions(
     node: &Node,
     request: S3Request<dto::ListObjectVersionsInput>,
@@ -337,16 +346,16 @@ pub(super) async fn list_object_versions(
         max_keys: Some(listing.limit as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_key_marker: last(&page).and_then(|it| encoding.show(&it.0)),
+        next_key_marker: last(&page).and_then(|(key, _)| encoding.show(key)),
         next_version_id_marker: last(&page).map(|_| "null".into()),
         common_prefixes: encoding.prefixes(&page),
-        versions: encoding.entries(&page, |key, it| dto::ObjectVersion {
+        versions: encoding.entries(&page, |key, summary| dto::ObjectVersion {
             key,
             version_id: Some("null".into()),
             is_latest: Some(true),
-            size: Some(it.size as i64),
-            e_tag: etag(&it.etag),
-            last_modified: timestamp(it.modified),
+            size: Some(summary.size as i64),
+            e_tag: etag(&summary.etag),
+            last_modified: timestamp(summary.modified),
             owner: owner(),
             storage_class: Some(dto::ObjectVersionStorageClass::from_static("STANDARD")),
             ..Default::default()
@@ -364,17 +373,14 @@ pub(super) async fn list_multipart_uploads(
     let after = input
         .upload_id_marker
         .as_deref()
-        .filter(|it| !it.is_empty())
+        .filter(|marker| !marker.is_empty())
         .map(parse_id)
         .transpose();
     let after =
         after.map_err(|_| s3_error!(InvalidArgument, "upload-id-marker is no id of an upload"))?;
-    let page = take!(
-        Found::Uploads,
-        node.agent
-            .query(Query::Uploads(listing.clone(), after))
-            .await?
-    );
+
+    let query = Query::Uploads(listing.clone(), after);
+    let page = take!(Found::Uploads, node.agent.query(query).await?);
     Ok(S3Response::new(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         prefix: encoding.show(&listing.prefix),
@@ -384,8 +390,8 @@ pub(super) async fn list_multipart_uploads(
         max_uploads: Some(listing.limit as i32),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.is_truncated),
-        next_key_marker: last(&page).and_then(|it| encoding.show(&it.0)),
-        next_upload_id_marker: last(&page).and_then(|it| Some(show_id(it.1?.0))),
+        next_key_marker: last(&page).and_then(|(key, _)| encoding.show(key)),
+        next_upload_id_marker: last(&page).and_then(|entry| Some(show_id(entry.1?.0))),
         common_prefixes: encoding.prefixes(&page),
         uploads: encoding.entries(&page, |key, (id, began)| dto::MultipartUpload {
             key,

@@ -1,9 +1,11 @@
-//! Put, append, get, head, copy and delete.
+//! Operations on objects: put, append, get, head, copy and delete.
 //!
-//! A write stores its chunks first, and holds the lease of their shift until one command has
-//! checked its conditions and published them. Until then no reader sees them, repair ignores them,
-//! and garbage collection spares them. A read or a copy uses the chunks of the one version that it
-//! found. If that version leaves the trash meanwhile, the request fails, and never mixes versions.
+//! A write first stores its chunks. Then a single command checks the request's conditions and
+//! publishes the chunks. Until then the write holds a lease on its write session, so garbage
+//! collection spares the chunks. Readers do not see them, and repair ignores them.
+//!
+//! A read or a copy uses the chunks of the one version that it found. If that version is purged
+//! from the trash meanwhile, the request fails. It never mixes versions.
 
 use std::sync::Arc;
 
@@ -23,9 +25,11 @@ use crate::names::{
 use crate::server::Node;
 use crate::wire::take;
 
+/// The most keys that one `DeleteObjects` request may name.
 const DELETED_MAX: usize = 1000;
 const DELETED_PER_COMMAND: usize = 100;
 
+/// Looks up an object, and the locations of its first chunks.
 pub(super) async fn find(node: &Node, name: Name) -> crate::Result<(Arc<Object>, Located)> {
     Ok(take!(
         Found::Object,
@@ -33,29 +37,34 @@ pub(super) async fn find(node: &Node, name: Name) -> crate::Result<(Arc<Object>,
     ))
 }
 
+/// Replaces an object, or appends to it if the request has a write offset.
 pub(super) async fn put_object(
     node: &Node,
     mut request: S3Request<dto::PutObjectInput>,
 ) -> Reply<dto::PutObjectOutput> {
     let source = Source::sent(request.input.body.take(), &request)?;
-    let (name, claims) = (name!(request.input), Claims::of(&request)?);
-    let (headers, condition) = (
-        headers::kept(&request.headers)?,
-        condition(&request.headers, ""),
-    );
+    let name = name!(request.input);
+    let claims = Claims::of(&request)?;
+    let headers = headers::kept(&request.headers)?;
+    let condition = condition(&request.headers, "");
     let offset = request
         .input
         .write_offset_bytes
         .map(u64::try_from)
         .transpose();
     let offset = offset.map_err(|_| Error::InvalidWriteOffset)?;
-    if source.len.is_none_or(|it| it > SMALL_BYTES) {
+
+    // Fail before a large body is stored in vain. A small write saves this query, because the
+    // command checks the bucket in any case.
+    if source.len.is_none_or(|len| len > SMALL_BYTES) {
         lists::check_bucket(node, &name.bucket).await?;
     }
+
     let (lease, written) = bodies::write(node, source, &claims).await?;
     if offset > Some(0) && written.chunks.is_empty() {
         return Err(s3_error!(EntityTooSmall, "an append has at least one byte"));
     }
+
     let mut output = dto::PutObjectOutput::default();
     fill(fields!(output), written.checksum.as_ref());
     let put = Change::Put {
@@ -66,24 +75,28 @@ pub(super) async fn put_object(
         offset,
     };
     let stored = take!(Answer::Stored, node.agent.commit(&lease, put).await?);
-    (output.e_tag, output.size) = (etag(&stored.etag), offset.map(|_| stored.size as i64));
+    output.e_tag = etag(&stored.etag);
+    output.size = offset.map(|_| stored.size as i64);
     Ok(S3Response::new(output))
 }
 
-/// The bytes and the checksum of a part. An object from one put is its own first part.
+/// The byte range and the checksum of a part, numbered from 1. An object from a single put is its
+/// own first part.
 fn part_of(object: &Object, number: i32) -> Option<(std::ops::Range<u64>, Option<&Checksum>)> {
     if object.parts.is_empty() && number == 1 {
         return Some((0..object.content.size, object.content.checksum.as_ref()));
     }
+
     let ((size, checksum), before) = object
         .parts
         .get(..usize::try_from(number).ok()?)?
         .split_last()?;
-    let start = before.iter().map(|it| it.0).sum();
+    let start = before.iter().map(|part| part.0).sum();
     Some((start..start + size, checksum.as_ref()))
 }
 
-/// What get and head have in common.
+/// The common part of get and head: finds the object, evaluates the conditions, and selects the
+/// range or part. Returns the response headers, and a function that creates the reader.
 async fn open<T>(
     node: &Node,
     request: &S3Request<T>,
@@ -92,15 +105,19 @@ async fn open<T>(
     part: Option<i32>,
 ) -> S3Result<(HeaderMap, impl FnOnce() -> Reader + use<T>)> {
     let (object, located) = find(node, name).await?;
-    let (content, size) = (&object.content, object.content.size);
+    let content = &object.content;
+    let size = object.content.size;
     let mut headers = headers::of_object(content, &object.headers, &request.uri)?;
     if !is_wanted(&request.headers, "", content)? {
         let mut unchanged = s3_error!(NotModified);
         unchanged.set_headers(headers);
         return Err(unchanged);
     }
-    let is_current =
-        |it: &str| it.trim_matches('"') == content.etag || it == http_date(content.modified);
+
+    // `If-Range` holds an ETag or a date. If the object has changed since, it is sent whole.
+    let is_current = |validator: &str| {
+        validator.trim_matches('"') == content.etag || validator == http_date(content.modified)
+    };
     let range = range.filter(|_| text(&request.headers, "if-range").is_none_or(is_current));
     let (bytes, checksum) = match (range, part) {
         (None, None) => (0..size, content.checksum.as_ref()),
@@ -115,34 +132,27 @@ async fn open<T>(
             return Err(s3_error!(InvalidRequest, "ask for a range or for a part"));
         }
     };
-    set(
-        &mut headers,
-        "content-length",
-        &(bytes.end - bytes.start).to_string(),
-    )?;
+
+    let len = bytes.end - bytes.start;
+    set(&mut headers, "content-length", &len.to_string())?;
+    // `Gate` turns the status into 206 when it sees this header.
     if (range.is_some() || part.is_some()) && !bytes.is_empty() {
-        set(
-            &mut headers,
-            "content-range",
-            &format!("bytes {}-{}/{size}", bytes.start, bytes.end - 1),
-        )?;
+        let content_range = format!("bytes {}-{}/{size}", bytes.start, bytes.end - 1);
+        set(&mut headers, "content-range", &content_range)?;
     }
     if part.is_some() && !object.parts.is_empty() {
-        set(
-            &mut headers,
-            "x-amz-mp-parts-count",
-            &object.parts.len().to_string(),
-        )?;
+        let count = object.parts.len().to_string();
+        set(&mut headers, "x-amz-mp-parts-count", &count)?;
     }
+
     let is_asked = request.headers.contains_key("x-amz-checksum-mode");
     if let Some(checksum) = checksum.filter(|_| is_asked) {
-        checksum.show(
-            &mut headers,
-            content
-                .checksum
-                .as_ref()
-                .map_or(Scope::Composite, Checksum::scope),
-        )?;
+        // The type describes the whole object's checksum, even if the value is that of a part.
+        let scope = content
+            .checksum
+            .as_ref()
+            .map_or(Scope::Composite, Checksum::scope);
+        checksum.show(&mut headers, scope)?;
     }
     Ok((headers, move || {
         Reader::new(&object.content.chunks, bytes, located)
@@ -172,8 +182,8 @@ pub(super) async fn head_object(
     Ok(S3Response::with_headers(Default::default(), headers))
 }
 
-/// The source of a copy, if the key may read it and the conditions hold.
-pub(super) async fn original<T>(
+/// Looks up the source of a copy, and checks the `x-amz-copy-source-if-*` conditions.
+pub(super) async fn find_copy_source<T>(
     node: &Node,
     request: &S3Request<T>,
     source: &CopySource,
@@ -183,12 +193,14 @@ pub(super) async fn original<T>(
             bucket,
             key,
             version_id,
-        } if version_id.as_deref().is_none_or(|it| it == "null") => Name {
+        } if version_id.as_deref().is_none_or(|id| id == "null") => Name {
             bucket: bucket.to_string(),
             key: key.to_string(),
         },
         _ => return Err(unsupported("a copy from a version or an access point")),
     };
+
+    // The general access check has covered only the destination bucket.
     if !access::rights(node, request.credentials.as_ref())?.can_read(&name.bucket) {
         return Err(s3_error!(
             AccessDenied,
@@ -196,10 +208,12 @@ pub(super) async fn original<T>(
             name.bucket
         ));
     }
+
     let (object, located) = find(node, name.clone()).await?;
-    match is_wanted(&request.headers, "x-amz-copy-source-", &object.content)? {
-        true => Ok((name, object, located)),
-        false => Err(Error::PreconditionFailed.into()),
+    if is_wanted(&request.headers, "x-amz-copy-source-", &object.content)? {
+        Ok((name, object, located))
+    } else {
+        Err(Error::PreconditionFailed.into())
     }
 }
 
@@ -207,32 +221,35 @@ pub(super) async fn copy_object(
     node: &Arc<Node>,
     request: S3Request<dto::CopyObjectInput>,
 ) -> Reply<dto::CopyObjectOutput> {
-    let (from, object, located) = original(node, &request, &request.input.copy_source).await?;
-    let (name, content, mut condition) = (
-        name!(request.input),
-        &object.content,
-        condition(&request.headers, ""),
-    );
+    let (from, object, located) =
+        find_copy_source(node, &request, &request.input.copy_source).await?;
+    let name = name!(request.input);
+    let content = &object.content;
+    let mut condition = condition(&request.headers, "");
+
+    // Tags are stored among the headers, but each of the two has its own directive.
     let replaces = text(&request.headers, "x-amz-metadata-directive") == Some("REPLACE");
     let mut headers = if replaces {
         headers::kept(&request.headers)?
     } else {
         object.headers.clone()
     };
-    headers.retain(|it| it.0 != TAGS);
+    headers.retain(|(header, _)| header != TAGS);
     headers.extend(match text(&request.headers, "x-amz-tagging-directive") {
         Some("REPLACE") => tags::sent(&request.headers)?,
         _ => tags::stored(&object.headers).cloned(),
     });
-    let (algorithm, mut result) = (
-        Claims::of(&request)?.algorithm,
-        dto::CopyObjectResult::default(),
-    );
+
+    let algorithm = Claims::of(&request)?.algorithm;
+    let mut result = dto::CopyObjectResult::default();
     if from == name {
         condition.check(Some(content))?;
         // The old bytes must not replace a write that is acknowledged during the copy.
         condition.matches = Some(content.etag.clone());
     }
+
+    // A copy onto itself that asks for no new checksum changes only the headers. Any other copy
+    // writes the bytes again, because a chunk belongs to exactly one object.
     let answer = if from == name && algorithm.is_none() {
         if !replaces {
             return Err(s3_error!(
@@ -241,44 +258,40 @@ pub(super) async fn copy_object(
             ));
         }
 
-        node.agent
-            .change(Change::Touch {
-                name,
-                index: content.index,
-                headers,
-            })
-            .await?
+        let touch = Change::Touch {
+            name,
+            index: content.index,
+            headers,
+        };
+        node.agent.change(touch).await?
     } else {
         lists::check_bucket(node, &name.bucket).await?;
-        let source = Source::copied(
-            node,
-            Reader::new(&content.chunks, 0..content.size, located),
-            content.size,
-        );
-        let claims = Claims::none(algorithm.or(content.checksum.as_ref().map(|it| it.0)));
+        let reader = Reader::new(&content.chunks, 0..content.size, located);
+        let source = Source::copied(node, reader, content.size);
+        let claims =
+            Claims::none(algorithm.or(content.checksum.as_ref().map(|checksum| checksum.0)));
         let (lease, written) = bodies::write(node, source, &claims).await?;
         fill(fields!(result), written.checksum.as_ref());
-        node.agent
-            .commit(
-                &lease,
-                Change::Put {
-                    name,
-                    written,
-                    headers,
-                    condition,
-                    offset: None,
-                },
-            )
-            .await?
+        let put = Change::Put {
+            name,
+            written,
+            headers,
+            condition,
+            offset: None,
+        };
+        node.agent.commit(&lease, put).await?
     };
+
     let stored = take!(Answer::Stored, answer);
-    (result.e_tag, result.last_modified) = (etag(&stored.etag), timestamp(stored.modified));
+    result.e_tag = etag(&stored.etag);
+    result.last_modified = timestamp(stored.modified);
     Ok(S3Response::new(dto::CopyObjectOutput {
         copy_object_result: Some(result),
         ..Default::default()
     }))
 }
 
+/// Converts the conditions of a delete on the object's size and modification time.
 fn expected(size: Option<i64>, modified: Option<dto::Timestamp>) -> S3Result<Expected> {
     let seconds = |time: dto::Timestamp| {
         let mut text = Vec::new();
@@ -287,19 +300,26 @@ fn expected(size: Option<i64>, modified: Option<dto::Timestamp>) -> S3Result<Exp
     };
     let wrong = || s3_error!(InvalidArgument, "give the time as in Last-Modified");
     let modified = modified
-        .map(|it| seconds(it).ok_or_else(wrong))
+        .map(|time| seconds(time).ok_or_else(wrong))
         .transpose()?;
     Ok(Expected { size, modified })
 }
 
-/// Without a size or a time, it sends the command that servers of every version know.
+/// Deletes keys in one command, and returns a result for each. If no key has a condition on its
+/// size or time, this uses the older command, which also works during a rolling upgrade.
 async fn delete(
     node: &Node,
     bucket: String,
     keys: Vec<(String, Condition, Expected)>,
 ) -> S3Result<Vec<crate::Result<()>>> {
-    let change = if keys.iter().all(|it| it.2 == Expected::default()) {
-        let keys = keys.into_iter().map(|it| (it.0, it.1)).collect();
+    let change = if keys
+        .iter()
+        .all(|(_, _, expected)| *expected == Expected::default())
+    {
+        let keys = keys
+            .into_iter()
+            .map(|(key, condition, _)| (key, condition))
+            .collect();
         Change::Delete { bucket, keys }
     } else {
         Change::DeleteExpected { bucket, keys }
@@ -324,38 +344,42 @@ pub(super) async fn delete_objects(
 ) -> Reply<dto::DeleteObjectsOutput> {
     checksums::document(&request)?;
     let dto::Delete { objects, quiet } = request.input.delete;
-    if !(1..=DELETED_MAX).contains(&objects.len()) || objects.iter().any(|it| it.key.is_empty()) {
+    if !(1..=DELETED_MAX).contains(&objects.len())
+        || objects.iter().any(|object| object.key.is_empty())
+    {
         return Err(s3_error!(
             MalformedXML,
             "one request deletes 1 to {DELETED_MAX} keys"
         ));
     }
     for object in &objects {
-        if object.version_id.as_ref().is_some_and(|it| it != "null") {
+        if object.version_id.as_ref().is_some_and(|id| id != "null") {
             return Err(unsupported("a delete by version"));
         }
         if !s3s::path::check_key(&object.key) {
             return Err(s3_error!(KeyTooLongError, "a key has at most 1,024 bytes"));
         }
     }
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+
+    // Each batch is a command of its own, so the request as a whole is not atomic.
+    let mut deleted = Vec::new();
+    let mut errors = Vec::new();
     for batch in objects.chunks(DELETED_PER_COMMAND) {
-        let keys = batch.iter().map(|it| {
-            let matches = it.e_tag.as_ref().map(|it| it.value().to_owned());
+        let keys = batch.iter().map(|object| {
+            let matches = object.e_tag.as_ref().map(|tag| tag.value().to_owned());
             let condition = Condition {
                 matches,
                 none_matches: None,
             };
-            let expected = expected(it.size, it.last_modified_time.clone())?;
-            Ok((it.key.clone(), condition, expected))
+            let expected = expected(object.size, object.last_modified_time.clone())?;
+            Ok((object.key.clone(), condition, expected))
         });
         let keys = keys.collect::<S3Result<_>>()?;
         let results = delete(node, request.input.bucket.clone(), keys).await?;
+
         for (object, result) in batch.iter().zip(results) {
-            let (key, version_id) = (
-                super::uploads::in_xml(object.key.clone()),
-                object.version_id.clone(),
-            );
+            let key = super::uploads::in_xml(object.key.clone());
+            let version_id = object.version_id.clone();
             match result.map_err(S3Error::from) {
                 Ok(()) if quiet == Some(true) => {}
                 Ok(()) => deleted.push(dto::DeletedObject {
@@ -364,10 +388,8 @@ pub(super) async fn delete_objects(
                     ..Default::default()
                 }),
                 Err(error) => {
-                    let (code, message) = (
-                        Some(error.code().as_str().into()),
-                        error.message().map(Into::into),
-                    );
+                    let code = Some(error.code().as_str().into());
+                    let message = error.message().map(Into::into);
                     errors.push(dto::Error {
                         code,
                         key,

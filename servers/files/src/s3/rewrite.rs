@@ -1,11 +1,13 @@
-//! Rewrites the head of a request where `s3s` would refuse or overlook what S3 accepts.
+//! Rewrites the head of a request where `s3s` would refuse or overlook something that S3 accepts.
 //!
-//! No rewriting makes a signature valid that was not, or lets it allow more than the client signed,
-//! and `s3s` still checks every request afterwards:
+//! A rewrite never makes an invalid signature valid, and never lets a signature allow more than the
+//! client signed. `s3s` still checks every request afterwards:
 //!
-//! - A parameter becomes a header before that check, so the check covers the one or the other.
-//! - A header that the signature covers is hidden only after the signature has been verified here.
-//!   The new signature has the same key, time, method, target, body hash and other headers.
+//! - A query parameter becomes a header before that check, so the check covers either the parameter
+//!   or the header.
+//! - A signed header is hidden from `s3s` only after the signature has been verified here. The
+//!   request is then signed again, with the same key, time, method, target, body hash and other
+//!   headers.
 
 use std::collections::BTreeMap;
 
@@ -21,42 +23,48 @@ use super::Api;
 use super::headers::{CONTENT, HIDDEN, parameters, set, text};
 use crate::client::{Key, REGION, sha256};
 
-/// The `x-amz-*` parameters that count as headers, with their names in lower case. Version 4 signs
-/// the whole query, and version 2 every such header.
+/// The `x-amz-*` parameters that count as headers, with their names in lower case. They are signed
+/// in either case: signature version 4 covers the whole query, and version 2 every such header.
 pub(super) fn query_headers(query: &[(String, String)]) -> Vec<(String, &str)> {
-    let has = |name: &str, value: &str| query.iter().any(|it| it.0 == name && it.1 == value);
+    let has = |name: &str, value: &str| query.iter().any(|pair| pair.0 == name && pair.1 == value);
     // The JavaScript SDK presigns the checksum of an empty body, whatever will be sent.
     let is_placeholder =
         has("x-amz-sdk-checksum-algorithm", "CRC32") && has("x-amz-checksum-crc32", "AAAAAA==");
+
     let is_header = |(name, value): &(String, &str)| match name.strip_prefix("x-amz-") {
+        // These parameters make up the signature of a presigned URL.
         Some("algorithm" | "credential" | "date" | "expires" | "signature" | "signedheaders")
         | None => false,
         Some("content-sha256") => *value != "UNSIGNED-PAYLOAD",
         Some("sdk-checksum-algorithm" | "checksum-crc32") => !is_placeholder,
         Some(_) => true,
     };
-    let pairs = query.iter().map(|it| (it.0.to_ascii_lowercase(), &*it.1));
+
+    let pairs = query
+        .iter()
+        .map(|(name, value)| (name.to_ascii_lowercase(), value.as_str()));
     pairs.filter(is_header).collect()
 }
 
-/// A field of an `Authorization` header of version 4.
+/// A field of an `Authorization` header of signature version 4. `name` includes the `=`.
 pub(super) fn field<'a>(authorization: &'a str, name: &str) -> Option<&'a str> {
     authorization.split_once(name)?.1.split(',').next()
 }
 
-/// The signature in such a header. It comes last, and `s3s` lets the list of signed headers contain
-/// any text.
+/// The signature in an `Authorization` header. It is the last field, and is searched from the end
+/// because `s3s` lets the list of signed headers contain any text.
 pub(super) fn signature(authorization: &str) -> Option<&str> {
     Some(authorization.rsplit_once("Signature=")?.1.trim_end())
 }
 
-/// Whether `s3s` would answer 400, where HTTP ignores the header or S3 stores it as it is.
+/// Whether `s3s` would answer this header with 400, although HTTP says to ignore it or S3 stores it
+/// unchanged.
 fn is_unreadable(name: &str, value: &HeaderValue, is_read: bool) -> bool {
     let text = value.to_str().ok();
     let is_no_date =
-        || text.is_none_or(|it| Timestamp::parse(TimestampFormat::HttpDate, it).is_err());
+        || text.is_none_or(|text| Timestamp::parse(TimestampFormat::HttpDate, text).is_err());
     match name {
-        "range" => text.is_none_or(|it| Range::parse(it).is_err()),
+        "range" => text.is_none_or(|text| Range::parse(text).is_err()),
         "if-modified-since" | "if-unmodified-since" => is_read && is_no_date(),
         "expires" => is_no_date(),
         _ => CONTENT.contains(&name) && text.is_none() && str::from_utf8(value.as_bytes()).is_ok(),
@@ -73,46 +81,64 @@ fn hide(headers: &mut HeaderMap, names: &[String]) -> S3Result {
     Ok(())
 }
 
+/// Turns `x-amz-*` parameters into headers, and hides the headers that `s3s` cannot parse.
 pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
-    let (headers, query) = (&mut head.headers, parameters(&head.uri));
-    if let Some(name) = headers.keys().find(|it| it.as_str().starts_with(HIDDEN)) {
+    let headers = &mut head.headers;
+    let query = parameters(&head.uri);
+
+    // A client must not be able to supply a hidden header, which `s3s` would not check.
+    if let Some(name) = headers
+        .keys()
+        .find(|name| name.as_str().starts_with(HIDDEN))
+    {
         return Err(s3_error!(InvalidArgument, "the header {name} is reserved"));
     }
+
     for (name, value) in query_headers(&query) {
-        if headers.get_all(&name).iter().any(|it| it != value) {
+        if headers.get_all(&name).iter().any(|sent| sent != value) {
             return Err(s3_error!(InvalidArgument, "{name:?} has two values"));
         }
         set(headers, &name, value)?;
     }
+
     let authorization = text(headers, "authorization").unwrap_or_default();
     let authorization = authorization.to_owned();
-    let signed = match query.iter().find(|it| it.0 == "X-Amz-SignedHeaders") {
+    let signed = match query.iter().find(|(name, _)| name == "X-Amz-SignedHeaders") {
         // Version 2 signs this header even if it is absent, and does not sign that parameter.
-        _ if query.iter().any(|it| it.0 == "Signature") => "content-type",
+        _ if query.iter().any(|(name, _)| name == "Signature") => "content-type",
         Some((_, names)) => names,
         None => field(&authorization, "SignedHeaders=").unwrap_or_default(),
     };
-    let unreadable = (headers.keys())
-        .filter(|it| is_unreadable(it.as_str(), &headers[*it], head.method.is_safe()))
-        .map(|it| it.as_str().to_owned());
-    let (covered, others): (Vec<_>, Vec<_>) =
-        unreadable.partition(|name| signed.split(';').any(|it| it == name));
-    hide(headers, &others)?;
-    if let Some(authorization) = sign_again(api, head, &authorization, &covered).await {
+    let unreadable = headers
+        .keys()
+        .filter(|name| is_unreadable(name.as_str(), &headers[*name], head.method.is_safe()))
+        .map(|name| name.as_str().to_owned());
+    let (signed_unreadable, unsigned_unreadable): (Vec<_>, Vec<_>) =
+        unreadable.partition(|name| signed.split(';').any(|signed_name| signed_name == name));
+
+    // Unsigned headers can simply be hidden. Hiding a signed one breaks the signature, so that
+    // happens only if the request can be signed again.
+    hide(headers, &unsigned_unreadable)?;
+    if let Some(authorization) = sign_again(api, head, &authorization, &signed_unreadable).await {
         set(&mut head.headers, "authorization", &authorization)?;
-        hide(&mut head.headers, &covered)?;
+        hide(&mut head.headers, &signed_unreadable)?;
     }
     Ok(())
 }
 
-/// If a request has a valid signature that covers `hidden` headers, or a region such as `US` that
-/// `s3s` refuses: the signature of the same request without those headers, in our region.
+/// Signs a request again, without the `hidden` headers and for our own region. Returns the new
+/// `Authorization` header.
+///
+/// Returns `None` if the `stated` header is not a valid signature, or if there is no need: nothing
+/// is hidden, and `s3s` accepts the region. It refuses names such as `US`.
 async fn sign_again(api: &Api, head: &Parts, stated: &str, hidden: &[String]) -> Option<String> {
     let mut scope = field(stated, "Credential=")?.split('/');
-    let (id, region) = (scope.next()?, scope.nth(1)?);
+    let id = scope.next()?;
+    let region = scope.nth(1)?;
     if hidden.is_empty() && region.parse::<Region>().is_ok() {
         return None;
     }
+
     let key = Key {
         id: id.to_owned(),
         secret: api.get_secret_key(id).await.ok()?.expose().to_owned(),
@@ -121,19 +147,22 @@ async fn sign_again(api: &Api, head: &Parts, stated: &str, hidden: &[String]) ->
     for name in field(stated, "SignedHeaders=")?.split(';') {
         // A name that is listed many times is copied once.
         if !headers.contains_key(name) {
+            // The canonical form of a value has single spaces between its words.
             let words: Vec<_> = text(&head.headers, name)?
                 .split_ascii_whitespace()
                 .collect();
             headers.insert(name.to_owned(), words.join(" "));
         }
     }
+
     let line = format!("{} {}", head.method, head.uri.path_and_query()?);
-    let right = key.authorization(&line, &headers, region).ok()?;
-    // The time that a comparison of hashes takes says nothing of the right signature.
-    let hash = |it| signature(it).map(|it| sha256(it.as_bytes()));
-    if hash(stated)? != hash(&right)? {
+    let expected = key.authorization(&line, &headers, region).ok()?;
+    // Compare hashes, so that the timing reveals nothing about the expected signature.
+    let hash = |header| signature(header).map(|hex| sha256(hex.as_bytes()));
+    if hash(stated)? != hash(&expected)? {
         return None;
     }
+
     headers.retain(|name, _| !hidden.contains(name));
     key.authorization(&line, &headers, REGION).ok()
 }

@@ -1,8 +1,8 @@
-//! Which headers and query parameters a request may have.
+//! Refuses the headers and query parameters that ask for unsupported features.
 //!
-//! A request never succeeds without a guarantee, condition or effect that it has asked for. Other
-//! headers are ignored, because SDKs add new ones by default. A parameter may select another
-//! operation, so an unknown one is refused.
+//! A request must never succeed without a guarantee, condition or effect that it has asked for.
+//! Unknown headers that ask for none are ignored, because SDKs add new ones by default. An unknown
+//! query parameter is always refused, because it may select another operation.
 
 use hyper::HeaderMap;
 use s3s::S3Result;
@@ -10,8 +10,8 @@ use s3s::S3Result;
 use super::headers::text;
 use super::{checksums, unsupported};
 
-/// The names that a query may have beside `x-amz-*`, in lower case. `s3s` would ignore others, and
-/// take `PUT ?renameObject` for a put.
+/// The allowed query parameters besides `x-amz-*`, in lower case. `s3s` would ignore any other, and
+/// so mistake `PUT ?renameObject` for a put.
 const PARAMETERS: &str = "acl attributes \
     awsaccesskeyid continuation-token cors delete delimiter encoding-type expires \
     fetch-owner key-marker list-type location marker max-buckets max-keys max-parts max-uploads \
@@ -35,11 +35,12 @@ const SUBRESOURCES: [&str; 11] = [
     "versions",
 ];
 
-/// An `x-amz-` header with one of these words asks for something that is missing here, unless
-/// `is_supported` knows it. Words also catch the headers that S3 has yet to add.
+/// An `x-amz-` header that contains one of these words asks for an unsupported feature, unless
+/// `is_supported` lists it. Matching by word also catches headers that S3 adds in future.
 const DEMANDS: &str = "acl checksum copy encryption grant if lock offset owner redirect rename \
     retention version";
 
+/// Fails with `NotImplemented` if `operation` does not support one of the parameters or headers.
 pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
     let is_plain_write = matches!(
         operation,
@@ -48,13 +49,17 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
     for (name, value) in query {
         let lower = name.to_ascii_lowercase();
         let is_known = match lower.as_str() {
+            // There is no versioning, so `null` is the only version of an object.
             "versionid" => value == "null",
+            // `s3s` has not recognised the subresource, and would overwrite or delete the object or
+            // bucket itself.
             name if is_plain_write && SUBRESOURCES.contains(&name) => false,
-            // It is a part of the signature, or has become a header.
+            // The parameter is part of the signature, or has become a header and is checked below.
             name if name.starts_with("x-amz-") => true,
             // boto3 repeats the signed headers in a presigned URL of version 2.
             name => {
-                PARAMETERS.split(' ').any(|it| it == name) || text(headers, name) == Some(value)
+                PARAMETERS.split(' ').any(|known| known == name)
+                    || text(headers, name) == Some(value)
             }
         };
         if !is_known {
@@ -63,6 +68,7 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, query: &[(String, Stri
             )));
         }
     }
+
     match headers
         .iter()
         .find(|(name, value)| !is_supported(operation, name.as_str(), value.as_bytes()))
@@ -113,14 +119,15 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
         | "copy-source-if-modified-since"
         | "copy-source-if-unmodified-since" => operation.contains("Copy"),
         "checksum-algorithm" | "checksum-mode" | "checksum-type" | "sdk-checksum-algorithm" => true,
-        // Despite their words they ask for nothing: there is no lock to bypass.
+        // These contain words of `DEMANDS`, but ask for nothing: there is no lock to bypass.
         "api-version" | "bypass-governance-retention" => true,
+        // Copies and the start of an upload send no data to compare a checksum with.
         _ if checksums::by_header(header).is_some() => {
             !operation.contains("Copy") && operation != "CreateMultipartUpload"
         }
         _ if name.starts_with("meta-") => true,
         _ => !name
             .split('-')
-            .any(|word| DEMANDS.split(' ').any(|it| it == word)),
+            .any(|word| DEMANDS.split(' ').any(|demand| demand == word)),
     }
 }

@@ -18,20 +18,22 @@ use crate::server::Node;
 
 const OBJECT_TAGS_MAX: usize = 10;
 const BUCKET_TAGS_MAX: usize = 50;
-/// Like S3, these count in UTF-16.
+/// As in S3, the lengths of keys and values are counted in UTF-16 code units.
 const KEY_LEN_MAX: usize = 128;
 const VALUE_LEN_MAX: usize = 256;
 
-/// Applies the limits of S3. No tags are stored as `None`.
+/// Checks tags against the limits of S3, and encodes them for storage. An empty set becomes `None`.
 fn encode(tags: Vec<(String, String)>, count_max: usize) -> S3Result<Option<String>> {
     if tags.len() > count_max {
         return Err(s3_error!(InvalidTag, "give at most {count_max} tags"));
     }
+
     let is_valid = |text: &str, len_max| {
-        let is_space = |it: char| it.is_whitespace() && !it.is_control();
-        let is_allowed = |it: char| it.is_alphanumeric() || is_space(it) || "+-=._:/@".contains(it);
+        let is_space = |c: char| c.is_whitespace() && !c.is_control();
+        let is_allowed = |c: char| c.is_alphanumeric() || is_space(c) || "+-=._:/@".contains(c);
         text.encode_utf16().count() <= len_max && text.chars().all(is_allowed)
     };
+
     let mut sorted = BTreeMap::new();
     for (key, value) in &tags {
         if key.is_empty() || !is_valid(key, KEY_LEN_MAX) || !is_valid(value, VALUE_LEN_MAX) {
@@ -44,18 +46,19 @@ fn encode(tags: Vec<(String, String)>, count_max: usize) -> S3Result<Option<Stri
         if key.starts_with("aws:") {
             return Err(s3_error!(InvalidTag, "the prefix aws: is reserved"));
         }
-        let pair = [key, value].map(|it| urlencoding::encode(it)).join("=");
+        let pair = [key, value].map(|text| urlencoding::encode(text)).join("=");
         if sorted.insert(key, pair).is_some() {
             return Err(s3_error!(InvalidTag, "the key {key:?} occurs twice"));
         }
     }
+
     Ok((!tags.is_empty()).then(|| Vec::from_iter(sorted.into_values()).join("&")))
 }
 
 fn from_xml(tagging: &dto::Tagging, count_max: usize) -> S3Result<Option<String>> {
     let tags = tagging.tag_set.iter();
     let tags: Option<_> = tags
-        .map(|it| it.key.clone().zip(it.value.clone()))
+        .map(|tag| tag.key.clone().zip(tag.value.clone()))
         .collect();
     let tags = tags.ok_or_else(|| s3_error!(MalformedXML, "a tag has a key and a value"))?;
     encode(tags, count_max)
@@ -69,14 +72,15 @@ fn to_xml(stored: &str) -> dto::TagSet {
     pairs(stored).into_iter().map(tag).collect()
 }
 
-/// The entry for the stored headers, if a request has tags.
+/// The tags that a request sends in `x-amz-tagging`, as an entry for an object's stored headers.
 pub(super) fn sent(headers: &HeaderMap) -> S3Result<Option<(String, String)>> {
     let tags = pairs(text(headers, TAGS).unwrap_or_default());
-    Ok(encode(tags, OBJECT_TAGS_MAX)?.map(|it| (TAGS.to_owned(), it)))
+    Ok(encode(tags, OBJECT_TAGS_MAX)?.map(|encoded| (TAGS.to_owned(), encoded)))
 }
 
+/// The entry among an object's stored headers that holds its tags.
 pub(super) fn stored(headers: &Headers) -> Option<&(String, String)> {
-    headers.iter().find(|it| it.0 == TAGS)
+    headers.iter().find(|(name, _)| name == TAGS)
 }
 
 pub(super) async fn get_object_tagging(
@@ -85,7 +89,7 @@ pub(super) async fn get_object_tagging(
 ) -> Reply<dto::GetObjectTaggingOutput> {
     let (object, _) = find(node, name!(request.input)).await?;
     Ok(S3Response::new(dto::GetObjectTaggingOutput {
-        tag_set: to_xml(stored(&object.headers).map_or("", |it| &it.1)),
+        tag_set: to_xml(stored(&object.headers).map_or("", |header| &header.1)),
         version_id: None,
     }))
 }

@@ -1,8 +1,9 @@
-//! Uploads in parts.
+//! Multipart uploads.
 //!
-//! A part's chunks are listed as soon as it is stored, so they are repaired like an object's and
-//! outlive their shift. A completion moves them into the object without copying. It names the
-//! newest part that it has compared, so a part that is replaced meanwhile is never published.
+//! The metadata lists a part's chunks as soon as the part is stored. So they are repaired like an
+//! object's chunks, and outlive their write session. Completing the upload moves them into the
+//! object without copying. The completion command carries the log index of the newest part that was
+//! compared with the client's list, so a part that is replaced meanwhile is never published.
 
 use std::sync::Arc;
 
@@ -26,32 +27,30 @@ use crate::{Error, Result};
 const PART_BYTES_MIN: u64 = 5 << 20;
 const OBJECT_BYTES_MAX: u64 = 5 << 40;
 
-/// Of one length, so that ids sort as text in the order of their age.
+/// Formats an upload id. The fixed width makes ids sort as text in the order of their creation.
 pub(super) fn show_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
+/// Accepts only the exact form that `show_id` produces.
 pub(super) fn parse_id(text: &str) -> Result<u64> {
     u64::from_str_radix(text, 16)
         .ok()
-        .filter(|it| show_id(*it) == text)
+        .filter(|id| show_id(*id) == text)
         .ok_or(Error::NoSuchUpload)
 }
 
 fn part_number(number: i32) -> S3Result<u16> {
     let number = u16::try_from(number)
         .ok()
-        .filter(|it| (1..=PARTS_MAX).contains(&usize::from(*it)));
+        .filter(|number| (1..=PARTS_MAX).contains(&usize::from(*number)));
     number.ok_or_else(|| s3_error!(InvalidArgument, "parts are numbered from 1 to {PARTS_MAX}"))
 }
 
+/// Looks up an upload, with at most `parts` of its parts, beginning after part number `after`.
 async fn find(node: &Node, name: &Name, id: u64, after: u16, parts: usize) -> Result<Box<Upload>> {
-    Ok(take!(
-        Found::Upload,
-        node.agent
-            .query(Query::Upload(name.clone(), id, after, parts))
-            .await?
-    ))
+    let query = Query::Upload(name.clone(), id, after, parts);
+    Ok(take!(Found::Upload, node.agent.query(query).await?))
 }
 
 pub(super) async fn create_multipart_upload(
@@ -63,9 +62,12 @@ pub(super) async fn create_multipart_upload(
         text(&request.headers, "x-amz-checksum-type"),
     ) {
         (None, None) => None,
-        (Some(it @ Algorithm::Crc64Nvme), None) => Some((it, Scope::FullObject)),
-        (Some(it), Some("FULL_OBJECT")) if it.crc().is_some() => Some((it, Scope::FullObject)),
-        (Some(it), None | Some("COMPOSITE")) => Some((it, Scope::Composite)),
+        (Some(algorithm @ Algorithm::Crc64Nvme), None) => Some((algorithm, Scope::FullObject)),
+        // Only CRCs of parts can be combined into a checksum of the full object.
+        (Some(algorithm), Some("FULL_OBJECT")) if algorithm.crc().is_some() => {
+            Some((algorithm, Scope::FullObject))
+        }
+        (Some(algorithm), None | Some("COMPOSITE")) => Some((algorithm, Scope::Composite)),
         _ => {
             return Err(s3_error!(
                 InvalidRequest,
@@ -73,6 +75,7 @@ pub(super) async fn create_multipart_upload(
             ));
         }
     };
+
     let begin = Change::Begin {
         name: name!(request.input),
         headers: headers::kept(&request.headers)?,
@@ -83,12 +86,14 @@ pub(super) async fn create_multipart_upload(
         bucket: Some(request.input.bucket),
         key: in_xml(request.input.key),
         upload_id: Some(show_id(id)),
-        checksum_algorithm: checksum.map(|it| ChecksumAlgorithm::from_static(it.0.name())),
-        checksum_type: checksum.map(|it| ChecksumType::from_static(it.1.name())),
+        checksum_algorithm: checksum
+            .map(|(algorithm, _)| ChecksumAlgorithm::from_static(algorithm.name())),
+        checksum_type: checksum.map(|(_, scope)| ChecksumType::from_static(scope.name())),
         ..Default::default()
     }))
 }
 
+/// Stores an uploaded or copied part, and adds it to the upload.
 async fn write_part(
     node: &Node,
     name: Name,
@@ -97,7 +102,10 @@ async fn write_part(
     source: Source,
     mut claims: Claims,
 ) -> S3Result<(Summary, Option<Checksum>)> {
-    let (upload, number) = (parse_id(upload)?, part_number(number)?);
+    let upload = parse_id(upload)?;
+    let number = part_number(number)?;
+
+    // If the upload has a checksum algorithm, every part uses it, even one that names none.
     if let Some((algorithm, _)) = find(node, &name, upload, 0, 0).await?.checksum
         && *claims.algorithm.get_or_insert(algorithm) != algorithm
     {
@@ -107,20 +115,16 @@ async fn write_part(
             algorithm.name()
         ));
     }
+
     let (lease, written) = bodies::write(node, source, &claims).await?;
     let checksum = written.checksum.clone();
-    let answer = node
-        .agent
-        .commit(
-            &lease,
-            Change::Part {
-                name,
-                upload,
-                number,
-                written,
-            },
-        )
-        .await?;
+    let part = Change::Part {
+        name,
+        upload,
+        number,
+        written,
+    };
+    let answer = node.agent.commit(&lease, part).await?;
     Ok((take!(Answer::Stored, answer), checksum))
 }
 
@@ -129,7 +133,8 @@ pub(super) async fn upload_part(
     mut request: S3Request<dto::UploadPartInput>,
 ) -> Reply<dto::UploadPartOutput> {
     let source = Source::sent(request.input.body.take(), &request)?;
-    let (input, claims) = (&request.input, Claims::of(&request)?);
+    let input = &request.input;
+    let claims = Claims::of(&request)?;
     let (stored, checksum) = write_part(
         node,
         name!(input),
@@ -139,6 +144,7 @@ pub(super) async fn upload_part(
         claims,
     )
     .await?;
+
     let mut output = dto::UploadPartOutput {
         e_tag: etag(&stored.etag),
         ..Default::default()
@@ -152,7 +158,8 @@ pub(super) async fn upload_part_copy(
     request: S3Request<dto::UploadPartCopyInput>,
 ) -> Reply<dto::UploadPartCopyOutput> {
     let input = &request.input;
-    let (_, object, located) = objects::original(node, &request, &input.copy_source).await?;
+    let (_, object, located) =
+        objects::find_copy_source(node, &request, &input.copy_source).await?;
     let size = object.content.size;
     let (start, end) = match input.copy_source_range.as_deref().map(Range::parse) {
         None => (0, size),
@@ -170,11 +177,9 @@ pub(super) async fn upload_part_copy(
             ));
         }
     };
-    let source = Source::copied(
-        node,
-        Reader::new(&object.content.chunks, start..end, located),
-        end - start,
-    );
+
+    let reader = Reader::new(&object.content.chunks, start..end, located);
+    let source = Source::copied(node, reader, end - start);
     let (stored, checksum) = write_part(
         node,
         name!(input),
@@ -184,6 +189,7 @@ pub(super) async fn upload_part_copy(
         Claims::none(None),
     )
     .await?;
+
     let mut result = dto::CopyPartResult {
         e_tag: etag(&stored.etag),
         last_modified: timestamp(stored.modified),
@@ -196,8 +202,9 @@ pub(super) async fn upload_part_copy(
     }))
 }
 
-/// Compares the client's list with the parts, and notes them in the command.
-fn choose<'a>(
+/// Checks the client's list against the stored parts, and returns the parts that it selects.
+/// Records their numbers, and the log index of the newest one, in `completion`.
+fn select_parts<'a>(
     upload: &'a Upload,
     listed: Vec<dto::CompletedPart>,
     completion: &mut Completion,
@@ -208,52 +215,63 @@ fn choose<'a>(
             "list the parts by rising numbers"
         ));
     }
+
     let mut parts = Vec::new();
     for mut listed in listed {
         let number = part_number(listed.part_number.unwrap_or(0))?;
         let part = upload.parts.get(&number).ok_or(Error::InvalidPart)?;
         if listed.e_tag != etag(&part.etag)
             || stated(fields!(listed))
-                .any(|it| !it.1.is_empty() && Some(&it) != part.checksum.as_ref())
+                .any(|claimed| !claimed.1.is_empty() && Some(&claimed) != part.checksum.as_ref())
         {
             return Err(Error::InvalidPart.into());
         }
+
+        // `parts` is a bitmap of part numbers. The numbers rise, so this never truncates it.
         completion.parts.resize(usize::from(number / 8) + 1, 0);
         completion.parts[usize::from(number / 8)] |= 1 << (number % 8);
         completion.seen = completion.seen.max(part.index);
         parts.push(part);
     }
-    match parts
+
+    let are_large_enough = parts
         .iter()
         .rev()
         .skip(1)
-        .all(|it| it.size >= PART_BYTES_MIN)
-    {
-        true => Ok(parts),
-        false => Err(s3_error!(
+        .all(|part| part.size >= PART_BYTES_MIN);
+    if are_large_enough {
+        Ok(parts)
+    } else {
+        Err(s3_error!(
             EntityTooSmall,
             "each part but the last has at least 5 MiB"
-        )),
+        ))
     }
 }
 
-/// The checksum of the whole object, after comparing what the client says of the whole.
+/// Checks the size and checksum that the client states for the whole object, and returns the
+/// object's checksum, if it has one.
 fn check_whole(
     upload: &Upload,
     parts: &[&Content],
     mut input: dto::CompleteMultipartUploadInput,
 ) -> S3Result<Option<Checksum>> {
-    let size: u64 = parts.iter().map(|it| it.size).sum();
+    let size: u64 = parts.iter().map(|part| part.size).sum();
     if size > OBJECT_BYTES_MAX {
         return Err(s3_error!(EntityTooLarge, "an object has at most 5 TiB"));
     }
-    if input.mpu_object_size.is_some_and(|it| it != size as i64) {
+    if input
+        .mpu_object_size
+        .is_some_and(|claimed| claimed != size as i64)
+    {
         return Err(s3_error!(InvalidRequest, "the parts have {size} bytes"));
     }
+
+    // An upload that began without an algorithm takes it from the checksum that is stated now.
     let claimed: Vec<_> = stated(fields!(input)).collect();
     let kind = upload
         .checksum
-        .or(claimed.first().map(|it| (it.0, it.scope())));
+        .or(claimed.first().map(|first| (first.0, first.scope())));
     if kind
         .zip(input.checksum_type)
         .is_some_and(|(kind, claimed)| kind.1.name() != claimed.as_str())
@@ -263,15 +281,18 @@ fn check_whole(
             "the upload has another x-amz-checksum-type"
         ));
     }
+
     let found = kind.and_then(|(algorithm, scope)| checksums::of_parts(parts, algorithm, scope));
-    // A client may leave out the number of parts.
-    let bare = |it: &Checksum| (it.0, it.1.split('-').next().map(str::to_owned));
-    match claimed
+    // A composite checksum ends with `-N`, the number of parts, which a client may leave out.
+    let without_count =
+        |checksum: &Checksum| (checksum.0, checksum.1.split('-').next().map(str::to_owned));
+    if claimed
         .iter()
-        .all(|it| Some(bare(it)) == found.as_ref().map(bare))
+        .all(|checksum| Some(without_count(checksum)) == found.as_ref().map(without_count))
     {
-        true => Ok(found),
-        false => Err(s3_error!(BadDigest, "the parts do not have this checksum")),
+        Ok(found)
+    } else {
+        Err(s3_error!(BadDigest, "the parts do not have this checksum"))
     }
 }
 
@@ -285,42 +306,52 @@ pub(super) async fn complete_multipart_upload(
             .with(&Intake::document(&request)?)
             .finish(),
     )?;
+
     let mut input = request.input;
-    let (name, id) = (name!(input), parse_id(&input.upload_id)?);
+    let name = name!(input);
+    let id = parse_id(&input.upload_id)?;
     let listed = input
         .multipart_upload
         .take()
-        .and_then(|it| it.parts)
-        .filter(|it| !it.is_empty());
+        .and_then(|list| list.parts)
+        .filter(|parts| !parts.is_empty());
     let listed = listed.ok_or_else(|| s3_error!(MalformedXML, "list at least one part"))?;
     let etags: Vec<_> = listed
         .iter()
-        .map(|it| it.e_tag.as_ref().map_or("", |it| it.value()))
+        .map(|part| part.e_tag.as_ref().map_or("", |tag| tag.value()))
         .collect();
-    let whole = checksums::etag_of_parts(&etags);
+    let object_etag = checksums::etag_of_parts(&etags);
+
     let checksum = match find(node, &name, id, 0, PARTS_MAX).await {
-        // The client may have missed the first answer.
+        // The client may have missed the first response. Its retry succeeds if the object still is
+        // the result of this upload.
         Err(Error::NoSuchUpload) => match objects::find(node, name.clone()).await {
-            Ok((done, _)) if done.upload == Some(id) && done.content.etag == whole => {
+            Ok((done, _)) if done.upload == Some(id) && done.content.etag == object_etag => {
                 done.content.checksum.clone()
             }
             Ok(_) | Err(Error::NoSuchKey) => return Err(Error::NoSuchUpload.into()),
             Err(error) => return Err(error.into()),
         },
         upload => {
-            let (upload, condition) = (upload?, condition(&request.headers, ""));
+            let upload = upload?;
+            let condition = condition(&request.headers, "");
             let mut completion = Completion {
                 name: name.clone(),
                 upload: id,
                 parts: Vec::new(),
                 seen: 0,
-                etag: whole.clone(),
+                etag: object_etag.clone(),
                 checksum: None,
                 condition,
             };
+
+            // Checking up to 10,000 parts would hold up the server's only async thread.
             let completion = blocking(move || {
-                completion.checksum =
-                    check_whole(&upload, &choose(&upload, listed, &mut completion)?, input)?;
+                completion.checksum = check_whole(
+                    &upload,
+                    &select_parts(&upload, listed, &mut completion)?,
+                    input,
+                )?;
                 S3Result::<_>::Ok(completion)
             });
             let completion = completion.await?;
@@ -329,23 +360,25 @@ pub(super) async fn complete_multipart_upload(
             checksum
         }
     };
+
     let mut output = dto::CompleteMultipartUploadOutput {
         location: Some(request.uri.path().to_owned()),
         bucket: Some(name.bucket),
         key: in_xml(name.key),
-        e_tag: etag(&whole),
+        e_tag: etag(&object_etag),
         checksum_type: checksum
             .as_ref()
-            .map(|it| ChecksumType::from_static(it.scope().name())),
+            .map(|checksum| ChecksumType::from_static(checksum.scope().name())),
         ..Default::default()
     };
     fill(fields!(output), checksum.as_ref());
     Ok(S3Response::new(output))
 }
 
-/// XML 1.0 cannot hold most control characters, so a key that has one is not repeated to the client.
+/// The key to repeat in a response, or `None` if XML 1.0 cannot hold it, which is true of most
+/// control characters.
 pub(super) fn in_xml(key: String) -> Option<String> {
-    let is_allowed = |it| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
+    let is_allowed = |c| matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     key.chars().all(is_allowed).then_some(key)
 }
 
@@ -353,7 +386,8 @@ pub(super) async fn abort_multipart_upload(
     node: &Node,
     request: S3Request<dto::AbortMultipartUploadInput>,
 ) -> Reply<dto::AbortMultipartUploadOutput> {
-    let (name, upload) = (name!(request.input), parse_id(&request.input.upload_id)?);
+    let name = name!(request.input);
+    let upload = parse_id(&request.input.upload_id)?;
     node.agent.change(Change::Abort { name, upload }).await?;
     Ok(S3Response::new(Default::default()))
 }
@@ -363,11 +397,11 @@ pub(super) async fn list_parts(
     request: S3Request<dto::ListPartsInput>,
 ) -> Reply<dto::ListPartsOutput> {
     let input = request.input;
-    let (limit, after) = (
-        lists::limit(input.max_parts)?,
-        input.part_number_marker.unwrap_or(0),
-    );
+    let limit = lists::limit(input.max_parts)?;
+    let after = input.part_number_marker.unwrap_or(0);
     let first = u16::try_from(after.max(0)).unwrap_or(u16::MAX);
+
+    // Ask for one extra part, to learn whether the list is truncated.
     let upload = find(
         node,
         &name!(input),
@@ -376,6 +410,7 @@ pub(super) async fn list_parts(
         limit + 1,
     )
     .await?;
+
     let parts = upload.parts.iter().take(limit).map(|(number, content)| {
         let mut part = dto::Part {
             part_number: Some((*number).into()),
@@ -394,15 +429,15 @@ pub(super) async fn list_parts(
         upload_id: Some(input.upload_id),
         max_parts: Some(limit as i32),
         part_number_marker: Some(after),
-        next_part_number_marker: parts.last().and_then(|it| it.part_number),
+        next_part_number_marker: parts.last().and_then(|part| part.part_number),
         is_truncated: Some(limit > 0 && upload.parts.size() > limit),
         parts: Some(parts),
         checksum_algorithm: upload
             .checksum
-            .map(|it| ChecksumAlgorithm::from_static(it.0.name())),
+            .map(|(algorithm, _)| ChecksumAlgorithm::from_static(algorithm.name())),
         checksum_type: upload
             .checksum
-            .map(|it| ChecksumType::from_static(it.1.name())),
+            .map(|(_, scope)| ChecksumType::from_static(scope.name())),
         ..Default::default()
     }))
 }
