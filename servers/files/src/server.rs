@@ -1,7 +1,11 @@
 //! `files serve`: starts the parts of a server, and runs them until a signal or a failure.
 //!
-//! All tasks run on one thread. Disks and hashes get blocking threads, which take their input by
-//! value. The mutexes are there because `s3s` asks for `Sync`.
+//! All async tasks run on one thread. Disk I/O and hashing run on blocking threads, which take
+//! their input by value. The mutexes are there because `s3s` requires `Sync`.
+//!
+//! Every server stores chunks and answers S3 requests. Some also hold the metadata, as members of
+//! one Raft group. Each server caches the *view*, the small part of the metadata that lists the
+//! servers and the access keys.
 
 pub(crate) mod admin;
 pub(crate) mod buffers;
@@ -49,21 +53,22 @@ use io::Io;
 use network::Network;
 use options::Options;
 
-/// How often a server looks at the view, and the leader at the servers.
+/// How often a server refreshes its view, and the leader pings the servers.
 const TICK: Duration = Duration::from_millis(500);
-/// A removed access key works for at most this long.
+/// How long a cached view is trusted. A removed access key works for at most this long.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(2);
 /// How long requests may go on after SIGTERM.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECTIONS_MAX: u64 = 1024;
-/// For peers, files and the port for metrics.
+/// The file descriptors that are reserved for peers, files and the metrics port.
 const OTHER_DESCRIPTORS: u64 = 512;
 
+/// The state that all tasks of a server share.
 pub(crate) struct Node {
     pub(crate) agent: Agent,
     pub(crate) buffers: Buffers,
     pub(crate) options: Options,
-    /// What the S3 port shows.
+    /// The certificate of the S3 port, if it uses TLS.
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) absences: crate::s3::Absences,
     pub(crate) counters: Mutex<metrics::Counters>,
@@ -72,10 +77,13 @@ pub(crate) struct Node {
     cluster: u64,
     /// When the last successful query for the view began.
     refreshed: Mutex<Option<Instant>>,
+    /// The id of the newest write session, which `split` reads and other servers compare with
+    /// theirs.
     last_shift: Mutex<Option<ShiftId>>,
     complaints: Complaints,
 }
 
+/// Runs `work` on a blocking thread, and propagates its panic.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
@@ -86,6 +94,7 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 }
 
 impl Node {
+    /// Replaces the cached view by a linearizable read.
     pub(crate) async fn refresh(&self) -> Result<Arc<View>> {
         let began = Instant::now();
         let view = self.agent.refresh().await?;
@@ -93,13 +102,15 @@ impl Node {
         Ok(view)
     }
 
+    /// The cached view, unless it is older than `VIEW_AGE_MAX`.
     pub(crate) fn recent_view(&self) -> Option<Arc<View>> {
         lock(&self.refreshed)
-            .filter(|it| it.elapsed() < VIEW_AGE_MAX)
+            .filter(|began| began.elapsed() < VIEW_AGE_MAX)
             .map(|_| self.agent.view())
     }
 
-    /// Logs a failure, but the same one at most once a minute.
+    /// Turns a result into an option, and logs an error as "cannot `what`". The same message is
+    /// logged at most once a minute.
     pub(crate) fn attempt<T>(
         &self,
         what: &str,
@@ -113,15 +124,18 @@ impl Node {
             .ok()
     }
 
-    /// Answers another server.
+    /// Answers a request from another server.
     async fn answer(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes)> {
         match request {
             Request::Repair(chunk, len) => {
+                // The original write may still be sending this chunk here, if it succeeded without
+                // waiting for this server. The repair can then use that file, and fetch nothing.
                 while self.io.network.is_arriving(chunk) {
                     sleep(TICK / 5).await;
                 }
                 let late = FileId(chunk, chunk.0);
                 let late = self.io.disk.has(late).await.then_some(late);
+
                 let _permit = self
                     .buffers
                     .repairs
@@ -162,13 +176,15 @@ impl Node {
         self.io.network.listen(listener, Arc::new(handler)).await
     }
 
-    /// A server that is drained leaves the Raft group first, and goes on without the names.
+    /// Waits until the peer connections or the Raft node stop with an error. Removal from the Raft
+    /// group is no error: a drained server leaves the group first, and goes on without the
+    /// metadata.
     async fn failure(&self) -> anyhow::Error {
         loop {
             if let Some(stop) = self.io.network.peers.stop() {
                 return stop.into();
             }
-            match self.io.raft().and_then(|it| it.status().stop) {
+            match self.io.raft().and_then(|raft| raft.status().stop) {
                 None | Some(Stop::Removed) => sleep(TICK / 5).await,
                 Some(stop) => return split::explain(&self.options, stop.into()),
             }
@@ -176,8 +192,10 @@ impl Node {
     }
 }
 
+/// Starts the Raft node, or returns `None` on a server that stores only chunks.
 fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<Handle<Names>>> {
-    let (id, path) = (contacts.own.id, options.dir.join(NAMES));
+    let id = contacts.own.id;
+    let path = options.dir.join(NAMES);
     let Some(address) = &contacts.own.raft else {
         return Ok(None);
     };
@@ -185,10 +203,12 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
     let builder =
         directory::raft(id, &path, address, settings).listen(options.peering.listen(address));
     let builder = options.peering.secure(builder);
-    // A replacement may have the address of a server that is still being drained.
-    let others = contacts.all.iter().filter(|it| it.id != id);
+
+    // Collect the other members by address, and leave out our own: a replacement may have the
+    // address of a server that is still being drained.
+    let others = contacts.all.iter().filter(|server| server.id != id);
     let mut others: BTreeMap<_, _> = others
-        .filter_map(|it| Some((it.raft.as_ref()?, it.id)))
+        .filter_map(|server| Some((server.raft.as_ref()?, server.id)))
         .collect();
     others.remove(address);
     let others: Vec<_> = others
@@ -198,6 +218,9 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
     if !others.is_empty() {
         return Ok(Some(builder.join(&others, Names::default())?));
     }
+
+    // This is the only member. If its Raft directory is gone, bootstrapping would silently start
+    // over with empty metadata.
     ensure!(
         path.join("identity").exists(),
         "{} was lost, and no other server holds the names; run `files recover` with a backup",
@@ -206,6 +229,7 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
     Ok(Some(builder.bootstrap(&[(id, address)], Names::default())?))
 }
 
+/// Chooses the certificate of the S3 port: `--s3-cert` if given, or else the one for peers.
 fn s3_certificate(
     options: &Options,
     security: &Security,
@@ -226,6 +250,7 @@ fn s3_certificate(
     }
 }
 
+/// Opens the directory, the peer port, the Raft node and the disk.
 async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contacts)> {
     let Directory {
         folder,
@@ -233,8 +258,10 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         cluster,
         mut contacts,
     } = Directory::open(&options.dir)?;
+
+    // Addresses on the command line override the stored ones.
     if let Some((id, address)) = &options.contact {
-        match contacts.all.iter_mut().find(|it| it.id == *id) {
+        match contacts.all.iter_mut().find(|server| server.id == *id) {
             Some(known) => known.peer.clone_from(address),
             None => contacts.all.push(Profile {
                 id: *id,
@@ -252,7 +279,8 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     own.raft = options.raft.clone().or(own.raft.take());
     own.disk_gib = space::size_gib(&options.dir)?;
 
-    let (id, address) = (own.id, options.peering.listen(&own.peer));
+    let id = own.id;
+    let address = options.peering.listen(&own.peer);
     let mut settings = peer::Settings::new(&own.peer);
     settings.security = options.peering.security(identity.node)?;
     // The Raft port has read the same files for itself, and notices a change within two seconds.
@@ -260,13 +288,17 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
     let certificate = s3_certificate(&options, &settings.security)?;
     ensure!(
-        options.metrics.is_none_or(|it| it.ip().is_loopback())
+        options
+            .metrics
+            .is_none_or(|metrics| metrics.ip().is_loopback())
             || !matches!(settings.security, Security::Loopback),
         "--metrics outside loopback would be served in the clear; give --tls-cert or --insecure"
     );
-    // The list of the chunks of the largest object fits.
+
+    // Large enough for the chunk list of the largest object.
     settings.frame_bytes_max = 32 << 20;
     settings.timeout = Duration::from_secs(4);
+
     let socket = TcpListener::bind(&address).await;
     let socket = socket.with_context(|| {
         format!("cannot listen at {address}; free the port, or choose another --peer")
@@ -285,7 +317,8 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         holders: Mutex::default(),
         has_compared: watch::Sender::new(false),
     });
-    io.meet(&contacts.all);
+    io.set_servers(&contacts.all);
+
     let node = Node {
         agent: Agent::new(id, io.clone()),
         buffers,
@@ -303,6 +336,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     Ok((Arc::new(node), listener, contacts))
 }
 
+/// Raises the limit of open files, and returns how many client connections it allows.
 fn connections_max() -> anyhow::Result<usize> {
     let wanted = CONNECTIONS_MAX + OTHER_DESCRIPTORS;
     match rlimit::increase_nofile_limit(wanted)?.saturating_sub(OTHER_DESCRIPTORS) {
@@ -311,12 +345,12 @@ fn connections_max() -> anyhow::Result<usize> {
     }
 }
 
+/// Runs a server until it gets a signal, has been drained, or fails.
 pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
-    // A limit on the size of files then fails one write, and does not end the process.
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    // With a handler for SIGXFSZ, exceeding the file size limit fails one write instead of killing
+    // the process.
     let _too_large = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
     if options.exit_with_stdin {
         std::thread::spawn(|| {
@@ -324,6 +358,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
             std::process::exit(1);
         });
     }
+
     let clients = Port::open(
         options.listen,
         "S3 clients (--listen)",
@@ -337,33 +372,41 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         }
         None => None,
     };
+
     let (node, listener, contacts) = start(options).await?;
-    let tls = node.certificate.as_ref().map(|it| it.for_clients().into());
+    let tls = node
+        .certificate
+        .as_ref()
+        .map(|certificate| certificate.for_clients().into());
     let scheme = if tls.is_some() { "https" } else { "http" };
     tracing::info!(
         "server {} answers S3 at {scheme}://{}",
         node.agent.id,
         clients.address()?
     );
-    let front = http::Front {
+
+    let server = http::Server {
         tls,
-        silence: node.options.client_timeout,
+        client_timeout: node.options.client_timeout,
         closing: watch::Sender::new(()),
     };
     if let Some(port) = monitors {
-        let (node, mut front) = (Arc::clone(&node), front.clone());
-        front.tls = match &node.io.network.peers.settings().security {
+        let node = Arc::clone(&node);
+        let mut server = server.clone();
+        // `--s3-cert` is only for the S3 port, so this one uses the certificate for peers.
+        server.tls = match &node.io.network.peers.settings().security {
             Security::Tls(tls) => Some(tls.for_clients().into()),
             _ => None,
         };
-        tokio::task::spawn_local(front.serve(port, move |request| {
+        tokio::task::spawn_local(server.serve(port, move |request| {
             let node = Arc::clone(&node);
             async move { metrics::answer(&node, request.uri()).await }
         }));
     }
+
     let gate = crate::s3::Gate::new(&node);
     let ended = tokio::select! {
-        () = front.clone().serve(clients, move |request| gate.clone().answer(request)) => Ok(()),
+        () = server.clone().serve(clients, move |request| gate.clone().answer(request)) => Ok(()),
         () = leader::run(&node) => Ok(()),
         ended = chores::run(&node, contacts) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),
@@ -373,11 +416,13 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
-    front.closing.send_replace(());
+
+    // Tell all connections to close. After an orderly stop, let their requests finish first.
+    server.closing.send_replace(());
     if ended.is_ok() {
-        let _ = timeout(DRAIN_TIMEOUT, front.closing.closed()).await;
+        let _ = timeout(DRAIN_TIMEOUT, server.closing.closed()).await;
     }
-    if let Some(raft) = node.io.raft().filter(|it| it.status().stop.is_none()) {
+    if let Some(raft) = node.io.raft().filter(|raft| raft.status().stop.is_none()) {
         node.attempt(
             "stop cleanly",
             raft.shutdown().await.map_err(Error::unavailable),

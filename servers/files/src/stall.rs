@@ -1,4 +1,5 @@
-//! A timeout for calls that carry a chunk, which a slow link alone does not trigger.
+//! A timeout for calls that carry a chunk. It fires if the link has stalled, but not if it is
+//! merely slow.
 
 use std::mem;
 use std::pin::pin;
@@ -6,11 +7,14 @@ use std::time::Duration;
 
 use crate::{Error, Result};
 
-/// All buffers of a server together.
+/// The size of all buffers of a server together, and so the most data that can be ahead of a call.
 const BUFFERED_BYTES_MAX: u64 = 256 << 20;
 
-/// Fails a call after `time`, unless data has left for its server meanwhile, since the call may wait
-/// behind that data. No more than all buffers can be ahead of it.
+/// Waits for `call`, and fails if a period of `time` passes in which no data is sent to its server.
+/// `sent_bytes` returns the total sent to that server so far.
+///
+/// Any progress extends the timeout, because the call may be queued behind other data. The
+/// extensions end once more has been sent than could have been ahead of the call.
 pub async fn unless_stalled<T>(
     time: Duration,
     sent_bytes: impl Fn() -> u64,
@@ -18,13 +22,14 @@ pub async fn unless_stalled<T>(
 ) -> Result<T> {
     let mut call = pin!(call);
     let mut sent = sent_bytes();
-    let own_end = sent + BUFFERED_BYTES_MAX;
+    let sent_limit = sent + BUFFERED_BYTES_MAX;
     loop {
         if let Ok(answer) = tokio::time::timeout(time, &mut call).await {
             return answer;
         }
+
         let before = mem::replace(&mut sent, sent_bytes());
-        if sent == before || before >= own_end {
+        if sent == before || before >= sent_limit {
             return Err(Error::Unavailable(format!(
                 "no answer and no progress in {time:?}"
             )));

@@ -1,4 +1,5 @@
-//! What servers ask each other. A frame is a [`Frame`] in postcard, followed by a part of the data.
+//! The messages between servers. On the wire, each frame is a [`Frame`] in postcard, followed by
+//! some or all of the message's data.
 
 use std::ops::Range;
 
@@ -13,10 +14,13 @@ pub const PROTOCOL: &[u8] = b"chunks 1";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
+    /// Executes a command on the metadata.
     Execute(Box<Command>),
+    /// Reads the metadata linearizably.
     Query(Query),
     /// Stores the data that follows, and answers when it is synced.
     Store(File),
+    /// Reads a range of a chunk from the receiver's copy.
     Read(File, Range<usize>),
     /// Tells the receiver to get a copy of a chunk of this length.
     Repair(ChunkId, u32),
@@ -34,6 +38,7 @@ pub enum Reply {
     Pong(bool),
 }
 
+/// A request or its reply, matched by a number that the requester chooses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Message {
     Request(u64, Request),
@@ -46,6 +51,7 @@ pub enum Frame {
     Whole(Message),
     /// A message whose data of this length follows in pieces.
     Head(Message, usize),
+    /// The next piece of the data that the last `Head` announced.
     Piece,
 }
 
@@ -54,12 +60,14 @@ impl Frame {
         postcard::to_stdvec(self).expect("postcard writes every frame")
     }
 
+    /// Returns the frame, and the data that follows it.
     pub fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
         postcard::take_from_bytes(bytes).ok()
     }
 }
 
-/// Takes the contents of the variant that a request is answered with, or returns an error.
+/// Unwraps the expected variant of an answer. On any other variant, the enclosing function returns
+/// an error.
 macro_rules! take {
     ($variant:path, $answer:expr) => {
         match $answer {

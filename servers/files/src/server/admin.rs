@@ -1,4 +1,5 @@
-//! What the commands of `files` ask a server: a signed `POST /` with an [`Order`] in JSON.
+//! The administration API. The commands of `files` send a signed `POST /` with an [`Order`] in
+//! JSON, and get JSON back, or the file in the case of a backup.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -23,6 +24,7 @@ use crate::plan::{Census, plan};
 use crate::wire::{Request, take};
 use crate::{Error, Result};
 
+/// A request of an administrator.
 #[derive(Serialize, Deserialize)]
 pub enum Order {
     Status,
@@ -32,9 +34,12 @@ pub enum Order {
     Key(String, Option<AccessKey>),
     Drain(ServerId),
     Scrub,
+    /// Answers with a page of the trash, after this name and entry.
     Trash(Name, u64),
+    /// Restores an entry of the trash, by default the newest one of that name.
     Undelete(Name, Option<u64>, Condition),
     Purge,
+    /// Lets servers delete files again after a recovery.
     AllowDeletion,
     Backup,
     CancelDrain(ServerId),
@@ -47,6 +52,7 @@ pub enum Order {
     },
 }
 
+/// The state of the cluster, as `files status` shows it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Status {
     pub cluster: String,
@@ -60,22 +66,23 @@ pub struct Status {
     pub chunks: Census,
     /// How many copies were ever found missing or damaged.
     pub bad_copies: u64,
-    /// Up to 1,000 objects with a chunk that has no good copy on a server that answers. None
-    /// are listed while a running server still compares its files with restored names.
+    /// Up to 1,000 objects with a chunk that has no good copy on a server that answers. Empty while
+    /// a running server is still comparing its files with restored metadata.
     pub unreadable: Vec<Name>,
     /// The servers that answer, and have not finished the scrub that was ordered.
     pub scrubbing: Vec<ServerId>,
+    /// Whether the metadata was restored, and deletion has not been allowed since.
     pub is_restored: bool,
-    /// The servers that may have copies which the restored names do not list yet.
+    /// The servers that may have copies which the restored metadata does not list yet.
     #[serde(default)]
     pub awaited: Vec<ServerId>,
     /// The size of the objects in the trash. Each takes that much on three servers.
     #[serde(default)]
     pub trash_bytes: u64,
-    /// From the servers that have answered in time, and are not of an earlier release.
+    /// The servers' own reports. A server that is too slow, or runs an earlier release, has none.
     #[serde(default)]
     pub reports: BTreeMap<ServerId, Report>,
-    /// Whether the names can commit and how many failures they can take, in words.
+    /// Whether the Raft group can commit, and how many failures it can tolerate, in words.
     #[serde(default)]
     pub health: Option<String>,
 }
@@ -86,22 +93,25 @@ fn json(value: &impl Serialize) -> Result<Body> {
         .into())
 }
 
+/// Executes an order. The caller has checked that the access key may administer.
 pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
     let agent = &node.agent;
-    // The names store their refusals, so the text of a released one cannot change there.
+
+    // The advice is appended here because the state machine stores its refusals, so the text of a
+    // released refusal cannot change there.
     let advise = |error| match error {
         Error::Refused(why) if agent.view().is_restored => Error::Refused(format!(
             "{why}. If it has names from before the recovery, first run `files restore --follow` there"
         )),
         error => error,
     };
+
+    // Orders that map to a single `Change` are executed below. All others return from their arm.
     let change = match order {
         Order::Status => {
-            let (names, raft, cluster) = (
-                node.io.names().await?,
-                node.io.member()?.status(),
-                node.cluster,
-            );
+            let names = node.io.names().await?;
+            let raft = node.io.member()?.status();
+            let cluster = node.cluster;
             let status = blocking(move || status(cluster, &names, &raft));
             let (status, reports) = join(status, reports(node)).await;
             return json(&Status { reports, ..status });
@@ -109,23 +119,21 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
         Order::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
             let view = node.refresh().await?;
-            return json(&(
-                node.cluster,
-                view.servers
-                    .values()
-                    .map(|it| &it.profile)
-                    .collect::<Vec<_>>(),
-            ));
+            let profiles: Vec<_> = view
+                .servers
+                .values()
+                .map(|server| &server.profile)
+                .collect();
+            return json(&(node.cluster, profiles));
         }
         Order::Keys => {
             let view = node.refresh().await?;
-            return json(
-                &view
-                    .keys
-                    .iter()
-                    .map(|(id, it)| (id, &it.rights))
-                    .collect::<Vec<_>>(),
-            );
+            let rights: Vec<_> = view
+                .keys
+                .iter()
+                .map(|(id, key)| (id, &key.rights))
+                .collect();
+            return json(&rights);
         }
         Order::Trash(name, entry) => {
             return json(&take!(
@@ -163,6 +171,7 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
         Order::Purge => Change::Purge,
         Order::AllowDeletion => Change::AllowDeletion,
     };
+
     let explain = |error| match error {
         Error::PreconditionFailed => {
             Error::Refused("the key exists; give --replace to move that object to the trash".into())
@@ -170,18 +179,21 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
         error if matches!(change, Change::AllowDeletion) => advise(error),
         error => error,
     };
+    // One command purges only a part of a large trash, so repeat it until nothing is left.
     while agent.change(change.clone()).await.map_err(explain)? == Answer::HasMore(true) {}
-    // The change is made, so this may fail.
+
+    // The change has taken effect, so a failure to refresh the view is no error.
     let _ = node.refresh().await;
     json(&())
 }
 
+/// Collects the reports of all servers that answer a ping in time, and this server's own.
 async fn reports(node: &Node) -> BTreeMap<ServerId, Report> {
     let view = node.agent.view();
     let others = view
         .servers
         .iter()
-        .filter(|it| *it.0 != node.agent.id && it.1.answers());
+        .filter(|(id, server)| **id != node.agent.id && server.answers());
     let asked = others.map(|(&id, _)| async move {
         let ping = node.io.network.call(id, Request::Ping, Bytes::new());
         let (_, data) = within(2 * TICK, ping).await.ok()?;
@@ -191,52 +203,68 @@ async fn reports(node: &Node) -> BTreeMap<ServerId, Report> {
     others.chain([(node.agent.id, Report::of(node))]).collect()
 }
 
+/// Computes the status without `reports`. It visits every chunk, so run it on a blocking thread.
 fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> Status {
-    let (view, chunks) = (&names.view, plan(names).1);
-    let unreadable = match chunks.by_copies[0] == 0 || view.awaited().any(|it| it.answers()) {
-        true => Vec::new(),
-        false => names.unreadable(&Name::default()).take(PAGE_MAX).collect(),
+    let view = &names.view;
+    let chunks = plan(names).1;
+
+    // Search the objects only if some chunk has no live copy, and no running server may still find
+    // one after a restore.
+    let unreadable = if chunks.by_copies[0] == 0 || view.awaited().any(|server| server.answers()) {
+        Vec::new()
+    } else {
+        names.unreadable(&Name::default()).take(PAGE_MAX).collect()
     };
-    let scrubbing = view.servers.values().filter(|it| {
-        it.answers() && (it.scrubbed < view.scrub_ordered || view.unswept.contains(&it.profile.id))
+    let scrubbing = view.servers.values().filter(|server| {
+        server.answers()
+            && (server.scrubbed < view.scrub_ordered || view.unswept.contains(&server.profile.id))
     });
+
     Status {
         cluster: format!("{cluster:016x}"),
-        leader: raft.leader.map(|it| it.value()),
+        leader: raft.leader.map(|id| id.value()),
         voters: raft
             .members
             .iter()
-            .filter(|it| it.is_voter)
-            .map(|it| it.id.value())
+            .filter(|member| member.is_voter)
+            .map(|member| member.id.value())
             .collect(),
         servers: view.servers.clone(),
         buckets: names.buckets.size(),
-        objects: names.buckets.values().map(|it| it.objects.size()).sum(),
+        objects: names
+            .buckets
+            .values()
+            .map(|bucket| bucket.objects.size())
+            .sum(),
         uploads: names.uploads.size(),
         trash: names.trash.size(),
         chunks,
         bad_copies: names.bad_copies,
         unreadable,
-        scrubbing: scrubbing.map(|it| it.profile.id).collect(),
+        scrubbing: scrubbing.map(|server| server.profile.id).collect(),
         is_restored: view.is_restored,
-        awaited: view.awaited().map(|it| it.profile.id).collect(),
+        awaited: view.awaited().map(|server| server.profile.id).collect(),
         trash_bytes: names.trash_bytes(),
         reports: BTreeMap::new(),
         health: Some(raft.health.to_string()),
     }
 }
 
+/// Streams a backup of the metadata, by way of a temporary file.
 async fn backup(node: &Node) -> anyhow::Result<Body> {
     if node.io.names().await?.cluster.is_none() {
-        // During a rolling update this is refused, and the backup is one of the old kind.
+        // Store the cluster's id, so that the backup says which cluster it belongs to. During a
+        // rolling upgrade this is refused, and the backup has no id.
         let _ = node.agent.change(Change::Identify(node.cluster)).await;
     }
+
     let folder = tempfile::Builder::new()
         .prefix("backup-")
         .tempdir_in(&node.options.dir)?;
     let path = folder.path().join("names");
     node.io.member()?.backup(&path).await?;
-    // The open file outlives its name.
+
+    // The folder is deleted when this function returns, but the open file stays readable.
     let file = Arc::new(std::fs::File::open(path)?);
     let pieces = futures::stream::try_unfold(file, |file| {
         blocking(move || {

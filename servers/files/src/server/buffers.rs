@@ -1,5 +1,8 @@
-//! The 256 MiB of buffers, in a separate pool for each use. With one pool, two servers that had
-//! given all buffers to their clients could not store each other's chunks.
+//! Bounds the memory for data to 256 MiB, with a separate pool for each use.
+//!
+//! A pool only counts bytes: a task takes a permit, and allocates the buffer itself. With a single
+//! pool, two servers that had given all their memory to clients could not store each other's
+//! chunks.
 
 use std::sync::Arc;
 
@@ -10,6 +13,7 @@ use crate::{Error, Result};
 
 pub(crate) type Permit = OwnedSemaphorePermit;
 
+/// A budget of memory, with one semaphore permit for each byte.
 #[derive(Clone)]
 pub(crate) struct Pool(Arc<Semaphore>);
 
@@ -18,17 +22,18 @@ impl Pool {
         Self(Arc::new(Semaphore::new(mib << 20)))
     }
 
-    /// Waits in turn, for at most a chunk.
+    /// Waits for `bytes`, first come, first served. `bytes` must not exceed the size of a chunk.
     pub(crate) async fn take(&self, bytes: usize) -> Permit {
         let permit = Arc::clone(&self.0).acquire_many_owned(bytes as u32).await;
         permit.expect("a pool is never closed")
     }
 
-    /// It is zero while a request waits.
+    /// The bytes that are not taken. Zero while any request waits in `take`.
     pub(crate) fn free_bytes(&self) -> usize {
         self.0.available_permits()
     }
 
+    /// Takes `bytes` at once, or fails with `Error::Busy`.
     pub(crate) fn try_take(&self, bytes: usize) -> Result<Permit> {
         let bytes = u32::try_from(bytes).map_err(|_| Error::Busy)?;
         Arc::clone(&self.0)
@@ -41,13 +46,13 @@ impl Pool {
 pub(crate) struct Buffers {
     pub(crate) large_writes: Pool,
     pub(crate) small_writes: Pool,
-    /// For uploads that would keep the other two waiting.
+    /// For slow clients, which would keep others waiting at the two pools above.
     pub(crate) slow_writes: Pool,
     pub(crate) reads: Pool,
     pub(crate) repairs: Pool,
     /// Chunks that other servers store or read here.
     pub(crate) peers: Pool,
-    /// XML, which `s3s` holds as a whole.
+    /// XML documents, which `s3s` holds in memory as a whole.
     pub(crate) documents: Pool,
 }
 
@@ -74,11 +79,12 @@ impl Buffers {
             &self.peers,
             &self.documents,
         ];
-        pools.iter().map(|it| it.free_bytes()).sum()
+        pools.iter().map(|pool| pool.free_bytes()).sum()
     }
 }
 
-/// Bytes that hold their permit until the last queue or thread has dropped them.
+/// Attaches a permit to `bytes`. The permit is returned when the last queue or thread has dropped
+/// its reference to them.
 pub(crate) fn charged(bytes: impl Into<Bytes>, permit: Permit) -> Bytes {
     struct Charged {
         bytes: Bytes,

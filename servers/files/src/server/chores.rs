@@ -1,8 +1,13 @@
-//! What every server does in the background: follow the view, renew its shifts, sweep and scrub.
+//! The background work of every server: it follows the view, renews its write sessions, measures
+//! its free space, sweeps and scrubs.
 //!
-//! The sweep is the only code that deletes chunk files, and it deletes only what the names call
-//! garbage. It has a fixed end, so writes cannot keep it from freeing space. The trash is evicted
-//! only if deleting garbage is not enough, oldest first, and never while the names are restored.
+//! The *sweep* is the garbage collector. It is the only code that deletes chunk files, and deletes
+//! only files that the metadata declares garbage. Each sweep has a fixed end, so a stream of writes
+//! cannot keep it from freeing space.
+//!
+//! If the disk is nearly full and deleting garbage is not enough, the oldest entries of the trash
+//! are *evicted*. That never happens between a restore of the metadata and the operator's
+//! permission to delete.
 
 use std::time::{Duration, Instant};
 
@@ -18,12 +23,16 @@ use crate::chunk::ChunkId;
 use crate::names::{Change, Command, PAGE_MAX};
 use crate::{Error, Result, lock};
 
+/// The interval at which a server renews its write sessions.
 const RENEWAL_TIME: Duration = Duration::from_secs(10);
 const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(600);
 
-/// Ends when the server has been drained.
+/// Announces this server to the cluster, and then does the background work. Returns `Ok` when the
+/// server has been drained.
 pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
     let pass = Pass::load(node)?;
+
+    // `Join` is sent at every start, because it also updates the addresses and the disk size.
     loop {
         match node
             .agent
@@ -32,9 +41,12 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         {
             Ok(_) => break,
             Err(refusal @ Error::Refused(_)) => {
+                // If the Raft directory belongs to another cluster, the refusal would mislead.
                 if let (Some(_), Ok(view)) = (&contacts.own.raft, node.refresh().await) {
                     ensure!(
-                        view.servers.values().any(|it| contacts.knows(&it.profile)),
+                        view.servers
+                            .values()
+                            .any(|server| contacts.knows(&server.profile)),
                         "{} knows none of this cluster's servers, so it is probably of another \
                          cluster; put the right folder back, or run `files restore`",
                         node.options.dir.join(NAMES).display()
@@ -46,8 +58,9 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         }
         sleep(TICK).await;
     }
+
     tokio::select! {
-        () = follow(node, contacts) => {}
+        () = follow_view(node, contacts) => {}
         () = keep_shifts(node) => {}
         () = keep_measuring(node) => {}
         () = keep_sweeping(node) => {}
@@ -57,6 +70,7 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Stores a JSON file in the server's directory. Logs a failure, and returns whether it succeeded.
 pub(super) async fn save(
     node: &Node,
     name: &'static str,
@@ -67,20 +81,27 @@ pub(super) async fn save(
     node.attempt("write to the directory", stored).is_some()
 }
 
-async fn follow(node: &Node, mut contacts: Contacts) {
+/// Keeps the view, the peer connections and the file `servers` up to date. Returns when this server
+/// has left the cluster.
+async fn follow_view(node: &Node, mut contacts: Contacts) {
     let mut is_saved = false;
     loop {
         if let Some(view) = node.attempt("read the names", node.refresh().await) {
-            // The Raft group may need this server's vote to remove it.
+            // Do not exit while still in the Raft group, which may need our vote to remove us.
             if !view.servers.contains_key(&node.agent.id) && node.io.member().is_err() {
                 return;
             }
+
             node.io
                 .network
-                .forget_strangers(|id| view.servers.contains_key(&id));
-            let all: Vec<_> = view.servers.values().map(|it| it.profile.clone()).collect();
+                .forget_non_members(|id| view.servers.contains_key(&id));
+            let all: Vec<_> = view
+                .servers
+                .values()
+                .map(|server| server.profile.clone())
+                .collect();
             if all != contacts.all || !is_saved {
-                node.io.meet(&all);
+                node.io.set_servers(&all);
                 contacts.all = all;
                 is_saved = save(node, SERVERS, contacts.clone()).await;
             }
@@ -89,15 +110,22 @@ async fn follow(node: &Node, mut contacts: Contacts) {
     }
 }
 
+/// Renews the write sessions in use, and begins a new one every `--shift-time`.
 async fn keep_shifts(node: &Node) {
-    let (mut began, mut renewed, mut purged) = (Instant::now(), None::<Instant>, 0);
+    let mut began = Instant::now();
+    let mut renewed = None::<Instant>;
+    let mut purged = 0;
     loop {
         let view = node.agent.view();
+
+        // A purge also ends the session, because the files of an open one cannot be deleted.
         if began.elapsed() >= node.options.shift_time || view.purged != purged {
             node.agent.end_shift();
-            (began, renewed, purged) = (Instant::now(), None, view.purged);
+            began = Instant::now();
+            renewed = None;
+            purged = view.purged;
         }
-        if renewed.is_none_or(|it| it.elapsed() >= RENEWAL_TIME) {
+        if renewed.is_none_or(|time| time.elapsed() >= RENEWAL_TIME) {
             renewed = node
                 .attempt("renew its shift", node.agent.renew().await)
                 .map(|()| Instant::now());
@@ -113,47 +141,71 @@ async fn keep_measuring(node: &Node) {
     }
 }
 
+/// Sweeps periodically, and checks between sweeps whether trash must be evicted.
 async fn keep_sweeping(node: &Node) {
     lock(&node.counters).swept = Some(Instant::now());
     let mut next_eviction = Instant::now();
     loop {
         let files = node.attempt("sweep", sweep(node).await).unwrap_or(0);
         lock(&node.counters).sweeps += 1;
-        // A millisecond for each file keeps the sweeps at about a hundredth of the time.
+
+        // Pausing a millisecond for each file keeps the sweeps at about a hundredth of the time.
         let next = Instant::now() + (4 * TICK + Duration::from_millis(files)).min(SWEEP_PAUSE_MAX);
         while Instant::now() < next {
             sleep(TICK).await;
             let began = Instant::now();
             if began >= next_eviction {
+                // After an eviction, sweep at once to free the space.
                 if node.attempt("evict trash", evict(node).await) == Some(true) {
                     break;
                 }
+                // Spend at most a fifth of the time on attempts that evict nothing.
                 next_eviction = Instant::now() + 4 * began.elapsed();
             }
         }
     }
 }
 
-/// Drops the oldest trash if the disk is nearly full. If it says so, a sweep frees the space.
+/// Drops the oldest trash if the disk is nearly full. Returns whether it dropped any, in which case
+/// the next sweep frees the space.
 async fn evict(node: &Node) -> Result<bool> {
-    let (agent, disk, view) = (&node.agent, &node.io.disk, node.agent.view());
-    let shortage = || disk.space().map(|it| it.shortage()).unwrap_or_default();
-    let is_leaving = view.servers.get(&agent.id).is_none_or(|it| it.is_draining);
+    let agent = &node.agent;
+    let disk = &node.io.disk;
+    let view = node.agent.view();
+    let shortage = || {
+        disk.space()
+            .map(|space| space.shortage())
+            .unwrap_or_default()
+    };
+    let is_leaving = view
+        .servers
+        .get(&agent.id)
+        .is_none_or(|server| server.is_draining);
     let is_useless = view.is_restored || is_leaving || !disk.can_delete();
     if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty() {
         return Ok(false);
     }
-    // Files of open shifts cannot be deleted. The servers need a moment to close theirs.
+
+    // Files of open write sessions cannot be deleted. An empty eviction makes every server begin a
+    // new session, and they need a moment to close the old ones.
     agent.change(Change::Evict(Vec::new())).await?;
     sleep(3 * TICK).await;
-    // Chosen before the sweep, so that what another server evicts meanwhile counts here too.
-    let oldest = agent.oldest_trash(shortage(), |it| !it.is_pinned).await?;
+
+    // Choose the candidates before the sweep, so that entries which another server evicts meanwhile
+    // count here too.
+    let oldest = agent
+        .oldest_trash(shortage(), |entry| !entry.is_pinned)
+        .await?;
     sweep(node).await?;
-    let (mut wanted, mut entries) = (disk.measure().await?.shortage(), Vec::new());
+
+    // The sweep may have freed space. Evict only enough to cover the remaining shortage.
+    let mut wanted = disk.measure().await?.shortage();
+    let mut entries = Vec::new();
     for occupant in oldest {
         entries.extend((!wanted.is_zero()).then_some(occupant.entry));
         wanted.reduce(occupant.amount);
     }
+
     for page in entries.chunks(PAGE_MAX) {
         agent.change(Change::Evict(page.to_vec())).await?;
         lock(&node.counters).evicted += page.len() as u64;
@@ -168,7 +220,10 @@ async fn evict(node: &Node) -> Result<bool> {
 
 /// Reports listed files that are missing, and deletes garbage. Returns how many files it has seen.
 async fn sweep(node: &Node) -> Result<u64> {
-    let (disk, mut after) = (&node.io.disk, ChunkId::default());
+    let disk = &node.io.disk;
+    let mut after = ChunkId::default();
+
+    // First check that every good copy which the metadata lists for this server has a file.
     let horizon = node.agent.horizon().await?;
     while let Some((files, last)) = node.agent.held(&horizon, after).await? {
         let missing = disk.missing(files).await;
@@ -181,10 +236,14 @@ async fn sweep(node: &Node) -> Result<u64> {
         }
         after = last;
     }
-    let (mut files, mut seen, mut is_whole) = (Vec::new(), 0, true);
+
+    // Then let the metadata say which of the files on disk are garbage, a page at a time.
+    let mut files = Vec::new();
+    let mut seen = 0;
+    let mut is_complete = true;
     for folder in 1..=FOLDERS {
         let listed = node.attempt("list a folder of chunks", disk.list(folder).await);
-        is_whole &= listed.is_some();
+        is_complete &= listed.is_some();
         files.extend(listed.unwrap_or_default());
         while files.len() >= PAGE_MAX || (folder == FOLDERS && !files.is_empty()) {
             let page = files.split_off(files.len().saturating_sub(PAGE_MAX));
@@ -192,10 +251,12 @@ async fn sweep(node: &Node) -> Result<u64> {
             disk.delete(node.agent.sweep(page).await?).await?;
         }
     }
-    if is_whole && node.agent.view().unswept.contains(&node.agent.id) {
+
+    // After a restore, the cluster waits for each server to have compared all its files.
+    if is_complete && node.agent.view().unswept.contains(&node.agent.id) {
         node.agent.change(Change::Swept).await?;
     }
-    if is_whole {
+    if is_complete {
         lock(&node.counters).swept = Some(Instant::now());
     }
     Ok(seen)

@@ -1,7 +1,11 @@
-//! A server's directory: `identity`, `servers`, `peers`, `scrub`, and the folders `names` and `chunks`.
+//! A server's data directory, and the flags for its connections to other servers.
 //!
-//! The invariants: one process at a time has it, and one that has an identity is complete. Other
-//! users cannot read the names or the chunks.
+//! The directory has the files `identity`, `servers`, `peers` and `scrub`, the folder `names` for
+//! the metadata, and the folder `chunks`. The invariants:
+//!
+//! - Only one process uses it at a time.
+//! - If it has an identity, it is completely initialised.
+//! - Other users can read neither the metadata nor the chunks.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -19,11 +23,13 @@ use serde::{Deserialize, Serialize};
 use super::io::NAMES_TIMEOUT;
 use crate::names::Profile;
 
-/// What `raft-driver` calls the cluster `files`, so that one certificate serves both ports.
+/// The name that `raft-driver` derives for the cluster `files`. The port for chunks uses the same
+/// name, so that one certificate serves both ports.
 const PROGRAM: &str = "cluster-files";
 pub(crate) const NAMES: &str = "names";
 pub(crate) const SERVERS: &str = "servers";
-/// With a key's id, the name of a file that has a key which the server is to add to the names.
+/// A file whose name is this prefix and an id holds an access key, which the server is to add to
+/// the metadata.
 pub(crate) const KEY_PREFIX: &str = "key-";
 
 /// The file `servers`: what a server needs to find its cluster.
@@ -34,16 +40,19 @@ pub(crate) struct Contacts {
 }
 
 impl Contacts {
-    /// Whether this is a server of the same cluster. Ids and addresses recur in other clusters.
+    /// Whether `server` belongs to this cluster. The incarnation is compared too, because ids and
+    /// addresses recur in other clusters.
     pub(crate) fn knows(&self, server: &Profile) -> bool {
-        let is_same = |it: &Profile| (it.id, it.incarnation) == (server.id, server.incarnation);
+        let is_same =
+            |known: &Profile| (known.id, known.incarnation) == (server.id, server.incarnation);
         self.all.iter().any(is_same)
     }
 }
 
+/// Reads a JSON file, or returns `None` if it does not exist.
 pub(crate) fn load<T: DeserializeOwned>(folder: &mut Folder, name: &str) -> Result<Option<T>> {
     Ok(file::load(folder, name)?
-        .map(|it| serde_json::from_slice(&it))
+        .map(|bytes| serde_json::from_slice(&bytes))
         .transpose()?)
 }
 
@@ -55,12 +64,14 @@ pub(crate) fn store(folder: &mut Folder, name: &str, value: &impl Serialize) -> 
     )?)
 }
 
-/// Only its owner can close a directory to others. In one of another owner, such as a Kubernetes
-/// volume with `fsGroup`, each file and folder that this process creates is closed instead.
+/// Sets the umask, so that other users cannot access the files and folders that this process
+/// creates. This is for a directory of another owner, such as a Kubernetes volume with `fsGroup`,
+/// whose own permissions we cannot change.
 fn create_private_files() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
+/// An open and locked data directory.
 pub(crate) struct Directory {
     pub(crate) folder: Folder,
     pub(crate) identity: Identity,
@@ -69,14 +80,17 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    /// Locks an empty directory. Only its owner may enter it, because the names have secret keys.
+    /// Locks an empty directory, and makes it private because the metadata contains secret keys.
     pub(crate) fn claim(path: &Path) -> Result<Folder> {
         let shown = path.display();
         let names = Folder::unlocked(path).names().unwrap_or_default();
         ensure!(
-            names.iter().all(|it| it == "lock" || it == "lost+found"),
+            names
+                .iter()
+                .all(|name| name == "lock" || name == "lost+found"),
             "{shown} is not empty; run `files serve` if it is a server's, or choose an empty directory"
         );
+
         let folder = Folder::open(path).with_context(|| format!("cannot use {shown}"))?;
         match fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => create_private_files(),
@@ -85,16 +99,18 @@ impl Directory {
         Ok(folder)
     }
 
-    /// The identity comes last, so a directory that has one is complete.
+    /// Initialises a claimed directory. The identity is written last, so a directory that has one
+    /// is complete.
     pub(crate) fn create(mut folder: Folder, cluster: u64, contacts: &Contacts) -> Result<()> {
         store(&mut folder, SERVERS, contacts)?;
         let mut identity = Identity::new(PROGRAM, NodeId::new(contacts.own.id))?;
-        (identity.cluster, identity.incarnation) =
-            (Some(ClusterId::new(cluster)), contacts.own.incarnation);
+        identity.cluster = Some(ClusterId::new(cluster));
+        identity.incarnation = contacts.own.incarnation;
         Ok(identity.store(&mut folder)?)
     }
 
     pub(crate) fn open(path: &Path) -> Result<Self> {
+        // A closure, so that every error gets the path as its context.
         let open = || {
             if !path.join("identity").try_exists()? {
                 bail!(
@@ -105,6 +121,7 @@ impl Directory {
             if path.metadata()?.uid() != rustix::process::geteuid().as_raw() {
                 create_private_files();
             }
+
             let mut folder = Folder::open(path)?;
             let identity = Identity::load(&mut folder)?.context("its identity is gone")?;
             identity.check(&Identity::new(PROGRAM, identity.node)?)?;
@@ -161,6 +178,7 @@ impl Peering {
         })
     }
 
+    /// The security of the port for chunks.
     pub(crate) fn security(&self, id: NodeId) -> Result<Security> {
         Ok(match self.files() {
             Some(files) => Security::Tls(Tls::load(files, PROGRAM, id)?),
@@ -169,16 +187,18 @@ impl Peering {
         })
     }
 
+    /// The address to bind: the announced one, with its host replaced by `--bind` if that is given.
     pub(crate) fn listen(&self, announced: &str) -> String {
         let port = announced
             .rsplit(':')
             .next()
-            .and_then(|it| it.parse::<u16>().ok());
-        self.bind.zip(port).map_or(announced.to_owned(), |it| {
-            std::net::SocketAddr::from(it).to_string()
+            .and_then(|port| port.parse::<u16>().ok());
+        self.bind.zip(port).map_or(announced.to_owned(), |address| {
+            std::net::SocketAddr::from(address).to_string()
         })
     }
 
+    /// Applies the TLS flags to the Raft port.
     pub(crate) fn secure(&self, builder: Builder) -> Builder {
         match self.files() {
             Some(files) => builder.tls(files.certificate, files.key, files.authority),
@@ -188,6 +208,7 @@ impl Peering {
     }
 }
 
+/// A builder for the Raft node of server `id`, which keeps its data at `path`.
 pub(crate) fn raft(id: u64, path: &Path, announce: &str, settings: Settings) -> Builder {
     Builder::new("files", id, path)
         .announce(announce)

@@ -1,8 +1,12 @@
-//! The chunk files of one server, spread over 64 folders. What may wait runs on another thread.
+//! The chunk files of one server, spread over 64 folders. Calls that may block run on other
+//! threads.
 //!
-//! A file gets its name only when it is whole and synced, and a store succeeds only when the name
-//! is synced too. No store begins within the [reserve](super::space). The disk does not know what
-//! is listed: it deletes what the sweep says, and never a file of another cluster.
+//! A file is written under a temporary name, and renamed only when it is complete and synced. A
+//! store succeeds only when the rename is synced too. No store begins once the free space is down
+//! to the [reserve](super::space).
+//!
+//! This module does not know which files the metadata lists. It deletes the files that the sweep
+//! passes to it, except for those of another cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,17 +30,18 @@ pub(crate) const FOLDERS: u64 = 64;
 /// With fewer inodes above its reserve, a disk is shown as read-only, and gets no repairs. Servers
 /// that fill up together differ by a few files, and should all be shown so.
 const SPARE_INODES_MIN: u64 = 16;
-/// A disk on which a write has taken this long hangs, and gets no more until that one ends.
+/// A write that takes longer than this counts as hung. The disk takes no others until it ends.
 const HANG_TIME: Duration = Duration::from_secs(10);
 /// For this long after a failed write, the leader sends no repairs here.
-const REST_TIME: Duration = Duration::from_secs(5);
-/// For writes, and as many for the rest. A disk that hangs holds no more threads than that.
+const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
+/// The most blocking threads for writes, and as many again for all other calls. A hung disk cannot
+/// tie up more than these.
 const THREADS: usize = 16;
 
 pub(crate) struct Disk {
     root: PathBuf,
     cluster: u64,
-    /// Ends the names of this process's temporary files.
+    /// The random suffix of this process's temporary files, which tells them from stale ones.
     suffix: String,
     writers: Arc<Semaphore>,
     readers: Arc<Semaphore>,
@@ -46,20 +51,26 @@ pub(crate) struct Disk {
 
 #[derive(Default)]
 struct State {
+    /// The number of writes begun so far.
     writes: u64,
+    /// The start of each unfinished write, by its number, so the first is the oldest.
     in_flight: BTreeMap<u64, Instant>,
     failed_write: Option<Instant>,
+    /// Never reset: after a failed sync, the success of a later one proves little.
     has_failed_sync: bool,
+    /// Whether every deletion of the last batch failed.
     has_failed_delete: bool,
     space: Option<Space>,
 }
 
+/// The step at which storing a file failed.
 enum Failure {
     Write(io::Error),
     Sync(io::Error),
 }
 
-/// A lack of descriptors or memory says nothing about the file.
+/// Classifies a read error. It means that the copy is damaged, unless the process merely lacks file
+/// descriptors or memory.
 fn unreadable(error: io::Error) -> Error {
     match Errno::from_io_error(&error) {
         Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM) => Error::unavailable(error),
@@ -78,7 +89,7 @@ impl Disk {
             state: Mutex::default(),
             complaints: Complaints::default(),
         };
-        (0..FOLDERS).try_for_each(|it| fs::create_dir_all(disk.folder(it)))?;
+        (0..FOLDERS).try_for_each(|number| fs::create_dir_all(disk.folder(number)))?;
         Folder::unlocked(&disk.root).sync_names()?;
         Folder::unlocked(directory).sync_names()?;
         Ok(Arc::new(disk))
@@ -96,53 +107,65 @@ impl Disk {
         self.folder_of(id).join(id.to_string())
     }
 
+    /// Runs any work but a write on a blocking thread.
     async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> T {
-        let (disk, permit) = (
-            Arc::clone(self),
-            Arc::clone(&self.readers).acquire_owned().await,
-        );
-        blocking(move || (work(&disk), permit).0).await
+        let disk = Arc::clone(self);
+        let permit = Arc::clone(&self.readers).acquire_owned().await;
+        // The thread holds the permit, because it goes on even if the caller gives up.
+        blocking(move || {
+            let result = work(&disk);
+            drop(permit);
+            result
+        })
+        .await
     }
 
-    fn complain(&self, why: &str) -> Error {
+    /// Logs a problem of this disk, and returns it as an error.
+    fn report(&self, why: &str) -> Error {
         self.complaints
             .report(Instant::now(), &format!("{}: {why}", self.root.display()));
         Error::unavailable(why)
     }
 
+    /// Fails, with the reason, if the disk must not take a chunk now.
     fn check_writable(&self) -> Result<()> {
         let state = lock(&self.state);
-        let room = state.space.map(|it| it.room());
-        Err(self.complain(if state.has_failed_sync {
+        let room = state.space.map(|space| space.room());
+        let why = if state.has_failed_sync {
             "a sync has failed, so it takes no chunks; check the disk, and restart the server"
-        } else if room.is_some_and(|it| it.bytes == 0) {
+        } else if room.is_some_and(|room| room.bytes == 0) {
             "the disk is full to 95 %, so it takes no chunks; make room, or add a server"
-        } else if room.is_some_and(|it| it.files == 0) {
+        } else if room.is_some_and(|room| room.files == 0) {
             "the disk is short of inodes, so it takes no chunks; make room, or add a server"
         } else if state
             .in_flight
             .values()
             .next()
-            .is_some_and(|it| it.elapsed() > HANG_TIME)
+            .is_some_and(|began| began.elapsed() > HANG_TIME)
         {
             "a write hangs, so it takes no chunks; check the disk"
         } else {
             return Ok(());
-        }))
+        };
+        Err(self.report(why))
     }
 
+    /// Whether to report this disk to the leader as writable. This is stricter than
+    /// `check_writable`.
     pub(crate) fn is_writable(&self) -> bool {
         self.check_writable().is_ok()
-            && (self.space()).is_none_or(|it| it.room().files >= SPARE_INODES_MIN)
+            && self
+                .space()
+                .is_none_or(|space| space.room().files >= SPARE_INODES_MIN)
             && lock(&self.state)
                 .failed_write
-                .is_none_or(|it| it.elapsed() > REST_TIME)
+                .is_none_or(|failed| failed.elapsed() > FAILURE_BACKOFF)
     }
 
-    /// As last measured.
+    /// The space at the last measurement.
     pub(crate) fn space(&self) -> Option<Space> {
         lock(&self.state).space
     }
@@ -160,14 +183,13 @@ impl Disk {
             .map_err(Error::unavailable)
     }
 
-    /// Ends when the file and its name are synced.
+    /// Stores a copy. Returns when the file and its directory entry are synced.
     pub(crate) async fn store(self: &Arc<Self>, file: File, data: Bytes) -> Result<()> {
         self.check_writable()?;
-        let (disk, permit) = (
-            Arc::clone(self),
-            Arc::clone(&self.writers).acquire_owned().await,
-        );
-        // A task of its own notes the end of the write even if the caller has given up.
+        let disk = Arc::clone(self);
+        let permit = Arc::clone(&self.writers).acquire_owned().await;
+
+        // A separate task records the end of the write even if the caller has given up.
         let task = tokio::spawn(async move {
             let number = {
                 let state = &mut *lock(&disk.state);
@@ -175,6 +197,7 @@ impl Disk {
                 state.in_flight.insert(state.writes, Instant::now());
                 state.writes
             };
+
             let writer = Arc::clone(&disk);
             let written = blocking(move || {
                 let head = file.head(writer.cluster, &data)?;
@@ -184,20 +207,23 @@ impl Disk {
                 Ok(written)
             });
             let written: Result<_> = written.await;
+
             drop(permit);
             lock(&disk.state).in_flight.remove(&number);
-            written?.map_err(|failure| disk.note(failure))
+            written?.map_err(|failure| disk.record_failure(failure))
         });
         task.await.map_err(Error::unavailable)?
     }
 
-    fn note(&self, failure: Failure) -> Error {
+    /// Records a failed write. A failed sync stops all writes until a restart, unless the disk was
+    /// merely full.
+    fn record_failure(&self, failure: Failure) -> Error {
         let (Failure::Write(error) | Failure::Sync(error)) = &failure;
         let mut state = lock(&self.state);
         state.failed_write = Some(Instant::now());
         state.has_failed_sync |=
             matches!(failure, Failure::Sync(_)) && error.kind() != ErrorKind::StorageFull;
-        self.complain(&format!(
+        self.report(&format!(
             "cannot store a chunk: {error}; make room, or check the disk"
         ))
     }
@@ -206,6 +232,7 @@ impl Disk {
         let mut folder = Folder::unlocked(self.folder_of(id));
         let temporary = format!("{number}{}", self.suffix);
         let mut write = || {
+            // Recreate a folder that has disappeared, and sync the entries that lead to it.
             if !folder.path().exists() {
                 fs::create_dir_all(folder.path()).map_err(Failure::Write)?;
                 for parent in self.root.ancestors().take(2) {
@@ -214,8 +241,10 @@ impl Disk {
                         .map_err(Failure::Sync)?;
                 }
             }
-            // Opened first, so that a lack of descriptors is not taken for a failed sync.
-            let names = fs::File::open(folder.path()).map_err(Failure::Write)?;
+
+            // Open the folder first, so that a lack of descriptors is not mistaken for a failed
+            // sync.
+            let directory = fs::File::open(folder.path()).map_err(Failure::Write)?;
             folder.write(&temporary, 0, head).map_err(Failure::Write)?;
             folder
                 .write(&temporary, head.len() as u64, data)
@@ -224,7 +253,7 @@ impl Disk {
             folder
                 .rename(&temporary, &id.to_string())
                 .map_err(Failure::Write)?;
-            names.sync_all().map_err(Failure::Sync)
+            directory.sync_all().map_err(Failure::Sync)
         };
         write().inspect_err(|_| drop(folder.remove(&temporary)))
     }
@@ -248,7 +277,8 @@ impl Disk {
         })
     }
 
-    /// Reads what the kernel has in memory, and fails instead of waiting for the disk.
+    /// Reads from the page cache on the calling thread. Returns `None` instead of waiting for the
+    /// disk, and after any error.
     #[cfg(target_os = "linux")]
     fn read_cached(&self, file: File, range: Range<usize>) -> Option<Bytes> {
         use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
@@ -271,6 +301,7 @@ impl Disk {
         file.read(self.cluster, range, read).ok()
     }
 
+    /// Reads a range of a chunk, and verifies its checksums.
     pub(crate) async fn read(self: &Arc<Self>, file: File, range: Range<usize>) -> Result<Bytes> {
         #[cfg(target_os = "linux")]
         if let Some(bytes) = self.read_cached(file, range.clone()) {
@@ -278,7 +309,7 @@ impl Disk {
         }
         let read = self.run(move |disk| disk.read_now(file, range)).await;
         if read == Err(Error::Damaged) {
-            self.complain(&format!(
+            self.report(&format!(
                 "the copy {} is missing or damaged; if that recurs, drain this server",
                 file.id
             ));
@@ -286,7 +317,8 @@ impl Disk {
         read
     }
 
-    /// Reads a whole file. On Linux it is dropped from the page cache first.
+    /// Reads a whole file and verifies its checksums. On Linux the file is dropped from the page
+    /// cache first, so that the bytes come from the disk.
     pub(crate) async fn verify(self: &Arc<Self>, file: File) -> Result<()> {
         #[cfg(target_os = "linux")]
         self.run(move |disk| {
@@ -303,13 +335,15 @@ impl Disk {
         self.run(move |disk| disk.path(id).exists()).await
     }
 
+    /// Returns those of `files` that do not exist.
     pub(crate) async fn missing(self: &Arc<Self>, files: Vec<File>) -> Vec<FileId> {
-        let ids = files.into_iter().map(|it| it.id);
-        self.run(|disk| ids.filter(|it| !disk.path(*it).exists()).collect())
+        let ids = files.into_iter().map(|file| file.id);
+        self.run(|disk| ids.filter(|id| !disk.path(*id).exists()).collect())
             .await
     }
 
-    /// The files of one folder. It deletes the temporary files that earlier processes left there.
+    /// Lists the files of one folder, and deletes the temporary files that earlier processes left
+    /// there.
     pub(crate) async fn list(self: &Arc<Self>, number: u64) -> Result<Vec<FileId>> {
         let listed = self.run(move |disk| {
             let mut folder = Folder::unlocked(disk.folder(number));
@@ -319,10 +353,15 @@ impl Disk {
             };
             let stale = names
                 .iter()
-                .filter(|it| it.ends_with(".tmp") && !it.ends_with(&disk.suffix));
-            // One that stays only takes space.
-            stale.for_each(|it| drop(folder.remove(it)));
-            io::Result::Ok(names.iter().filter_map(|it| FileId::parse(it)).collect())
+                .filter(|name| name.ends_with(".tmp") && !name.ends_with(&disk.suffix));
+            // Errors are ignored, because a leftover file only wastes space.
+            stale.for_each(|name| drop(folder.remove(name)));
+            io::Result::Ok(
+                names
+                    .iter()
+                    .filter_map(|name| FileId::parse(name))
+                    .collect(),
+            )
         });
         listed.await.map_err(Error::unavailable)
     }
@@ -330,21 +369,25 @@ impl Disk {
     /// Deletes files, except those of another cluster.
     pub(crate) async fn delete(self: &Arc<Self>, files: Vec<FileId>) -> Result<()> {
         let delete = |disk: &Self, id| {
-            let (path, mut label) = (disk.path(id), [0; LABEL_BYTES]);
-            let is_whole = fs::File::open(&path)?.read_exact(&mut label).is_ok();
-            match is_whole && chunk::is_foreign(&label, disk.cluster) {
-                true => Ok(()),
-                false => fs::remove_file(path),
+            let path = disk.path(id);
+            let mut label = [0; LABEL_BYTES];
+            let has_label = fs::File::open(&path)?.read_exact(&mut label).is_ok();
+            if has_label && chunk::is_foreign(&label, disk.cluster) {
+                Ok(())
+            } else {
+                fs::remove_file(path)
             }
         };
+
         let count = files.len();
         let failures = self.run(move |disk| {
-            let failures = files.into_iter().filter_map(|it| delete(disk, it).err());
+            let failures = files.into_iter().filter_map(|id| delete(disk, id).err());
             failures.collect::<Vec<_>>()
         });
         let failures = failures.await;
+
         if let Some(error) = failures.first() {
-            self.complain(&format!("cannot delete a chunk: {error}; check the disk"));
+            self.report(&format!("cannot delete a chunk: {error}; check the disk"));
         }
         if count > 0 {
             lock(&self.state).has_failed_delete = failures.len() == count;

@@ -1,4 +1,5 @@
-//! HTTP/1.1 on a bounded port, with or without TLS, and with a timeout for clients that stall.
+//! An HTTP/1.1 server with optional TLS, a bounded number of connections, and a timeout for clients
+//! that stall.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -23,24 +24,30 @@ use tokio_rustls::TlsAcceptor;
 use crate::client::Socket;
 use crate::s3::{Signed, Stall};
 
+/// The response to a client beyond the limit of connections.
 pub(super) const TOO_MANY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\nretry-after: 1\r\ncontent-length: 0\r\n\r\n";
-/// For each connection. It also bounds the head of a request.
+/// The buffer size of each connection. It also bounds the head of a request.
 const BUFFER_BYTES: usize = 128 << 10;
-/// 2 KiB of metadata may be hundreds of headers.
+/// An object's 2 KiB of user metadata may be spread over hundreds of headers.
 const HEADERS_MAX: usize = 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long input is still read and discarded after the last response.
 const LINGER_TIME: Duration = Duration::from_secs(2);
 
+/// Serves the S3 port or the metrics port.
 #[derive(Clone)]
-pub(super) struct Front {
+pub(super) struct Server {
     pub(super) tls: Option<TlsAcceptor>,
-    pub(super) silence: Duration,
-    /// Every connection subscribes to it, and ends after its request when it is told.
+    /// How long a client may take to send the head of a request, or may leave a response unread.
+    pub(super) client_timeout: Duration,
+    /// The shutdown signal. Every connection subscribes to it, and ends after its current request.
+    /// So `closed` on this sender waits for all connections.
     pub(super) closing: watch::Sender<()>,
 }
 
-impl Front {
+impl Server {
+    /// Accepts connections, and passes each request to `answer`.
     pub(super) async fn serve<F>(
         self,
         port: Port,
@@ -49,10 +56,11 @@ impl Front {
         F: Future<Output = Response<Body>> + 'static,
     {
         let serve = move |mut stream: TcpStream, _, ticket| {
-            let (front, answer) = (self.clone(), answer.clone());
+            let server = self.clone();
+            let answer = answer.clone();
             async move {
                 let ticket = Cell::new(Some(ticket));
-                if let Err(error) = front.converse(&mut stream, &ticket, answer).await {
+                if let Err(error) = server.handle_connection(&mut stream, &ticket, answer).await {
                     return tracing::debug!("a client's connection has ended: {error:#}");
                 }
                 // Closing with unread input resets the connection, and the client would miss the
@@ -67,7 +75,9 @@ impl Front {
         port.accept(serve).await;
     }
 
-    async fn converse<F>(
+    /// Serves one connection until it ends. While it holds its `ticket`, the connection counts as
+    /// unauthenticated, and a new one may displace it.
+    async fn handle_connection<F>(
         &self,
         stream: &mut TcpStream,
         ticket: &Cell<Option<Ticket>>,
@@ -77,28 +87,33 @@ impl Front {
         F: Future<Output = Response<Body>>,
     {
         stream.set_nodelay(true)?;
-        let (mut closing, signed) = (self.closing.subscribe(), Signed::default());
-        let stream = Impatient(stream, Stall::new(self.silence));
+        let mut closing = self.closing.subscribe();
+        let signed = Signed::default();
+        let stream = TimeoutSocket(stream, Stall::new(self.client_timeout));
         let socket: Box<dyn Socket + '_> = match &self.tls {
             Some(tls) => Box::new(timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??),
             None => Box::new(stream),
         };
+
         let service = service_fn(|mut request: Request<Incoming>| {
             request.extensions_mut().insert(signed.clone());
             let response = Box::pin(answer(request));
             async { Ok::<_, Infallible>(response.await) }
         });
+
         let mut builder = http1::Builder::new();
         builder
             .timer(TokioTimer::new())
-            .header_read_timeout(self.silence)
+            .header_read_timeout(self.client_timeout)
             .max_buf_size(BUFFER_BYTES)
             .max_headers(HEADERS_MAX)
             .writev(true);
+
         let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), service));
         loop {
             tokio::select! {
                 ended = &mut connection => return Ok(ended?),
+                // A request had a valid signature, so this connection is no longer displaced.
                 () = signed.0.notified() => ticket.set(None),
                 Ok(()) = closing.changed() => connection.as_mut().graceful_shutdown(),
             }
@@ -106,10 +121,10 @@ impl Front {
     }
 }
 
-/// A socket whose writes fail if the client takes nothing.
-struct Impatient<'a>(&'a mut TcpStream, Stall);
+/// A socket whose writes time out if the client stops reading.
+struct TimeoutSocket<'a>(&'a mut TcpStream, Stall);
 
-impl AsyncRead for Impatient<'_> {
+impl AsyncRead for TimeoutSocket<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -119,7 +134,7 @@ impl AsyncRead for Impatient<'_> {
     }
 }
 
-impl AsyncWrite for Impatient<'_> {
+impl AsyncWrite for TimeoutSocket<'_> {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -134,8 +149,9 @@ impl AsyncWrite for Impatient<'_> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.0).poll_write_vectored(context, slices);
-        // Linux reports room only once a third of the send buffer is free, which may take a slow
-        // client longer than the timeout. Only a write shows whether it has taken anything.
+        // Linux reports a socket as writable only once a third of its send buffer is free, which
+        // may take a slow client longer than the timeout. So after a timeout, try a direct write:
+        // only that shows whether the client has read anything.
         self.1.watch(context, written).map(|written| {
             written.unwrap_or_else(|| match rustix::io::writev(&*self.0, slices) {
                 Err(rustix::io::Errno::AGAIN) => Err(io::ErrorKind::TimedOut.into()),

@@ -1,7 +1,7 @@
-//! The real [`Host`]: this server's Raft node, its disk, and the network.
+//! The production [`Host`]: this server's Raft node, its disk, and the network.
 //!
-//! The invariant: only a member of the Raft group answers for the names, and always linearizably.
-//! So it is safe to ask any server, and to ask the next after a failure.
+//! The invariant: only a member of the Raft group answers requests for the metadata, and always
+//! linearizably. So it is safe to ask any server, and to ask the next one after a failure.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,38 +20,43 @@ use crate::stall::unless_stalled;
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
+/// The timeout of a command or a query in the Raft group.
 pub(crate) const NAMES_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of other requests, such as storing or reading a copy.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Io {
     pub(crate) id: ServerId,
-    /// It is replaced when a drain is cancelled.
+    /// `None` on a server that stores only chunks. The node is replaced when a drain is cancelled.
     pub(crate) raft: Mutex<Option<Handle<Names>>>,
     pub(crate) disk: Arc<Disk>,
     pub(crate) network: Arc<Network>,
-    /// The other servers that hold the names, beginning with the one that answered last.
+    /// The other servers that hold the metadata, beginning with the one that answered last.
     pub(crate) holders: Mutex<Vec<ServerId>>,
-    /// Whether it has asked the other servers for names that supersede its own.
+    /// Whether `split` has asked the other servers, and found no metadata that supersedes ours.
+    /// Commands wait until it is true.
     pub(crate) has_compared: tokio::sync::watch::Sender<bool>,
 }
 
+/// Runs `work` with a timeout, which becomes `Error::Unavailable`.
 pub(crate) async fn within<T>(time: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
     let ended = tokio::time::timeout(time, work).await;
     ended.map_err(|_| Error::Unavailable(format!("no answer in {time:?}")))?
 }
 
 impl Io {
-    pub(crate) fn meet(&self, servers: &[Profile]) {
+    /// Sets the cluster's servers: connects to them, and notes which of them hold the metadata.
+    pub(crate) fn set_servers(&self, servers: &[Profile]) {
         self.network
             .peers
-            .set_members(servers.iter().map(|it| NodeId::new(it.id)));
-        let others = servers.iter().filter(|it| it.id != self.id);
+            .set_members(servers.iter().map(|server| NodeId::new(server.id)));
+        let others = servers.iter().filter(|server| server.id != self.id);
         for server in others.clone() {
             self.network.connect(server.id, &server.peer);
         }
         *lock(&self.holders) = others
-            .filter(|it| it.raft.is_some())
-            .map(|it| it.id)
+            .filter(|server| server.raft.is_some())
+            .map(|server| server.id)
             .collect();
     }
 
@@ -78,7 +83,7 @@ impl Io {
         })
     }
 
-    /// A linearizable copy of the names.
+    /// A linearizable snapshot of the metadata. It is cheap, because the large maps are shared.
     pub(crate) async fn names(&self) -> Result<Names> {
         self.member()?
             .read(Names::clone)
@@ -86,12 +91,13 @@ impl Io {
             .map_err(Error::unavailable)
     }
 
-    /// Fails unless every server that holds the names runs this version of them. A cluster commits
-    /// its version shortly after it starts, so this waits a little.
+    /// Fails unless every member of the Raft group can apply commands of this version. The group
+    /// commits its common version shortly after it starts, so this waits a little.
     pub(crate) async fn require_version(&self, version: u8) -> Result<()> {
         if version == 0 {
             return Ok(());
         }
+
         let raft = self.member()?;
         let reached = async {
             let mut status = raft.status();
@@ -100,8 +106,10 @@ impl Io {
             }
             Ok(())
         };
+
         let Ok(reached) = tokio::time::timeout(NAMES_TIMEOUT / 2, reached).await else {
-            // Without a majority the version is not known, and the caller should try again.
+            // Without a majority the version is unknown. This read then fails with `Unavailable`,
+            // so that the caller retries instead of being told to upgrade.
             raft.read(|_| ()).await.map_err(Error::unavailable)?;
             let why =
                 "first upgrade every server that holds the names, or drain those that are lost";
@@ -112,12 +120,15 @@ impl Io {
         reached
     }
 
+    /// Waits until `has_compared` is true, so that no command is executed on superseded metadata.
     async fn await_comparison(&self) -> Result<()> {
         let mut has_compared = self.has_compared.subscribe();
         if *has_compared.borrow() {
             return Ok(());
         }
-        // Without a majority there is no comparison, and this says why.
+
+        // The comparison needs a majority. Without one, this read gives a better error than a
+        // timeout.
         let read = self.member()?.read(|_| ());
         read.await.map_err(Error::unavailable)?;
         let compared = async {
@@ -127,7 +138,8 @@ impl Io {
         within(NAMES_TIMEOUT, compared).await
     }
 
-    /// Answers a request without the help of another server's port for chunks.
+    /// Answers a request with this server's own Raft node or disk. It never calls another server's
+    /// port for chunks.
     pub(crate) async fn answer(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes)> {
         let reply = match request {
             Request::Execute(command) => {
@@ -152,20 +164,25 @@ impl Io {
         Ok((reply, Bytes::new()))
     }
 
-    /// Every command may be sent twice, so the next holder is asked after any failure. The other
-    /// servers come last: after a recovery, one of them may hold the names.
+    /// Forwards a command or a query to the servers that hold the metadata, until one is available.
+    /// That is safe because every command may be sent twice. All other reachable servers are tried
+    /// last: after a recovery, one of them may hold the metadata.
     async fn ask_holders(&self, request: Request) -> Result<Reply> {
-        let (holders, mut reasons) = (lock(&self.holders).clone(), String::new());
+        let holders = lock(&self.holders).clone();
+        let mut reasons = String::new();
         let mut others = self.network.reachable();
-        others.retain(|it| !holders.contains(it));
+        others.retain(|id| !holders.contains(id));
+
         for holder in holders.iter().copied().chain(others) {
             let call = self.network.call(holder, request.clone(), Bytes::new());
             match within(NAMES_TIMEOUT + Duration::from_secs(1), call).await {
+                // A server that is not known to hold the metadata is expected to fail.
                 Err(Error::Unavailable(_)) if !holders.contains(&holder) => {}
                 Err(Error::Unavailable(why)) => reasons += &format!("; server {holder}: {why}"),
                 answer => {
+                    // Ask this server first next time.
                     let mut holders = lock(&self.holders);
-                    holders.retain(|it| *it != holder);
+                    holders.retain(|id| *id != holder);
                     holders.insert(0, holder);
                     return Ok(answer?.0);
                 }
@@ -193,16 +210,18 @@ impl Host for Io {
         request: Request,
         data: Bytes,
     ) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
-        match to == self.id {
-            true => Box::pin(within(CALL_TIMEOUT, self.answer(request, data))),
-            false if data.len() <= BLOCK_BYTES => {
-                Box::pin(within(CALL_TIMEOUT, self.network.call(to, request, data)))
-            }
-            false => Box::pin(unless_stalled(
+        if to == self.id {
+            Box::pin(within(CALL_TIMEOUT, self.answer(request, data)))
+        } else if data.len() <= BLOCK_BYTES {
+            Box::pin(within(CALL_TIMEOUT, self.network.call(to, request, data)))
+        } else {
+            // Large data may queue behind other chunks on a slow link, so the call times out only
+            // if the link makes no progress.
+            Box::pin(unless_stalled(
                 CALL_TIMEOUT,
                 move || self.network.sent_bytes(to),
                 self.network.call(to, request, data),
-            )),
+            ))
         }
     }
 

@@ -1,10 +1,13 @@
-//! What the leader does for the cluster: watch the servers, repair, expire, and keep the Raft group.
+//! The Raft leader's work for the cluster: it monitors the servers, directs repairs, expires old
+//! state, and keeps the membership of the Raft group up to date.
 //!
-//! None of it needs to be exclusive. The names check each step, so a deposed leader does no harm.
+//! None of this needs mutual exclusion. The state machine checks each step, so a deposed leader
+//! does no harm.
 //!
-//! The repair is two loops. One makes plans, and the other takes the steps of the latest, so
-//! neither a slow step nor a server whose health keeps changing stops the rest. The leader moves
-//! no data and deletes no file: it tells a server to fetch a copy, or unlists one.
+//! The repair consists of two loops. One makes plans, and the other executes the steps of the
+//! latest plan. So neither a slow step nor a server whose health keeps changing holds up the rest.
+//! The leader moves no data and deletes no file. It tells a server to fetch a copy, or removes a
+//! copy from the metadata.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,7 +22,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until};
 
 use super::io::within;
-use super::metrics::Survey;
+use super::metrics::PlanSummary;
 use super::{Node, TICK, blocking};
 use crate::agent::Host as _;
 use crate::chunk::{ChunkId, ServerId};
@@ -28,23 +31,35 @@ use crate::plan::{Queue, Step, plan};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
+/// The failure detector's threshold, from which a server is suspected.
 const SUSPICION: Phi = Phi::new(8);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(2);
-const UPLOAD_TIME: Duration = Duration::from_secs(7 * 86_400);
+/// The age at which an unfinished multipart upload is aborted.
+const UPLOAD_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
+/// A write session is closed if it has not been renewed for this long.
 const SHIFT_SILENCE: Duration = Duration::from_secs(600);
-/// A plan looks at every chunk, so a large cluster makes one less often unless something changes.
+/// Planning visits every chunk, so a large cluster plans less often, unless something changes.
 const PLAN_PAUSE_PER_CHUNK: Duration = Duration::from_micros(30);
 /// How far the repair may be ahead of its rate, since timers are too coarse for small chunks.
 const BURST_TIME: Duration = Duration::from_millis(10);
 
+/// Does the leader's work whenever this server is the leader. Never returns.
 pub(super) async fn run(node: &Node) {
-    // A server whose drain is cancelled gets a new Raft node.
+    // Fetch the handle again after it stops: a server whose drain is cancelled gets a new node.
     while let Some(raft) = &node.io.raft() {
         let leads = |status: &Status| status.leader == Some(status.id);
         while until(raft, leads).await {
+            let work = join4(
+                keep_monitoring(node),
+                keep_repairing(node),
+                keep_expiring(node),
+                keep_members(node, raft),
+            );
             tokio::select! {
-                _ = join4(watch(node), keep_repairing(node), keep_expiring(node), keep_members(node, raft)) => {}
-                _ = until(raft, |it| !leads(it)) => lock(&node.counters).survey = None,
+                _ = work => {}
+                _ = until(raft, |status| !leads(status)) => {
+                    lock(&node.counters).plan_summary = None;
+                }
             }
         }
         sleep(TICK).await;
@@ -52,7 +67,7 @@ pub(super) async fn run(node: &Node) {
     std::future::pending().await
 }
 
-/// False if the node stops first.
+/// Waits until the node's status satisfies `holds`. Returns `false` if the node stops first.
 async fn until(raft: &Handle<Names>, holds: impl Fn(&Status) -> bool) -> bool {
     let mut status = raft.status();
     while status.stop.is_none() && !holds(&status) {
@@ -64,8 +79,10 @@ async fn until(raft: &Handle<Names>, holds: impl Fn(&Status) -> bool) -> bool {
     status.stop.is_none()
 }
 
-async fn watch(node: &Node) {
-    let (began, mut monitors) = (Instant::now(), BTreeMap::new());
+/// Pings all servers, and records each change of their health in the metadata.
+async fn keep_monitoring(node: &Node) {
+    let began = Instant::now();
+    let mut monitors = BTreeMap::new();
     let config = Config {
         pause: PING_TIMEOUT.into(),
         ..Config::new(TICK.into())
@@ -75,10 +92,13 @@ async fn watch(node: &Node) {
             let ping = |id: &ServerId| {
                 within(PING_TIMEOUT, node.io.call(*id, Request::Ping, Bytes::new()))
             };
-            // The round counts from its start, so a pause of this process is blamed on no server.
+
+            // All replies count as of the round's start, so that a pause of this process makes no
+            // server a suspect.
             let now = membership_core::Instant::from_micros(began.elapsed().as_micros() as u64);
             let pings: Vec<_> = view.servers.keys().map(ping).collect();
             let pongs = join_all(pings).await;
+
             monitors.retain(|id, _| view.servers.contains_key(id));
             for ((&id, server), pong) in view.servers.iter().zip(pongs) {
                 let monitor = monitors.entry(id).or_insert(Monitor::new(now, config));
@@ -92,6 +112,7 @@ async fn watch(node: &Node) {
                         }
                     }
                     _ if server.answers() && monitor.phi(now) >= SUSPICION => Health::Suspect,
+                    // Not silent for long enough, or already suspected or down.
                     _ => continue,
                 };
                 if health != server.health {
@@ -107,11 +128,13 @@ async fn watch(node: &Node) {
     }
 }
 
+/// Periodically expires old trash, uploads and write sessions, and marks long-suspected servers as
+/// down.
 async fn keep_expiring(node: &Node) {
     let options = &node.options;
     let ages = Ages {
         trash: options.trash_time,
-        upload: UPLOAD_TIME,
+        upload: UPLOAD_AGE_MAX,
         shift: SHIFT_SILENCE,
         suspicion: options.repair_after,
     };
@@ -121,14 +144,20 @@ async fn keep_expiring(node: &Node) {
     }
 }
 
-/// Makes the Raft group that of the servers that are to hold the names.
+/// Changes the Raft group until it consists of the servers that have a Raft address and are not
+/// being drained.
 async fn keep_members(node: &Node, raft: &Handle<Names>) {
     loop {
         if let Ok(view) = node.refresh().await {
-            let staying = view.servers.iter().filter(|it| !it.1.is_draining);
+            let staying = view
+                .servers
+                .iter()
+                .filter(|(_, server)| !server.is_draining);
             let mut wanted: BTreeMap<_, _> = staying
-                .filter_map(|(id, it)| Some((*id, it.profile.raft.as_ref()?)))
+                .filter_map(|(id, server)| Some((*id, server.profile.raft.as_ref()?)))
                 .collect();
+
+            // Afterwards `wanted` has only the servers that are missing, or have a new address.
             for member in raft.status().members {
                 let id = member.id.value();
                 match wanted.get(&id) {
@@ -139,6 +168,7 @@ async fn keep_members(node: &Node, raft: &Handle<Names>) {
                     Some(_) => {}
                 }
             }
+
             for (id, address) in wanted {
                 if id == node.agent.id || node.io.network.is_reachable(id) {
                     node.attempt("add a member", raft.add(id, address).await);
@@ -149,34 +179,38 @@ async fn keep_members(node: &Node, raft: &Handle<Names>) {
     }
 }
 
-/// When this changes, a plan is out of date.
-fn situation(view: &View) -> Vec<(ServerId, Health, bool)> {
+/// The state of the servers on which a plan depends. When it changes, the plan is out of date.
+fn server_states(view: &View) -> Vec<(ServerId, Health, bool)> {
     view.servers
         .iter()
-        .map(|(id, it)| (*id, it.health, it.is_draining))
+        .map(|(id, server)| (*id, server.health, server.is_draining))
         .collect()
 }
 
+/// The state that the planning loop shares with the loop that executes the steps.
 #[derive(Default)]
 struct Repairs {
     queue: Mutex<Queue>,
+    /// Signals that the queue has a new plan.
     planned: Notify,
     /// Whether a step has succeeded since the last plan was begun.
     has_advanced: Mutex<bool>,
 }
 
 async fn keep_repairing(node: &Node) {
-    let (repairs, mut waiting) = (Repairs::default(), BTreeMap::new());
+    let repairs = Repairs::default();
+    let mut waiting = BTreeMap::new();
     let planning = async {
         loop {
             node.attempt("plan repairs", replan(node, &repairs, &mut waiting).await);
             sleep(TICK).await;
         }
     };
-    join(planning, keep_stepping(node, &repairs)).await;
+    join(planning, execute_steps(node, &repairs)).await;
 }
 
-/// Makes a plan, and waits until the next is due. `waiting` says when each chunk was first planned.
+/// Makes a plan, and waits until the next one is due. `waiting` maps each chunk that has a step to
+/// the time since which it has been in the plans.
 async fn replan(
     node: &Node,
     repairs: &Repairs,
@@ -184,28 +218,36 @@ async fn replan(
 ) -> Result<()> {
     lock(&repairs.queue).begin_plan();
     *lock(&repairs.has_advanced) = false;
-    let (names, began) = (node.io.names().await?, Instant::now());
-    let (index, planned) = (names.view.index, situation(&names.view));
+
+    let names = node.io.names().await?;
+    let began = Instant::now();
+    let index = names.view.index;
+    let planned = server_states(&names.view);
     let pause = PLAN_PAUSE_PER_CHUNK.mul_f64(names.chunks.size() as f64);
+
     let before = std::mem::take(waiting);
-    let survey = move || {
+    let make_plan = move || {
         let (steps, census) = plan(&names);
         let since = |chunk| (chunk, *before.get(&chunk).unwrap_or(&began));
-        let waiting: BTreeMap<_, _> = steps.iter().map(|it| since(it.chunk())).collect();
-        let survey = Survey {
+        let waiting: BTreeMap<_, _> = steps.iter().map(|step| since(step.chunk())).collect();
+        let plan_summary = PlanSummary {
             census,
             trash_bytes: names.trash_bytes(),
             oldest_step: waiting.values().min().copied(),
         };
-        (steps, waiting, survey)
+        (steps, waiting, plan_summary)
     };
-    let (steps, after, survey) = blocking(survey).await;
-    (*waiting, lock(&node.counters).survey) = (after, Some(survey));
+    let (steps, after, plan_summary) = blocking(make_plan).await;
+    *waiting = after;
+    lock(&node.counters).plan_summary = Some(plan_summary);
     lock(&repairs.queue).replace(steps);
     repairs.planned.notify_one();
+
+    // Plan again early if a server's state has changed, or if the repair makes progress and some
+    // server has run out of steps. A cached view that is older than the plan proves no change.
     loop {
         let view = node.agent.view();
-        let is_stale = view.index >= index && situation(&view) != planned;
+        let is_stale = view.index >= index && server_states(&view) != planned;
         let wants_more = *lock(&repairs.has_advanced) && lock(&repairs.queue).has_drained_queue();
         if is_stale || wants_more || began.elapsed() >= pause {
             return Ok(());
@@ -214,19 +256,23 @@ async fn replan(
     }
 }
 
-async fn keep_stepping(node: &Node, repairs: &Repairs) {
+/// Executes the queued steps concurrently, at no more than `--repair-rate`.
+async fn execute_steps(node: &Node, repairs: &Repairs) {
     let rate = f64::from(node.options.repair_rate) * f64::from(1 << 20);
-    let (mut due, mut running) = (Instant::now(), FuturesUnordered::new());
+    let mut due = Instant::now();
+    let mut running = FuturesUnordered::new();
     loop {
+        // `due` is the time at which the rate limit has paid for all copies started so far.
         let is_early = due > Instant::now() + BURST_TIME;
         let next = (!is_early).then(|| lock(&repairs.queue).start());
         if let Some(step) = next.flatten() {
             if let Step::Copy { len, .. } = step {
                 due = due.max(Instant::now()) + Duration::from_secs_f64(f64::from(len) / rate);
             }
-            running.push(async move { (step, take_step(node, step).await) });
+            running.push(async move { (step, execute_step(node, step).await) });
             continue;
         }
+
         tokio::select! {
             Some((step, result)) = running.next() => {
                 lock(&repairs.queue).finish(step);
@@ -238,8 +284,9 @@ async fn keep_stepping(node: &Node, repairs: &Repairs) {
     }
 }
 
-async fn take_step(node: &Node, step: Step) -> Result<(), Error> {
+async fn execute_step(node: &Node, step: Step) -> Result<(), Error> {
     match step {
+        // A local `Io::call` refuses repairs, so this goes to the handler for peers directly.
         Step::Copy { chunk, to, len } if to == node.agent.id => node
             .answer(Request::Repair(chunk, len), Bytes::new())
             .await

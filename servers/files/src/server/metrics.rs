@@ -1,4 +1,5 @@
-//! The routes of the port for monitoring, and what a server reports for `files status`.
+//! The monitoring port, with Prometheus metrics and health checks, and each server's report for
+//! `files status`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -18,7 +19,7 @@ use crate::plan::Census;
 
 #[derive(Default)]
 pub(crate) struct Counters {
-    /// By HTTP status.
+    /// The number of S3 responses, by HTTP status.
     pub(crate) responses: BTreeMap<u16, u64>,
     pub(crate) written_bytes: u64,
     pub(crate) read_bytes: u64,
@@ -27,37 +28,40 @@ pub(crate) struct Counters {
     pub(super) sweeps: u64,
     pub(super) scrubbed_bytes: u64,
     pub(super) evicted: u64,
-    /// When the last whole sweep ended, or else the first began.
+    /// When the last complete sweep ended, or else when the first one began.
     pub(super) swept: Option<Instant>,
     pub(super) scrub_began: Option<SystemTime>,
-    /// At the leader.
-    pub(super) survey: Option<Survey>,
+    /// `None` unless this server is the leader.
+    pub(super) plan_summary: Option<PlanSummary>,
 }
 
-/// What the last plan has found.
+/// The findings of the latest repair plan.
 #[derive(Clone, Copy)]
-pub(super) struct Survey {
+pub(super) struct PlanSummary {
     pub(super) census: Census,
     pub(super) trash_bytes: u64,
-    /// Since when the chunk that has waited longest is in the plans.
+    /// When the chunk that has waited longest for repair first appeared in a plan.
     pub(super) oldest_step: Option<Instant>,
 }
 
-/// What only a server itself knows. It travels as JSON in the data of a `Pong`.
+/// The facts that only a server itself knows. They travel as JSON in the data of a `Pong`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Report {
     pub space: Option<Space>,
-    /// Since the last pass ended, or else the first began.
+    /// The time since the last scrub pass ended, or else since the first one began.
     pub scrub_age_seconds: u64,
     pub is_scrub_overdue: bool,
-    /// Of its names, while they have a majority and bear this cluster's id.
+    /// The id of the newest write session in this server's metadata. `None` unless its Raft group
+    /// has a majority, and the metadata bears this cluster's id. The module `split` compares these.
     pub last_shift: Option<ShiftId>,
 }
 
 impl Report {
     pub(super) fn of(node: &Node) -> Self {
         let began = lock(&node.counters).scrub_began;
-        let age = began.and_then(|it| it.elapsed().ok()).unwrap_or_default();
+        let age = began
+            .and_then(|began| began.elapsed().ok())
+            .unwrap_or_default();
         Self {
             space: node.io.disk.space(),
             scrub_age_seconds: age.as_secs(),
@@ -67,6 +71,7 @@ impl Report {
     }
 }
 
+/// Answers a request at the monitoring port.
 pub(super) async fn answer(node: &Node, uri: &Uri) -> Response<Body> {
     let verdict = |objection: Option<String>| match objection {
         None => (StatusCode::OK, "ok\n".into()),
@@ -75,13 +80,14 @@ pub(super) async fn answer(node: &Node, uri: &Uri) -> Response<Body> {
     let (status, text) = match uri.path() {
         "/metrics" => (StatusCode::OK, metrics(node)),
         "/livez" => verdict(None),
-        "/readyz" => verdict(unready(node)),
+        "/readyz" => verdict(why_not_ready(node)),
         "/ok-to-stop" => verdict(ask_ok_to_stop(node, uri.query()).await.err()),
         _ => (
             StatusCode::NOT_FOUND,
             "ask for /metrics, /livez, /readyz or /ok-to-stop\n".into(),
         ),
     };
+
     let mut response = Response::new(Body::from(text));
     *response.status_mut() = status;
     let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
@@ -95,15 +101,17 @@ async fn ask_ok_to_stop(node: &Node, query: Option<&str>) -> Result<(), String> 
     answer.map_err(|error| error.to_string())
 }
 
+/// Whether enough servers are writable for a write to succeed.
 fn takes_chunks(servers: &Servers) -> bool {
     let writable = servers
         .values()
-        .filter(|it| it.health == Health::Up && !it.is_draining);
+        .filter(|server| server.health == Health::Up && !server.is_draining);
     writable.count() >= COPIES_MIN
 }
 
-fn unready(node: &Node) -> Option<String> {
-    if let Some(waiting) = node.io.raft().and_then(|it| it.status().waiting) {
+/// The reason why this server is not ready for clients, if there is one.
+fn why_not_ready(node: &Node) -> Option<String> {
+    if let Some(waiting) = node.io.raft().and_then(|raft| raft.status().waiting) {
         return Some(waiting.to_string());
     }
     let Some(view) = node.recent_view() else {
@@ -112,16 +120,18 @@ fn unready(node: &Node) -> Option<String> {
     if view
         .servers
         .get(&node.agent.id)
-        .is_none_or(|it| it.is_draining)
+        .is_none_or(|server| server.is_draining)
     {
         return Some("it is being drained".into());
     }
     (!takes_chunks(&view.servers)).then(|| format!("fewer than {COPIES_MIN} servers take chunks"))
 }
 
+/// Renders all metrics in the text format of Prometheus.
 fn metrics(node: &Node) -> String {
-    let mut status = node.io.raft().map(|it| it.status());
-    // A put needs the names and the chunks.
+    let mut status = node.io.raft().map(|raft| raft.status());
+    // A put needs chunk servers as well as the Raft group. Without enough of them, do not report
+    // the group as healthy.
     if let Some(status) = status
         .as_mut()
         .filter(|_| !takes_chunks(&node.agent.view().servers))
@@ -130,8 +140,9 @@ fn metrics(node: &Node) -> String {
     }
     let mut text = status
         .as_ref()
-        .map(|it| it.to_prometheus())
+        .map(|status| status.to_prometheus())
         .unwrap_or_default();
+
     let mut add = |name: &str, help: &str, samples: Vec<(String, u64)>| {
         let kind = if name.ends_with("_total") {
             "counter"
@@ -143,8 +154,10 @@ fn metrics(node: &Node) -> String {
             text += &format!("files_{name}{labels} {value}\n");
         }
     };
+
     let report = Report::of(node);
-    let (counters, view) = (lock(&node.counters), node.agent.view());
+    let counters = lock(&node.counters);
+    let view = node.agent.view();
     for (name, help, value) in [
         (
             "written_bytes_total",
@@ -195,41 +208,46 @@ fn metrics(node: &Node) -> String {
     ] {
         add(name, help, vec![(String::new(), value)]);
     }
-    let age = |since: Option<Instant>| since.map_or(0, |it| it.elapsed().as_secs());
-    let (space, survey) = (report.space, counters.survey);
+
+    let age = |since: Option<Instant>| since.map_or(0, |since| since.elapsed().as_secs());
+    let space = report.space;
+    let plan_summary = counters.plan_summary;
+    // A gauge whose value is unknown has no sample.
     let mut gauge = |name, help, value: Option<u64>| {
         add(
             name,
             help,
-            Vec::from_iter(value.map(|it| (String::new(), it))),
+            Vec::from_iter(value.map(|value| (String::new(), value))),
         );
     };
-    let (bytes, inodes) = (space.map(|it| it.bytes), space.and_then(|it| it.inodes));
+    let bytes = space.map(|space| space.bytes);
+    let inodes = space.and_then(|space| space.inodes);
     gauge(
         "disk_bytes",
         "The size of this disk.",
-        bytes.map(|it| it.total),
+        bytes.map(|supply| supply.total),
     );
     gauge(
         "disk_free_bytes",
         "What is free of it.",
-        bytes.map(|it| it.free),
+        bytes.map(|supply| supply.free),
     );
     gauge(
         "disk_inodes",
         "Its inodes, if limited.",
-        inodes.map(|it| it.total),
+        inodes.map(|supply| supply.total),
     );
     gauge(
         "disk_free_inodes",
         "Its free inodes.",
-        inodes.map(|it| it.free),
+        inodes.map(|supply| supply.free),
     );
-    let (scrub, sweep) = (Some(report.scrub_age_seconds), Some(age(counters.swept)));
+    let scrub = Some(report.scrub_age_seconds);
+    let sweep = Some(age(counters.swept));
     gauge("scrub_age_seconds", "Since the last pass ended.", scrub);
     gauge("sweep_age_seconds", "Since the last sweep ended.", sweep);
-    let (repair, trash) = survey
-        .map(|it| (age(it.oldest_step), it.trash_bytes))
+    let (repair, trash) = plan_summary
+        .map(|summary| (age(summary.oldest_step), summary.trash_bytes))
         .unzip();
     gauge(
         "repair_age_seconds",
@@ -241,19 +259,26 @@ fn metrics(node: &Node) -> String {
         "At the leader: the size of the trash.",
         trash,
     );
+
     let security = &node.io.network.peers.settings().security;
-    let expiry = (security.certificate_expiry()).and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    let expiry = security
+        .certificate_expiry()
+        .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     add(
         "certificate_expiry_timestamp_seconds",
         "When the first certificate in use expires.",
         Vec::from_iter(expiry.map(|at| (String::new(), at.as_secs()))),
     );
-    let expiry = (node.certificate.iter()).flat_map(|it| it.expiry().duration_since(UNIX_EPOCH));
+    let expiry = node
+        .certificate
+        .iter()
+        .flat_map(|certificate| certificate.expiry().duration_since(UNIX_EPOCH));
     add(
         "s3_certificate_expiry_timestamp_seconds",
         "When the certificate of the S3 port expires.",
         expiry.map(|at| (String::new(), at.as_secs())).collect(),
     );
+
     let label = |name: &str, value: u64| format!("{{{name}=\"{value}\"}}");
     let responses = counters
         .responses
@@ -264,31 +289,35 @@ fn metrics(node: &Node) -> String {
         "Responses to S3 clients.",
         responses.collect(),
     );
-    let each = |value: fn(&Server) -> u64| {
+    let per_server = |value: fn(&Server) -> u64| {
         view.servers
             .iter()
-            .map(|(id, it)| (label("server", *id), value(it)))
+            .map(|(id, server)| (label("server", *id), value(server)))
             .collect()
     };
     add(
         "server_up",
         "Whether it answers the leader.",
-        each(|it| it.answers().into()),
+        per_server(|server| server.answers().into()),
     );
     add(
         "server_bytes",
         "The size of its listed copies.",
-        each(|it| it.bytes),
+        per_server(|server| server.bytes),
     );
-    let members = status.iter().flat_map(|it| &it.members);
+    let members = status.iter().flat_map(|status| &status.members);
     add(
         "server_votes",
         "Whether it votes in Raft.",
         members
-            .map(|it| (label("server", it.id.value()), it.is_voter.into()))
+            .map(|member| (label("server", member.id.value()), member.is_voter.into()))
             .collect(),
     );
-    let chunks = (0..).zip(survey.iter().flat_map(|it| it.census.by_copies));
+    let chunks = (0..).zip(
+        plan_summary
+            .iter()
+            .flat_map(|summary| summary.census.by_copies),
+    );
     add(
         "chunks",
         "At the leader: chunks by their live copies.",

@@ -1,7 +1,8 @@
 //! Requests and replies between servers, over the one-way connections of `node-io`.
 //!
-//! Large data goes in pieces, and small messages pass between them, so a ping does not wait for a
-//! queue of chunks. A receiver never stops reading: without a free buffer it answers `Busy`.
+//! Large data is sent in pieces, and small messages pass between the pieces, so a ping never waits
+//! behind a queue of chunks. A receiver never stops reading. If it has no free buffer, it answers
+//! `Busy`, and the sender retries.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -26,39 +27,45 @@ const QUEUE_MAX: usize = 4096;
 const WINDOW_MIB: usize = 24;
 const BUSY_DELAY: Duration = Duration::from_millis(50);
 
-type Answered = Result<(Reply, Bytes)>;
+type CallResult = Result<(Reply, Bytes)>;
 type Queue = mpsc::Receiver<(Message, Bytes)>;
 /// Takes the sender, the number of a request, the request and its data.
 pub(crate) type Handler = Arc<dyn Fn(ServerId, u64, Request, Bytes) + Send + Sync>;
 
 pub(crate) struct Network {
     pub(crate) peers: Peers,
+    /// The memory for the data of incoming requests.
     buffers: Pool,
     state: Mutex<State>,
 }
 
 struct State {
     routes: BTreeMap<ServerId, Route>,
-    /// It begins at random, so that a reply to an earlier process matches no call.
+    /// The number of the last request. It starts at a random value, so that a reply to an earlier
+    /// process matches no call.
     last_call: u64,
-    calls: BTreeMap<(ServerId, u64), oneshot::Sender<Answered>>,
-    /// The chunks of writes whose data is on its way to the disk.
+    calls: BTreeMap<(ServerId, u64), oneshot::Sender<CallResult>>,
+    /// The chunks of `Store` requests whose data has not reached the disk yet.
     arrivals: Vec<Weak<ChunkId>>,
 }
 
+/// The outgoing connection to one server, with its two queues.
 struct Route {
     address: String,
     small: mpsc::Sender<(Message, Bytes)>,
     large: mpsc::Sender<(Message, Bytes)>,
+    /// Limits the data of large requests in flight to `WINDOW_MIB`.
     window: Pool,
-    /// Of large messages.
+    /// The bytes of large messages sent so far.
     sent_bytes: u64,
-    /// Why the last dial has failed. Calls fail at once until one succeeds.
+    /// Why the connection or the last dial failed. Calls fail at once until a dial succeeds.
     failure: Option<Closed>,
     redial: Arc<Notify>,
+    /// Dropping the route aborts its connection task.
     _task: JoinSet<()>,
 }
 
+/// Removes a call from `State::calls` when its caller returns or gives up.
 struct Call<'a>(&'a Network, (ServerId, u64));
 
 impl Drop for Call<'_> {
@@ -75,7 +82,8 @@ struct Partial {
     permit: Permit,
 }
 
-/// Its chunk counts as arriving until the disk has dropped it, or the connection is lost.
+/// Received data. Its chunk counts as arriving until this is dropped, which happens after the disk
+/// write, or when the connection is lost.
 struct Data {
     bytes: Vec<u8>,
     _arrival: Option<Arc<ChunkId>>,
@@ -105,36 +113,36 @@ impl Network {
     /// Keeps a connection to a server at this address.
     pub(crate) fn connect(self: &Arc<Self>, to: ServerId, address: &str) {
         let routes = &mut lock(&self.state).routes;
-        if routes.get(&to).is_none_or(|it| it.address != address) {
-            let ((small, smalls), (large, larges)) =
-                (mpsc::channel(QUEUE_MAX), mpsc::channel(QUEUE_MAX));
-            let (address, redial, mut task) =
-                (address.to_owned(), Arc::<Notify>::default(), JoinSet::new());
+        if routes.get(&to).is_none_or(|route| route.address != address) {
+            let (small, small_receiver) = mpsc::channel(QUEUE_MAX);
+            let (large, large_receiver) = mpsc::channel(QUEUE_MAX);
+            let address = address.to_owned();
+            let redial = Arc::<Notify>::default();
+            let mut task = JoinSet::new();
+            let queues = [small_receiver, large_receiver];
             task.spawn(Arc::clone(self).keep_dialling(
                 to,
                 address.clone(),
                 Arc::clone(&redial),
-                [smalls, larges],
+                queues,
             ));
             let window = Pool::with_mib(WINDOW_MIB);
-            routes.insert(
-                to,
-                Route {
-                    address,
-                    small,
-                    large,
-                    window,
-                    sent_bytes: 0,
-                    failure: None,
-                    redial,
-                    _task: task,
-                },
-            );
+            let route = Route {
+                address,
+                small,
+                large,
+                window,
+                sent_bytes: 0,
+                failure: None,
+                redial,
+                _task: task,
+            };
+            routes.insert(to, route);
         }
     }
 
-    /// Stops dialling those that cannot be reached and are not members.
-    pub(crate) fn forget_strangers(&self, is_member: impl Fn(ServerId) -> bool) {
+    /// Stops dialling the unreachable servers that are not members of the cluster.
+    pub(crate) fn forget_non_members(&self, is_member: impl Fn(ServerId) -> bool) {
         lock(&self.state)
             .routes
             .retain(|id, route| route.failure.is_none() || is_member(*id));
@@ -143,15 +151,15 @@ impl Network {
     /// The members, and the servers that have dialled this one, unless the last dial has failed.
     pub(crate) fn reachable(&self) -> Vec<ServerId> {
         let routes = &lock(&self.state).routes;
-        let reachable = routes.iter().filter(|it| it.1.failure.is_none());
-        reachable.map(|it| *it.0).collect()
+        let reachable = routes.iter().filter(|(_, route)| route.failure.is_none());
+        reachable.map(|(id, _)| *id).collect()
     }
 
     pub(crate) fn is_reachable(&self, to: ServerId) -> bool {
         lock(&self.state)
             .routes
             .get(&to)
-            .is_some_and(|it| it.failure.is_none())
+            .is_some_and(|route| route.failure.is_none())
     }
 
     /// How much of the large messages to this server has been sent.
@@ -159,7 +167,7 @@ impl Network {
         lock(&self.state)
             .routes
             .get(&to)
-            .map_or(0, |it| it.sent_bytes)
+            .map_or(0, |route| route.sent_bytes)
     }
 
     fn note_sent(&self, to: ServerId, bytes: usize) {
@@ -168,19 +176,21 @@ impl Network {
         }
     }
 
-    /// Whether this chunk is arriving, or an earlier one of its shift, behind which it may wait.
+    /// Whether this chunk is arriving, or an earlier chunk of its write session, behind which it
+    /// may be queued.
     pub(crate) fn is_arriving(&self, chunk: ChunkId) -> bool {
         let state = lock(&self.state);
         let mut arrivals = state.arrivals.iter().filter_map(Weak::upgrade);
-        arrivals.any(|it| it.0 == chunk.0 && it.1 <= chunk.1)
+        arrivals.any(|arriving| arriving.0 == chunk.0 && arriving.1 <= chunk.1)
     }
 
-    /// The caller sets the deadline.
-    pub(crate) async fn call(&self, to: ServerId, request: Request, data: Bytes) -> Answered {
+    /// Sends a request and waits for the reply, retrying while the receiver is `Busy`. The caller
+    /// must apply a timeout.
+    pub(crate) async fn call(&self, to: ServerId, request: Request, data: Bytes) -> CallResult {
         let window = lock(&self.state)
             .routes
             .get(&to)
-            .map(|it| it.window.clone());
+            .map(|route| route.window.clone());
         let _permit = match window {
             Some(window) if data.len() > BLOCK_BYTES => Some(window.take(data.len()).await),
             _ => None,
@@ -193,11 +203,8 @@ impl Network {
                 state.calls.insert((to, state.last_call), answer);
                 Call(self, (to, state.last_call))
             };
-            self.send(
-                to,
-                Message::Request(call.1.1, request.clone()),
-                data.clone(),
-            )?;
+            let (_, number) = call.1;
+            self.send(to, Message::Request(number, request.clone()), data.clone())?;
             match answered
                 .await
                 .map_err(|_| Error::unavailable("the connection was lost"))?
@@ -211,7 +218,7 @@ impl Network {
         }
     }
 
-    pub(crate) fn reply(&self, to: ServerId, number: u64, answer: Answered) {
+    pub(crate) fn reply(&self, to: ServerId, number: u64, answer: CallResult) {
         let (reply, data) = match answer {
             Ok((reply, data)) => (Ok(reply), data),
             Err(error) => (Err(error), Bytes::new()),
@@ -245,10 +252,12 @@ impl Network {
         }
     }
 
+    /// Fails all calls that wait for this server, by dropping their reply channels.
     fn fail_calls(&self, to: ServerId) {
         lock(&self.state).calls.retain(|call, _| call.0 != to);
     }
 
+    /// Sends the queued messages to one server, and reconnects after every failure.
     async fn keep_dialling(
         self: Arc<Self>,
         to: ServerId,
@@ -261,10 +270,12 @@ impl Network {
             let closed = match dial(&mut dialer, &address, PROTOCOL).await {
                 Ok(mut link) => {
                     self.set_failure(to, None);
-                    pump(&mut link, &mut queues, |bytes| self.note_sent(to, bytes)).await
+                    send_queued(&mut link, &mut queues, |bytes| self.note_sent(to, bytes)).await
                 }
                 Err(closed) => closed,
             };
+
+            // Fail the waiting calls at once, and discard their queued messages.
             let pause = dialer.handle_closed(&closed);
             self.set_failure(to, Some(closed));
             self.fail_calls(to);
@@ -275,6 +286,7 @@ impl Network {
         }
     }
 
+    /// Accepts connections from other servers, and passes their requests to `handler`.
     pub(crate) async fn listen(self: &Arc<Self>, mut listener: Listener, handler: Handler) -> Stop {
         loop {
             let mut link = match listener.next().await {
@@ -290,9 +302,11 @@ impl Network {
                 );
                 continue;
             }
+
+            // Connections are one-way, so the replies need a route back.
             let from = peer.node().value();
             self.connect(from, &peer.address);
-            // It is back, so replies wait for the next dial instead of being dropped.
+            // The server is back. Dial it now, and let replies queue instead of dropping them.
             if let Some(route) = lock(&self.state).routes.get_mut(&from)
                 && route.failure.take().is_some()
             {
@@ -306,8 +320,8 @@ impl Network {
     async fn receive(self: Arc<Self>, from: ServerId, mut link: Link, handler: Handler) {
         let mut partial = None;
         while let Ok(arrived) = link.receive().await {
-            let is_valid = frames(arrived).all(|it| {
-                self.handle_frame(from, it, &mut partial, &handler)
+            let is_valid = frames(arrived).all(|frame| {
+                self.handle_frame(from, frame, &mut partial, &handler)
                     .is_some()
             });
             if !is_valid {
@@ -318,6 +332,8 @@ impl Network {
         self.fail_calls(from);
     }
 
+    /// Handles one frame, and delivers its message if that is now complete. `partial` is the large
+    /// message in progress on this connection. Returns `None` if the frame is invalid.
     fn handle_frame(
         &self,
         from: ServerId,
@@ -339,6 +355,9 @@ impl Network {
             }
             Frame::Piece => partial,
         };
+
+        // The slot is empty if the message was not admitted, and its pieces are then skipped. Data
+        // beyond the announced length is invalid.
         if let Some(partial) = slot {
             partial
                 .len
@@ -350,7 +369,7 @@ impl Network {
             data,
             permit,
             ..
-        }) = slot.take_if(|it| it.data.bytes.len() == it.len)
+        }) = slot.take_if(|partial| partial.data.bytes.len() == partial.len)
         {
             match message {
                 Message::Request(number, request) => handler(
@@ -361,7 +380,7 @@ impl Network {
                 ),
                 Message::Reply(number, reply) => {
                     if let Some(call) = lock(&self.state).calls.remove(&(from, number)) {
-                        let _ = call.send(reply.map(|it| (it, data.bytes.into())));
+                        let _ = call.send(reply.map(|reply| (reply, data.bytes.into())));
                     }
                 }
             }
@@ -369,6 +388,8 @@ impl Network {
         Some(())
     }
 
+    /// Reserves memory for an incoming message of `len` bytes. If there is none, it answers the
+    /// request with `Busy`, and returns `None`.
     fn admit(&self, from: ServerId, message: Message, len: usize) -> Option<Partial> {
         let permit = match message {
             Message::Request(number, _) => self
@@ -376,13 +397,14 @@ impl Network {
                 .try_take(len)
                 .map_err(|busy| self.reply(from, number, Err(busy)))
                 .ok()?,
-            // The caller has the permit for a reply.
+            // The task that made the call already holds a permit for its reply.
             Message::Reply(..) => self.buffers.try_take(0).ok()?,
         };
+
         let mut arrival = None;
         if let Message::Request(_, Request::Store(file)) = &message {
             let arrivals = &mut lock(&self.state).arrivals;
-            arrivals.retain(|it| it.strong_count() > 0);
+            arrivals.retain(|weak| weak.strong_count() > 0);
             arrivals.push(Arc::downgrade(arrival.insert(Arc::new(file.id.0))));
         }
         Some(Partial {
@@ -397,12 +419,15 @@ impl Network {
     }
 }
 
-async fn pump(
+/// Sends the queued messages until the link closes. Each batch has the waiting small messages, up
+/// to about `PIECE_BYTES`, and at most one piece of a large message.
+async fn send_queued(
     link: &mut Link,
     [small, large]: &mut [Queue; 2],
     note_sent: impl Fn(usize),
 ) -> Closed {
-    let (mut batch, mut rest) = (Vec::new(), Bytes::new());
+    let mut batch = Vec::new();
+    let mut rest = Bytes::new();
     let push = |batch: &mut Vec<u8>, frame: Frame, data: &[u8]| {
         push_frame(batch, &[&frame.encode(), data])
     };

@@ -1,8 +1,13 @@
-//! Whether a server may be stopped or emptied now: `files ok-to-stop`, and the route `/ok-to-stop`.
+//! Decides whether a server may be stopped or emptied now, for `files ok-to-stop` and the route
+//! `/ok-to-stop`.
 //!
-//! The names must keep a sound majority. Every chunk of that server must keep two good copies on
-//! servers that answer now, and two other servers must take new chunks. A server that takes none
-//! does not count at all, since its disk may hang.
+//! Without that server, all of these must hold:
+//!
+//! - The Raft group keeps a healthy majority.
+//! - Each of the server's chunks keeps two good copies on servers that answer now.
+//! - Two servers take new chunks.
+//!
+//! A server that takes no chunks does not count for the copies either, since its disk may hang.
 
 use std::collections::BTreeSet;
 
@@ -17,14 +22,17 @@ use crate::names::{COPIES_MIN, Chunk, Health, Names};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result};
 
-/// Any error means no. Only a server that holds the names can answer.
+/// Returns `Ok` if server `id` may be stopped. Any error means no. Only a server that holds the
+/// metadata can answer.
 pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) -> Result<()> {
     match node.io.member()?.ok_to_stop(id, small_groups).await {
-        // A chunk server is no member.
+        // A server that stores only chunks is not in the Raft group.
         Ok(()) | Err(RaftError::Refused(Refusal::NotAMember(_))) => {}
         Err(RaftError::NotOkToStop(why)) => return Err(Error::Refused(why)),
         Err(error) => return Err(Error::unavailable(error)),
     }
+
+    // The recorded health may be out of date, so ping the other servers now.
     let names = node.io.names().await?;
     let others = names
         .view
@@ -39,11 +47,14 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
         matches!(within(2 * TICK, ping).await, Ok((Reply::Pong(true), _))).then_some(other)
     });
     let live = join_all(pings).await.into_iter().flatten().collect();
-    let judged = blocking(move || judge(&names, id, &live, small_groups));
-    judged.await.map_err(Error::Refused)
+
+    let verdict = blocking(move || check_chunks(&names, id, &live, small_groups));
+    verdict.await.map_err(Error::Refused)
 }
 
-fn judge(
+/// Checks the conditions on chunks, and returns the reason if one fails. `live` has the other
+/// servers that have just answered, and are writable.
+fn check_chunks(
     names: &Names,
     id: ServerId,
     live: &BTreeSet<ServerId>,
@@ -53,9 +64,12 @@ fn judge(
     if !servers.contains_key(&id) {
         return Err(format!("there is no server {id}; see `files status`"));
     }
+
+    // A cluster this small can never spare a server, and the caller accepts the outage.
     if small_groups == SmallGroups::AllowOutage && servers.len() <= COPIES_MIN {
         return Ok(());
     }
+
     let takes_chunks = |other: &&ServerId| {
         servers
             .get(other)
@@ -66,6 +80,7 @@ fn judge(
             "fewer than {COPIES_MIN} other servers take chunks; see `files status`"
         ));
     }
+
     let is_at_risk = |chunk: &&Chunk| {
         let remaining = chunk
             .copies

@@ -44,7 +44,8 @@ pub(crate) struct Options {
     /// A new address for Raft, if the server has moved.
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) raft: Option<String>,
-    /// The id and the new --peer of another server, if all that this one knows have moved or are lost.
+    /// The id and the new --peer of another server, if all that this one knows have moved or are
+    /// lost.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = contact)]
     pub(crate) contact: Option<(u64, String)>,
     #[command(flatten)]
@@ -75,6 +76,7 @@ pub(crate) struct Options {
     pub(crate) exit_with_stdin: bool,
 }
 
+/// Parses a positive duration with a unit, such as `30s` or `14d`.
 fn time(text: &str) -> Result<Duration, &'static str> {
     let units = [('s', 1), ('m', 60), ('h', 3600), ('d', 86_400)];
     let seconds = units.iter().find_map(|(unit, seconds)| {
@@ -84,19 +86,21 @@ fn time(text: &str) -> Result<Duration, &'static str> {
             .checked_mul(*seconds)
     });
     let time = seconds
-        .filter(|it| *it > 0)
-        .map(|it| Duration::from_secs(it.into()));
+        .filter(|seconds| *seconds > 0)
+        .map(|seconds| Duration::from_secs(seconds.into()));
     time.ok_or("a time is at least a second, and is written as 30s, 10m, 2h or 14d")
 }
 
+/// Parses `ID=HOST:PORT`.
 fn contact(text: &str) -> Result<(u64, String), &'static str> {
     let parts = text.split_once('=');
     let parts = parts.and_then(|(id, peer)| Some((id.parse().ok()?, address(peer).ok()?)));
     parts.ok_or("give the id and the --peer of a running server, as 3=10.0.0.7:9101")
 }
 
+/// Whether `host` has the length and the characters of a DNS name.
 fn is_name(host: &str) -> bool {
-    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"-._".contains(&it);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     (1..250).contains(&host.len()) && host.bytes().all(is_allowed)
 }
 
@@ -107,6 +111,7 @@ fn domain(text: &str) -> Result<String, &'static str> {
         .ok_or("give a DNS name such as s3.example.com, without a scheme, a wildcard or a port")
 }
 
+/// Accepts a `HOST:PORT` that other servers can dial, so neither `0.0.0.0` nor port 0.
 pub(crate) fn address(text: &str) -> Result<String, &'static str> {
     let is_valid = match text.parse::<SocketAddr>() {
         Ok(address) => !address.ip().is_unspecified() && address.port() > 0,

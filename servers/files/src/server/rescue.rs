@@ -1,8 +1,11 @@
-//! What a server does to undo an operator's mishap: it takes up keys that were left in its
-//! directory, and holds the names again after its drain was cancelled.
+//! Undoes two mistakes of an operator, a lost admin key and a wrong drain.
 //!
-//! The invariants: a key's file is removed only after the key is in the names. The folder `names`
-//! is deleted only after the Raft group has removed this server, and has then answered a read.
+//! The server adds access keys that were left as files in its directory to the metadata. And if its
+//! drain is cancelled, it joins the Raft group again. The invariants:
+//!
+//! - A key's file is removed only after the key is in the metadata.
+//! - The folder `names` is deleted only after the Raft group has removed this server, and has then
+//!   answered a read.
 
 use std::fs;
 
@@ -15,7 +18,7 @@ use super::directory::{self, Contacts, KEY_PREFIX, NAMES};
 use super::{Node, TICK, blocking, start_raft};
 use crate::names::Change;
 
-/// Ends only with a failure.
+/// Checks for both cases periodically. Returns only with an error.
 pub(super) async fn run(node: &Node) -> anyhow::Error {
     loop {
         node.attempt("add the key in its directory", add_keys(node).await);
@@ -26,15 +29,17 @@ pub(super) async fn run(node: &Node) -> anyhow::Error {
     }
 }
 
+/// Adds all keys that were left in the directory. A failure of one does not stop the others.
 async fn add_keys(node: &Node) -> anyhow::Result<()> {
     if node.recent_view().is_none() {
         return Ok(());
     }
+
     let mut folder = node.folder.clone();
     let mut result = Ok(());
     for name in blocking(move || folder.names()).await? {
-        // A file that is being written has an extension.
-        if let Some(id) = name.strip_prefix(KEY_PREFIX).filter(|it| !it.contains('.')) {
+        // A name with an extension is the temporary file of a key that is still being written.
+        if let Some(id) = name.strip_prefix(KEY_PREFIX).filter(|id| !id.contains('.')) {
             result = result.and(add_key(node, id).await);
         }
     }
@@ -42,37 +47,45 @@ async fn add_keys(node: &Node) -> anyhow::Result<()> {
 }
 
 async fn add_key(node: &Node, id: &str) -> anyhow::Result<()> {
-    let (mut folder, name) = (node.folder.clone(), format!("{KEY_PREFIX}{id}"));
+    let mut folder = node.folder.clone();
+    let name = format!("{KEY_PREFIX}{id}");
     let load = move || (directory::load(&mut folder, &name), folder, name);
     let (key, mut folder, name) = blocking(load).await;
     let key = key?.context("its file is gone")?;
+
     node.agent.change(Change::Key(id.into(), Some(key))).await?;
     tracing::warn!("added the key {id:?}, which was left in this server's directory");
     let _ = node.refresh().await;
     Ok(blocking(move || folder.remove(&name).and_then(|()| folder.sync_names())).await?)
 }
 
-/// A Raft node that was removed can come back only with an empty directory.
+/// Restarts the Raft node if it was removed, but this server is no longer being drained. A removed
+/// node can come back only with an empty directory.
 async fn rejoin(node: &Node) -> anyhow::Result<()> {
     let is_removed = |raft: &super::Handle<_>| matches!(raft.status().stop, Some(Stop::Removed));
     let Some(removed) = node.io.raft().filter(is_removed) else {
         return Ok(());
     };
+
+    // The other members answer this read, which proves that the metadata survives without our copy.
     let Ok(view) = node.refresh().await else {
         return Ok(());
     };
-    let staying = || view.servers.values().filter(|it| !it.is_draining);
-    let Some(own) = staying().find(|it| it.profile.id == node.agent.id) else {
+    let staying = || view.servers.values().filter(|server| !server.is_draining);
+    let Some(own) = staying().find(|server| server.profile.id == node.agent.id) else {
         return Ok(());
     };
     let contacts = Contacts {
         own: own.profile.clone(),
-        all: staying().map(|it| it.profile.clone()).collect(),
+        all: staying().map(|server| server.profile.clone()).collect(),
     };
+
     tracing::info!("the drain of this server was cancelled, so it gets the names again");
     removed.shutdown().await?;
     let directory = node.options.dir.clone();
-    // A crash leaves either all of the old names, or none.
+
+    // Rename first, so that a crash leaves either all of the old metadata or none. The temporary
+    // folder is deleted when it is dropped.
     let discard = move || {
         let aside = tempfile::tempdir_in(&directory)?;
         fs::rename(directory.join(NAMES), aside.path().join(NAMES))

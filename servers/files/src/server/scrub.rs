@@ -1,8 +1,13 @@
-//! The scrub reads every listed copy of this server, and reports those that are damaged.
+//! The scrub reads every copy that the metadata lists for this server, and reports the damaged
+//! ones. It deletes nothing.
 //!
-//! A pass has a fixed end, its [`Horizon`], and a deadline, `--scrub-time` after its start. Chunks
-//! that are written later belong to the next pass, which begins when this one ends. A restart
-//! continues the pass, and the time while the server was off counts. The scrub deletes nothing.
+//! It works in *passes*. A pass has a fixed end, its [`Horizon`], and a deadline, `--scrub-time`
+//! after its start. Chunks that are written later belong to the next pass, which begins when this
+//! one ends. A restart continues the pass, and the time while the server was off counts towards the
+//! deadline.
+//!
+//! An operator can also *order* a scrub, which restarts the pass and runs it at full speed. An
+//! order is identified by its log index.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -17,21 +22,25 @@ use crate::names::{Change, Horizon};
 use crate::{Error, Result, lock};
 
 const SCRUB: &str = "scrub";
+/// The interval at which the progress of a pass is saved.
 const SAVE_TIME: Duration = Duration::from_secs(60);
 /// The part of `--scrub-time` over which the reads are spread. The rest absorbs delays.
 const PACED_SHARE: f64 = 0.9;
 
-/// The file `scrub`. Its first version has only `after` and `order`.
+/// The progress of a pass, stored in the file `scrub`. The first version of that file has only
+/// `after` and `order`.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Pass {
+    /// The pass continues after this chunk.
     after: ChunkId,
-    /// The last order to scrub at once that was carried out.
+    /// The last order that was completed.
     order: u64,
     began: Option<SystemTime>,
     horizon: Option<Horizon>,
-    /// The copies that it has read, and the most that the server has had since it began.
+    /// The number of copies read so far.
     read: u64,
+    /// The most copies that the server has had since the pass began.
     copies: u64,
 }
 
@@ -48,17 +57,16 @@ impl Pass {
         }
     }
 
-    /// Its start, which is never in the future, even if the clock was set back.
+    /// Returns the start of the pass, and sets it to `now` if there is none. It is never in the
+    /// future, even if the clock was set back.
     fn began(&mut self, now: SystemTime) -> SystemTime {
         *self.began.insert(self.began.unwrap_or(now).min(now))
     }
 
-    /// How long until the next copy is due.
-    fn lead(&mut self, scrub_time: Duration) -> Duration {
-        let (now, done) = (
-            SystemTime::now(),
-            self.read as f64 / self.copies.max(1) as f64,
-        );
+    /// How far the pass is ahead of its schedule, which is how long to wait before the next copy.
+    fn time_ahead(&mut self, scrub_time: Duration) -> Duration {
+        let now = SystemTime::now();
+        let done = self.read as f64 / self.copies.max(1) as f64;
         let age = now.duration_since(self.began(now)).unwrap_or_default();
         scrub_time
             .mul_f64(PACED_SHARE * done.min(1.0))
@@ -74,28 +82,39 @@ pub(super) async fn run(node: &Node, mut pass: Pass) {
         let Some(view) = node.recent_view() else {
             continue;
         };
+
+        // A new order restarts the pass.
         if view.scrub_ordered != order {
             order = view.scrub_ordered;
-            (pass.after, pass.horizon, pass.read) = (ChunkId::default(), None, 0);
+            pass.after = ChunkId::default();
+            pass.horizon = None;
+            pass.read = 0;
         }
         node.attempt("scrub", scrub(node, &mut pass, order).await);
     }
 }
 
-/// Goes on to the end of the pass, or until there is a new order, which it runs at full speed.
+/// Continues the pass to its end, and then resets `pass` for the next one. Returns early if an
+/// order newer than `order` arrives.
 async fn scrub(node: &Node, pass: &mut Pass, order: u64) -> Result<()> {
-    let (agent, mut saved) = (&node.agent, Instant::now());
+    let agent = &node.agent;
+    let mut saved = Instant::now();
     let horizon = match pass.horizon.clone() {
         Some(horizon) => horizon,
         None => pass.horizon.insert(agent.horizon().await?).clone(),
     };
+
     while let Some((files, last)) = agent.held(&horizon, pass.after).await? {
         for file in files {
             let began = Instant::now();
             verify(node, file).await?;
-            (pass.after, pass.read) = (file.id.0, pass.read + 1);
-            // Even a late pass leaves half of the disk's time to clients.
-            let rested = Instant::now() + began.elapsed();
+            pass.after = file.id.0;
+            pass.read += 1;
+
+            // Pause for as long as the read took, so that even a late pass leaves half of the
+            // disk's time to clients.
+            let pause_end = Instant::now() + began.elapsed();
+            // Wait in short steps, to save the progress and to notice a new order.
             loop {
                 if saved.elapsed() >= SAVE_TIME {
                     save(node, SCRUB, pass.clone()).await;
@@ -105,18 +124,24 @@ async fn scrub(node: &Node, pass: &mut Pass, order: u64) -> Result<()> {
                 if view.scrub_ordered != order {
                     return Ok(());
                 }
-                let copies = view.servers.get(&agent.id).map_or(0, |it| it.copies);
+
+                let copies = view
+                    .servers
+                    .get(&agent.id)
+                    .map_or(0, |server| server.copies);
                 pass.copies = pass.copies.max(copies);
-                let rest = rested.saturating_duration_since(Instant::now());
-                let rest = rest.max(pass.lead(node.options.scrub_time));
-                if rest.is_zero() || pass.order != order {
+                let pause = pause_end.saturating_duration_since(Instant::now());
+                let pause = pause.max(pass.time_ahead(node.options.scrub_time));
+                // An ordered pass does not pause.
+                if pause.is_zero() || pass.order != order {
                     break;
                 }
-                sleep(rest.min(TICK)).await;
+                sleep(pause.min(TICK)).await;
             }
         }
         pass.after = last;
     }
+
     let is_ordered = pass.order != order;
     if is_ordered {
         agent.change(Change::Scrubbed(order)).await?;
@@ -126,15 +151,18 @@ async fn scrub(node: &Node, pass: &mut Pass, order: u64) -> Result<()> {
         began: Some(SystemTime::now()),
         ..Pass::default()
     };
+    // On a server without copies passes end at once, and are not worth a write each.
     if std::mem::replace(pass, next).read > 0 || is_ordered {
         save(node, SCRUB, pass.clone()).await;
     }
     Ok(())
 }
 
+/// Reads one copy, and reports it if it is damaged.
 async fn verify(node: &Node, file: File) -> Result<()> {
     match node.io.disk.verify(file).await {
         Err(Error::Damaged) => {
+            // The copy may have been unlisted and deleted meanwhile, which is no damage.
             if node.agent.report(node.agent.id, file.id).await? {
                 tracing::warn!(
                     "the scrub has found the copy {} damaged; if that recurs, drain this server",

@@ -1,7 +1,7 @@
-//! How full a file system is. Bytes and inodes both count as space.
+//! Measures how full a file system is, in bytes and in inodes.
 //!
-//! Chunks leave a reserve of 5 % of each, so that the names can still write their log and their
-//! snapshots. Within a margin before that reserve, the trash gives way.
+//! Chunks leave a *reserve* of 5 % of each, so that the Raft node can still write its log and its
+//! snapshots. When the free space comes within a *margin* of that reserve, trash is evicted.
 
 use std::io;
 use std::path::Path;
@@ -17,6 +17,7 @@ const MARGIN_MAX: Amount = Amount {
     files: 1 << 16,
 };
 
+/// The total and the free amount of bytes or of inodes.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Supply {
     pub total: u64,
@@ -25,7 +26,7 @@ pub struct Supply {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Space {
-    /// Without what is reserved for the superuser.
+    /// Excludes the bytes that are reserved for the superuser.
     pub bytes: Supply,
     /// `None` if the file system does not limit them.
     pub inodes: Option<Supply>,
@@ -38,15 +39,16 @@ pub(crate) fn size_gib(path: &Path) -> io::Result<u32> {
 }
 
 impl Space {
-    /// Some file systems always report no free inodes. Only a failure to create `probe` proves it.
+    /// Measures the file system at `path`. Some file systems always report zero free inodes, so
+    /// that figure is believed only if creating the file `probe` fails.
     pub(super) fn measure(path: &Path, probe: &Path) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;
         let used = stat.f_blocks.saturating_sub(stat.f_bfree);
-        let [used, free] = [used, stat.f_bavail].map(|it| it.saturating_mul(stat.f_frsize));
+        let [used, free] = [used, stat.f_bavail].map(|blocks| blocks.saturating_mul(stat.f_frsize));
         let cannot_create = || {
             let created = std::fs::write(probe, []);
             let _ = std::fs::remove_file(probe);
-            created.is_err_and(|it| it.kind() == io::ErrorKind::StorageFull)
+            created.is_err_and(|error| error.kind() == io::ErrorKind::StorageFull)
         };
         let is_limited = stat.f_files > 0 && (stat.f_ffree > 0 || cannot_create());
         let total = used.saturating_add(free);
@@ -59,29 +61,33 @@ impl Space {
         })
     }
 
-    /// What chunks may still take, and the reserve. A total of zero bytes means that none is known.
+    /// The space that chunks may still take, and the reserve. A total of zero means that the size
+    /// is unknown, and counts as unlimited.
     fn room_and_reserve(&self) -> (Amount, Amount) {
         let split = |supply: Option<Supply>, least: u64| {
             supply
-                .filter(|it| it.total > 0)
-                .map_or((u64::MAX, 0), |it| {
-                    let reserve = (it.total / 20).max(least);
-                    (it.free.saturating_sub(reserve), reserve)
+                .filter(|supply| supply.total > 0)
+                .map_or((u64::MAX, 0), |supply| {
+                    let reserve = (supply.total / 20).max(least);
+                    (supply.free.saturating_sub(reserve), reserve)
                 })
         };
-        let (bytes, files) = (
-            split(Some(self.bytes), 0),
-            split(self.inodes, RESERVED_INODES_MIN),
-        );
+        let (room_bytes, reserved_bytes) = split(Some(self.bytes), 0);
+        let (room_files, reserved_files) = split(self.inodes, RESERVED_INODES_MIN);
         let amount = |bytes, files| Amount { bytes, files };
-        (amount(bytes.0, files.0), amount(bytes.1, files.1))
+        (
+            amount(room_bytes, room_files),
+            amount(reserved_bytes, reserved_files),
+        )
     }
 
+    /// The space that chunks may still take.
     pub(super) fn room(&self) -> Amount {
         self.room_and_reserve().0
     }
 
-    /// What to free: nothing outside the margin, and within it enough for two margins of room.
+    /// The space to free. It is zero while the room is at least the margin, and otherwise enough to
+    /// bring the room up to twice the margin.
     pub(super) fn shortage(&self) -> Amount {
         let (room, reserve) = self.room_and_reserve();
         let lack = |room, margin| if room < margin { 2 * margin - room } else { 0 };

@@ -1,13 +1,17 @@
-//! Stops a server whose names a recovery has superseded, so that two Raft groups do not both serve.
+//! Prevents split brain after a recovery: a server stops if its metadata has been superseded, so
+//! that the old and the new Raft group do not both serve.
 //!
-//! The Raft port's handshake does that for good, by the rules of [`node_io::peer`]. This comparison
-//! remains for a server or a recovery of an earlier release, and for one at a new address.
+//! Normally the handshake of the Raft port stops such a server permanently, by the rules of
+//! [`node_io::peer`]. The comparison here covers the remaining cases: a server or a recovery of an
+//! earlier release, and one at a new address.
 //!
-//! A recovery makes a new group, and raises its last shift far above that of the names before. Each
-//! member reports the last shift of its latest linearizable read, and nothing if that read failed.
+//! A recovery creates a new group, and raises its *last session*, the id of the newest write
+//! session, far above the old group's. Each member reports the last session of its latest
+//! linearizable read, or nothing if that read failed. The invariants:
 //!
-//! The invariants: the last shift of one group never falls, so only another group can report more
-//! than a later read here finds. A member executes no command before its first comparison.
+//! - The last session of one group never decreases. So if another server reports a higher one than
+//!   a later read finds here, that server is in another group.
+//! - A member executes no command before its first comparison.
 
 use anyhow::anyhow;
 use bytes::Bytes;
@@ -23,10 +27,11 @@ use crate::names::Names;
 use crate::wire::Request;
 use crate::{Error, Result, lock};
 
-/// Of two recoveries the handshake may keep the one with the lower shift, so it gets time to act first.
+/// How many ticks to wait before stopping. Of two recoveries, the handshake may keep the one with
+/// the lower last session, so it gets time to act first.
 const HANDSHAKE_TICKS: u32 = 10;
 
-/// Ends only when this server's names are superseded.
+/// Compares periodically. Returns only when this server's metadata is superseded.
 pub(super) async fn run(node: &Node) -> anyhow::Error {
     let mut ticks = 0;
     loop {
@@ -35,6 +40,7 @@ pub(super) async fn run(node: &Node) -> anyhow::Error {
                 return superseded(&node.options, &format!("server {id}"));
             }
             Ok(Some(_)) => {
+                // Hold back commands while the handshake has its turn.
                 node.io.has_compared.send_replace(false);
                 ticks += 1;
             }
@@ -48,8 +54,8 @@ pub(super) async fn run(node: &Node) -> anyhow::Error {
     }
 }
 
-/// The error of a server whose Raft node has stopped, or does not start. The driver's cure for a
-/// replaced cluster is an empty directory, which would lose the chunks here.
+/// Adapts the error of a Raft node that has stopped, or does not start. For a replaced cluster the
+/// driver advises an empty directory, which here would lose the chunks.
 pub(super) fn explain(options: &Options, error: anyhow::Error) -> anyhow::Error {
     if error.to_string().contains("cluster was replaced") {
         return superseded(options, "another server");
@@ -67,27 +73,34 @@ fn superseded(options: &Options, successor: &str) -> anyhow::Error {
     )
 }
 
+/// Returns a server whose metadata supersedes ours, if one answers.
 async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     let raft = node.io.member()?;
-    let look = |it: &Names| (it.last_shift, it.cluster, it.view.servers.clone());
-    let (own, cluster, servers) = raft.read(look).await.map_err(Error::unavailable)?;
-    // A folder of another cluster's names, put here by mistake, must not stop this cluster.
+    let extract = |names: &Names| (names.last_shift, names.cluster, names.view.servers.clone());
+    let (own, cluster, servers) = raft.read(extract).await.map_err(Error::unavailable)?;
+    // Another cluster's metadata, put here by mistake, must not stop this cluster's servers.
     *lock(&node.last_shift) = (cluster == Some(node.cluster)).then_some(own);
+
     let others = servers.into_keys().filter(|id| *id != node.agent.id);
     let reported = join_all(others.map(|id| ask(node, id))).await;
-    let Some((highest, id)) = reported.into_iter().flatten().max().filter(|it| it.0 > own) else {
+    let Some((highest, id)) = reported
+        .into_iter()
+        .flatten()
+        .max()
+        .filter(|(shift, _)| *shift > own)
+    else {
         return Ok(None);
     };
-    // This group may have opened shifts since the first read.
-    let (own, ..) = raft.read(look).await.map_err(Error::unavailable)?;
+
+    // Our own group may have opened write sessions since the first read, so read again.
+    let (own, ..) = raft.read(extract).await.map_err(Error::unavailable)?;
     Ok((highest > own).then_some(id))
 }
 
+/// Asks a server for its last session, and returns that with the server's id.
 async fn ask(node: &Node, id: ServerId) -> Option<(ShiftId, ServerId)> {
     let ping = node.io.network.call(id, Request::Ping, Bytes::new());
     let (_, data) = within(PING_TIMEOUT, ping).await.ok()?;
-    Some((
-        serde_json::from_slice::<Report>(&data).ok()?.last_shift?,
-        id,
-    ))
+    let report = serde_json::from_slice::<Report>(&data).ok()?;
+    Some((report.last_shift?, id))
 }
