@@ -1,4 +1,5 @@
-//! How a tool reaches a node as a client.
+//! Connects a tool, such as `mesh backup`, to a node's client port, with TLS and a password if
+//! needed.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -36,10 +37,11 @@ pub struct Member {
 }
 
 impl Member {
-    /// Connects, and gives the password.
+    /// Connects to the node, and authenticates if there is a password.
     ///
     /// # Errors
-    /// The node is not there or refuses the password, or others could read that.
+    /// The node is unreachable, it needs a password or refuses this one, or the password would
+    /// cross the network unencrypted.
     pub async fn connect(&self) -> anyhow::Result<Connection<Box<dyn Stream>>> {
         let address = &self.member;
         let password = self
@@ -47,6 +49,7 @@ impl Member {
             .as_deref()
             .map(Password::read)
             .transpose()?;
+
         let connected = timeout(5 * CONNECT_TIME_MAX, TcpStream::connect(address)).await;
         let stream = connected.map_err(std::io::Error::from).flatten();
         let stream = stream.with_context(|| format!("cannot reach a node at {address}"))?;
@@ -54,6 +57,7 @@ impl Member {
         let is_protected =
             stream.peer_addr()?.ip().is_loopback() || self.tls_ca.is_some() || self.insecure;
         let mut connection = Connection::new(self.secure(stream).await?);
+
         if let Some(password) = password {
             ensure!(
                 is_protected,
@@ -70,6 +74,8 @@ impl Member {
             }
             bail!("{address} does not accept the password");
         }
+
+        // Send any command that needs authentication, to report a missing password right away.
         let answer = self.ask(&mut connection, &[b"MESH.NODES"]).await?;
         ensure!(
             !answer.starts_with("-NOAUTH"),
@@ -78,14 +84,15 @@ impl Member {
         Ok(connection)
     }
 
-    /// Sends one of the first requests, which show whether this is the right port and protocol.
+    /// Sends one of the first requests of a connection. A failure here suggests a wrong port or
+    /// missing TLS, and the error says so.
     async fn ask(
         &self,
         connection: &mut Connection<Box<dyn Stream>>,
         words: &[&[u8]],
     ) -> anyhow::Result<String> {
         let address = &self.member;
-        let answer = connection.call(words, |it| it.to_string()).await;
+        let answer = connection.call(words, |reply| reply.to_string()).await;
         let answer = answer.map_err(|lost| {
             anyhow!(
                 "{address}: {lost}; check that this is the node's --listen port, and give --tls-ca \
@@ -99,6 +106,7 @@ impl Member {
         Ok(answer)
     }
 
+    /// Wraps the stream in TLS if `--tls-ca` was given.
     async fn secure(&self, stream: TcpStream) -> anyhow::Result<Box<dyn Stream>> {
         let Some(authority) = &self.tls_ca else {
             return Ok(Box::new(stream));
@@ -107,10 +115,12 @@ impl Member {
         let config = config.with_safe_default_protocol_versions()?;
         let config = config.with_root_certificates(node_io::tls::authority(authority)?);
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
+
+        // The certificate must name the host, without the port and the brackets of an IPv6 address.
         let host = self
             .member
             .rsplit_once(':')
-            .map_or("", |it| it.0.trim_matches(['[', ']']));
+            .map_or("", |(host, _)| host.trim_matches(['[', ']']));
         let secured = timeout(
             5 * CONNECT_TIME_MAX,
             connector.connect(host.to_owned().try_into()?, stream),

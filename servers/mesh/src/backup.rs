@@ -1,11 +1,12 @@
 //! `mesh backup` and `mesh restore`.
 //!
 //! A backup is a snapshot file of `node-io`, so each block has a checksum. It holds a line with its
-//! version, and then the live records of the mesh as frames, each joined from all its copies.
+//! version, followed by the live records of the mesh as frames. Each record is the CRDT join of all
+//! its copies.
 //!
-//! A restored mesh has other nodes, so every value is rewritten into the slot of its first node.
-//! Siblings and large sets need more slots. They take the highest ids, which no node can have
-//! afterwards.
+//! A CRDT keeps the changes of each node in that node's *slot*. A restored mesh has different
+//! nodes, so every value is rewritten into the slot of its first node. Siblings and large sets need
+//! more than one slot. They take those of the highest ids, which no node can use afterwards.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
@@ -54,9 +55,9 @@ pub struct Restore {
     from: PathBuf,
 }
 
-/// The directory of a file, and its name there.
+/// Splits a path into its directory and its file name.
 fn locate(path: &Path) -> anyhow::Result<(Folder, &str)> {
-    let name = path.file_name().and_then(|it| it.to_str());
+    let name = path.file_name().and_then(|name| name.to_str());
     let name = name.with_context(|| format!("{} is not the name of a file", path.display()))?;
     Ok((
         Folder::unlocked(path.parent().unwrap_or(Path::new("."))),
@@ -64,10 +65,11 @@ fn locate(path: &Path) -> anyhow::Result<(Folder, &str)> {
     ))
 }
 
-/// Copies all keys of a running mesh into a file. Returns a line for people.
+/// Copies all keys of a running mesh into a file. Returns a summary for the user.
 ///
 /// # Errors
-/// There is no file then.
+/// The file exists already or cannot be written, or the mesh cannot be read. No backup file is
+/// created then.
 pub async fn save(options: Backup) -> anyhow::Result<String> {
     let shown = options.to.display();
     ensure!(
@@ -82,6 +84,8 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
     );
     let mut folder = folder.private();
     let mut node = options.member.connect().await?;
+
+    // The file gets its final name only when it is complete.
     let temporary = format!("{name}.{}.part", std::process::id());
     let mut writer = Writer::new(&temporary);
     let copied = copy(&mut node, |bytes| Ok(writer.write(&mut folder, bytes)?)).await;
@@ -89,6 +93,7 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
     let (count, missing) = copied
         .inspect_err(|_| drop(folder.remove(&temporary)))
         .with_context(|| format!("there is no backup in {shown}"))?;
+
     let gaps = missing
         .iter()
         .map(|id| format!("; it lacks any writes that only node {id} has"));
@@ -98,32 +103,40 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
     ))
 }
 
-/// Returns the number of keys, and the members that were not reached.
+/// Scans the mesh with `MESH.DUMP`, and passes the backup's bytes to `write`. Returns the number of
+/// keys, and the ids of the nodes that were unreachable or suspected at some point.
 async fn copy(
     node: &mut Connection<impl AsyncRead + AsyncWrite + Unpin>,
     mut write: impl FnMut(&[u8]) -> anyhow::Result<()>,
 ) -> anyhow::Result<(usize, Vec<String>)> {
     write(MAGIC)?;
-    let (mut cursor, mut count, mut missing) = (b"0".to_vec(), 0, Vec::new());
+    let mut cursor = b"0".to_vec();
+    let mut count = 0;
+    let mut missing = Vec::new();
     loop {
-        let nodes = node.call(&[b"MESH.NODES"], |it| it.to_string()).await?;
+        // Ask before every step, because a node may become unreachable during the backup.
+        let nodes = node
+            .call(&[b"MESH.NODES"], |reply| reply.to_string())
+            .await?;
         ensure!(!nodes.starts_with('-'), "the node answers {nodes:?}");
         let is_away = |line: &&str| line.ends_with("unreachable") || line.ends_with("suspected");
         let away = nodes
             .lines()
             .filter(is_away)
-            .filter_map(|it| it.split(' ').next());
+            .filter_map(|line| line.split(' ').next());
         missing.extend(away.map(String::from));
         missing.sort();
         missing.dedup();
+
         let (next, records) = node.call(&[b"MESH.DUMP", &cursor], join_copies).await??;
         let mut last = None;
         for record in records
             .iter()
-            .flat_map(|it| frame::records(it))
+            .flat_map(|bytes| frame::records(bytes))
             .filter(Record::is_live)
         {
             write(record.frame)?;
+            // A key has one record for each kind of value, and these are adjacent.
             count += usize::from(last.replace(record.key) != Some(record.key));
         }
         if next == b"0" {
@@ -133,7 +146,8 @@ async fn copy(
     }
 }
 
-/// The next cursor in a reply to `MESH.DUMP`, and one record for each key and kind.
+/// Parses a reply to `MESH.DUMP`, and joins the copies from different nodes. Returns the next
+/// cursor, and one record for each key and kind.
 fn join_copies(reply: &Reply<'_>) -> anyhow::Result<(Vec<u8>, Vec<Vec<u8>>)> {
     let Reply::Array(parts) = reply else {
         bail!("the node answers {:?}", reply.to_string());
@@ -141,15 +155,18 @@ fn join_copies(reply: &Reply<'_>) -> anyhow::Result<(Vec<u8>, Vec<Vec<u8>>)> {
     let [Reply::Bulk(next), Reply::Array(copies)] = &parts[..] else {
         bail!("the answer is not one of mesh");
     };
+
     let mut records = BTreeMap::<_, Vec<u8>>::new();
     for copy in copies {
         let Reply::Bulk(copy) = copy else {
             bail!("the answer is not one of mesh");
         };
-        let (copy, mut joined) = (Record::read(copy)?, Vec::new());
+        let copy = Record::read(copy)?;
+        let mut joined = Vec::new();
         let known = records.get(&(copy.key, copy.kind));
+        // The first copy is joined with itself, which leaves its state unchanged.
         state::merge(
-            known.map_or(Ok(copy), |it| Record::read(it))?,
+            known.map_or(Ok(copy), |frame| Record::read(frame))?,
             copy,
             &mut joined,
         )?;
@@ -158,23 +175,28 @@ fn join_copies(reply: &Reply<'_>) -> anyhow::Result<(Vec<u8>, Vec<Vec<u8>>)> {
     Ok((next.to_vec(), records.into_values().collect()))
 }
 
-/// Makes the directory of the first node of a new mesh from a backup. Returns a line for people.
+/// Creates the directory of the first node of a new mesh from a backup. Returns a summary for the
+/// user.
 ///
 /// # Errors
-/// The backup cannot be read, or the directory holds a node already. No node is made then.
+/// The backup cannot be read, or the directory already holds a node. No node is created then.
 pub fn restore(options: &Restore) -> anyhow::Result<String> {
-    let (id, shown) = (options.id, options.dir.display());
+    let id = options.id;
+    let shown = options.dir.display();
     let read = read(&options.from, id);
     let (store, slots) =
         read.with_context(|| format!("cannot restore {}", options.from.display()))?;
+
+    // Reserve the ids whose slots now hold data, so that no node joins with one of them.
     let mut roster = Roster(BTreeMap::from([(id, Entry::new("")?)]));
     let all = (1..).map_while(|number| Id::try_from(number).ok());
     let reserved: Vec<Id> = all
-        .filter(|it| *it != id && slots.contains(it.member()))
+        .filter(|other| *other != id && slots.contains(other.member()))
         .collect();
     roster
         .0
-        .extend(reserved.iter().map(|it| (*it, Entry::RESERVED)));
+        .extend(reserved.iter().map(|other| (*other, Entry::RESERVED)));
+
     let count = store.live();
     let created = Folder::open(&options.dir)
         .map_err(anyhow::Error::from)
@@ -196,8 +218,9 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
         .with_context(|| format!("cannot use {shown}"))?
         .0
         .close()?;
+
     let id = id.number();
-    let notes = reserved.iter().map(|it| it.number()).map(|id| {
+    let notes = reserved.iter().map(|other| other.number()).map(|id| {
         format!(
             "\nthe id {id} is taken: siblings or large sets are stored under it, so no node can \
              use it"
@@ -210,7 +233,8 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
     ))
 }
 
-/// The records of a backup as node `id` would have written them, and the slots that they use.
+/// Reads a backup into a store, as if node `id` had written its records. Also returns the slots
+/// that the records use.
 fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
     std::fs::metadata(path)?;
     let (mut folder, name) = locate(path)?;
@@ -218,6 +242,7 @@ fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
         node_io::snapshot::is_snapshot(&mut folder, name)?,
         "it is not a mesh backup"
     );
+
     let damaged = "it is damaged or incomplete; take another backup";
     let mut reader = Reader::open(&mut folder, name).ok().context(damaged)?;
     let mut left = reader.size();
@@ -232,43 +257,58 @@ fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
                 _ => error.into(),
             })
     };
-    let (mut frame, mut fresh) = (Vec::new(), Vec::new());
+
+    let mut frame = Vec::new();
+    let mut rewritten = Vec::new();
     take(MAGIC.len(), &mut frame)?;
     ensure!(
         frame == MAGIC,
         "it is not a mesh backup, or a newer release wrote it"
     );
-    let (mut store, mut used) = (Store::new(id.member()), 1);
+
+    let mut store = Store::new(id.member());
+    let mut used = 1;
     left -= frame.len() as u64;
     while left > 0 {
+        // A frame begins with the length of its remainder, in four bytes.
         frame.clear();
         take(4, &mut frame)?;
         let len = frame
             .first_chunk()
-            .map_or(0, |it| u32::from_le_bytes(*it) as usize);
+            .map_or(0, |bytes| u32::from_le_bytes(*bytes) as usize);
         ensure!(len <= LEN_MAX, damaged);
         take(len, &mut frame)?;
         left -= frame.len() as u64;
         let record = Record::read(&frame)?;
-        // The first attempt finds out how many slots it takes.
-        fresh.clear();
-        let count = slots::rewrite(record, &[id.member()], &mut fresh)?;
+
+        // Most records fit into one slot. For the others, this first attempt returns how many slots
+        // they need.
+        rewritten.clear();
+        let count = slots::rewrite(record, &[id.member()], &mut rewritten)?;
         if count > 1 {
-            fresh.clear();
-            slots::rewrite(record, &Vec::from_iter(slots_for(id, count)), &mut fresh)?;
+            rewritten.clear();
+            slots::rewrite(
+                record,
+                &Vec::from_iter(slots_for(id, count)),
+                &mut rewritten,
+            )?;
             used = used.max(count);
         }
-        store.put(Key::of(record.key), MemberSet::EMPTY, Record::read(&fresh)?);
+        store.put(
+            Key::of(record.key),
+            MemberSet::EMPTY,
+            Record::read(&rewritten)?,
+        );
     }
     Ok((store, slots_for(id, used)))
 }
 
-/// The slot of the first node, and the highest others.
+/// `count` slots: that of node `id`, and those of the highest other ids.
 fn slots_for(id: Id, count: usize) -> MemberSet {
     let others = (0..NODES_MAX)
         .rev()
         .filter_map(Member::new)
-        .filter(|it| *it != id.member());
+        .filter(|member| *member != id.member());
     [id.member()]
         .into_iter()
         .chain(others)

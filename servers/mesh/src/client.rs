@@ -1,5 +1,8 @@
-//! One client's connection: it executes all received requests, waits for one sync, and replies to
-//! all.
+//! Serves one client's connection.
+//!
+//! Pipelined requests are handled in batches. The connection waits for one barrier, which fetches
+//! the writes that other nodes have acknowledged. It then executes all requests that it has
+//! received, waits for one sync of the journal, and sends all replies.
 
 use core::time::Duration;
 use std::io;
@@ -25,22 +28,24 @@ use crate::value::Answer;
 const AUTH_TIME_MAX: Duration = Duration::from_secs(10);
 /// After a request has waited this long, it is dropped if its client closes the connection.
 const LONG_WAIT: Duration = Duration::from_millis(250);
-/// How long the owner of a key may take.
+/// How long a batch waits for the answers to operations that were forwarded to other nodes.
 const FORWARD_TIME_MAX: Duration = Duration::from_secs(5);
 /// A batch ends after this many requests, or when its replies reach `REPLY_BYTES_MAX`.
 const REQUESTS_MAX: usize = 1024;
 const REPLY_BYTES_MAX: usize = 1 << 20;
 const READ_LEN: usize = 16 << 10;
-/// Less input is hardly several requests.
+/// Shorter input is unlikely to hold several requests, so prefetching its keys does not pay.
 const PIPELINE_LEN_MIN: usize = 256;
 
-/// The requests that are carried out and not answered yet.
+/// The requests that have been executed, but not answered yet.
 #[derive(Default)]
 struct Batch {
+    /// One for each request. It says how many of the outcomes make up the reply.
     shapes: Vec<Shape>,
+    /// One for each operation, in the order of the requests.
     outcomes: Vec<Outcome>,
     reply_bytes: usize,
-    /// Whether it has passed a barrier.
+    /// Whether this batch has passed its barrier.
     has_waited: bool,
 }
 
@@ -49,12 +54,14 @@ impl Batch {
         self.shapes.len() >= REQUESTS_MAX || self.reply_bytes >= REPLY_BYTES_MAX
     }
 
+    /// Adds an error reply.
     fn refuse(&mut self, why: String) {
         self.outcomes.push(Outcome::Here(Answer::Error(why)));
         self.shapes.push(Shape::One);
     }
 
-    /// Waits for a barrier, and for room in the journal's next batch.
+    /// Waits until the next request may be executed: for the batch's barrier, and for room in the
+    /// journal's next write. This may finish the batch, and append its replies to `output`.
     async fn prepare(&mut self, server: &Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
         loop {
             if !core::mem::replace(&mut self.has_waited, true) {
@@ -63,16 +70,19 @@ impl Batch {
             if !server.node.borrow().is_batch_full() {
                 return;
             }
-            match self.shapes.is_empty() {
-                true => server.next_sync().await,
-                // The next operation may go to another node, and must not overtake these.
-                false => self.finish(server, protocol, output).await,
+            if self.shapes.is_empty() {
+                server.next_sync().await;
+            } else {
+                // Finish the earlier requests first. The next operation may go to another node, and
+                // must not overtake them.
+                self.finish(server, protocol, output).await;
             }
         }
     }
 
     fn run(&mut self, server: &Server, request: Request<'_>) {
-        let (node, first) = (&mut server.node.borrow_mut(), self.outcomes.len());
+        let node = &mut server.node.borrow_mut();
+        let first = self.outcomes.len();
         self.shapes.push(command::run(
             node,
             &server.peers,
@@ -85,23 +95,30 @@ impl Batch {
             .sum::<usize>();
     }
 
-    /// Waits until the replies may be sent, and appends them.
+    /// Waits for the answers of other nodes and for the local sync, and then appends the replies to
+    /// `output`. The batch is empty afterwards.
     async fn finish(&mut self, server: &Server, protocol: &mut Protocol, output: &mut Vec<u8>) {
+        // Send the forwarded operations before waiting for their answers.
         server.release();
         let mut answers = collect(&mut self.outcomes).await.into_iter();
         server.synced().await;
+
         for shape in self.shapes.drain(..) {
+            // `HELLO` switches the protocol for its own reply, and for all later ones.
             if let Shape::Hello(Some(wanted)) = shape {
                 *protocol = wanted;
             }
             reply(&mut Encoder::new(output, *protocol), shape, &mut answers);
         }
-        (self.reply_bytes, self.has_waited) = (0, false);
+        self.reply_bytes = 0;
+        self.has_waited = false;
     }
 }
 
-/// Serves a client until it leaves or breaks the protocol. Until it has sent a request, and has
-/// given the password if there is one, it holds the ticket and may have to make room for another.
+/// Serves a client until it disconnects or violates the protocol.
+///
+/// The connection holds `ticket` until the client has sent a request, and has given the password if
+/// there is one. Until then it may be closed to make room for another.
 ///
 /// # Errors
 /// The connection has broken, or the client has not given the password in time.
@@ -112,11 +129,18 @@ pub async fn serve(
 ) -> io::Result<()> {
     let mut session = Session::new(server.password.as_ref());
     let mut decoder = Decoder::new(limits(&session));
-    let (mut ticket, auth_deadline) = (Some(ticket), Instant::now() + AUTH_TIME_MAX);
-    let (mut batch, mut protocol) = (Batch::default(), Protocol::Resp2);
-    let (mut input, mut read_ahead, mut output) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut consumed, mut is_over) = (0, false);
+    let mut ticket = Some(ticket);
+    let auth_deadline = Instant::now() + AUTH_TIME_MAX;
+    let mut batch = Batch::default();
+    let mut protocol = Protocol::Resp2;
+    let mut input = Vec::new();
+    let mut read_ahead = Vec::new();
+    let mut output = Vec::new();
+    let mut consumed = 0;
+    let mut is_over = false;
+
     while !is_over {
+        // Execute the complete requests in `input`, until the batch is full.
         while !is_over && !batch.is_full() {
             let request = match decoder.decode(&input[consumed..]) {
                 Ok(None) => break,
@@ -128,15 +152,18 @@ pub async fn serve(
                 }
             };
             consumed += request.consumed;
+            // A web page can make a browser send HTTP here, with commands in its body.
             if server_kit::http::must_close(&request) {
                 return Ok(());
             }
             if request.args.is_empty() {
                 continue;
             }
+
             match session.handle(request) {
                 Ok(Some(shape)) => batch.shapes.push(shape),
                 Err(why) => batch.refuse(why),
+                // Not a command of the connection itself, such as `AUTH`, so the node executes it.
                 Ok(None) => {
                     if command::needs_barrier(request) {
                         select! {
@@ -148,14 +175,19 @@ pub async fn serve(
                     batch.run(server, request);
                 }
             }
+
             is_over = batch.shapes.last() == Some(&Shape::Quit);
+            // Once the client is authenticated, drop the ticket and allow larger requests.
             if session.is_authenticated() && ticket.take().is_some() {
                 decoder.limit(limits(&session));
             }
+            // `prepare` may have finished earlier batches, whose replies are still unsent.
             if output.len() >= REPLY_BYTES_MAX {
                 break;
             }
         }
+
+        // Send the replies if there are any. Otherwise wait for more input.
         let exchange = async {
             if !batch.shapes.is_empty() {
                 batch.finish(server, &mut protocol, &mut output).await;
@@ -163,11 +195,14 @@ pub async fn serve(
                 output.clear();
                 return stream.flush().await;
             }
+
+            // Input that `abandoned` has read comes before anything that is still in the socket.
             input.drain(..core::mem::take(&mut consumed));
             if !read_ahead.is_empty() {
                 input.append(&mut read_ahead);
                 return Ok(());
             }
+
             input.reserve(READ_LEN);
             is_over = stream.read_buf(&mut input).await? == 0;
             if (PIPELINE_LEN_MIN..=READ_LEN).contains(&input.len()) {
@@ -175,18 +210,20 @@ pub async fn serve(
             }
             Ok(())
         };
-        match session.is_authenticated() {
-            true => exchange.await?,
-            false => timeout_at(auth_deadline, exchange).await??,
+        if session.is_authenticated() {
+            exchange.await?;
+        } else {
+            timeout_at(auth_deadline, exchange).await??;
         }
     }
     Ok(())
 }
 
-/// Returns if the client gives up during a long wait. It has probably gone on at another node, and
-/// its old request must not overwrite what it writes there.
+/// Returns if the client closes the connection during a long wait. It has probably moved on to
+/// another node, and its old request must not overwrite its newer writes there. Input that arrives
+/// meanwhile is kept in `read_ahead`.
 async fn abandoned(stream: &mut (impl AsyncRead + Unpin), read_ahead: &mut Vec<u8>) {
-    // A client may close its sending half and still expect replies.
+    // Do not look at once: a client may close its sending half and still expect replies.
     sleep(LONG_WAIT).await;
     while read_ahead.len() < REPLY_BYTES_MAX {
         read_ahead.reserve(READ_LEN);
@@ -197,14 +234,16 @@ async fn abandoned(stream: &mut (impl AsyncRead + Unpin), read_ahead: &mut Vec<u
     core::future::pending().await
 }
 
+/// The limits on the size of requests, which are tighter before authentication.
 fn limits(session: &Session<'_>) -> Limits {
-    match session.is_authenticated() {
-        true => Limits::TRUSTED,
-        false => Limits::STRANGER,
+    if session.is_authenticated() {
+        Limits::TRUSTED
+    } else {
+        Limits::STRANGER
     }
 }
 
-/// The first argument of each whole request: mostly a key.
+/// The hash of the first argument of each complete request. That argument is usually a key.
 fn keys(mut input: &[u8]) -> impl Iterator<Item = Key> {
     let mut decoder = Decoder::new(Limits::TRUSTED);
     core::iter::from_fn(move || {
@@ -216,9 +255,12 @@ fn keys(mut input: &[u8]) -> impl Iterator<Item = Key> {
     .flatten()
 }
 
-/// Waits for the answers of other nodes.
+/// Turns outcomes into answers, in order, and waits for those from other nodes. A forwarded
+/// operation that gets no answer in time becomes an error.
 async fn collect(outcomes: &mut Vec<Outcome>) -> Vec<Answer> {
-    let (mut answers, mut deadline, mut bytes) = (Vec::with_capacity(outcomes.len()), None, 0);
+    let mut answers = Vec::with_capacity(outcomes.len());
+    let mut deadline = None;
+    let mut bytes = 0;
     for outcome in outcomes.drain(..) {
         let (receiver, why) = match outcome {
             Outcome::Here(answer) => {
@@ -235,6 +277,8 @@ async fn collect(outcomes: &mut Vec<Outcome>) -> Vec<Answer> {
                 "UNCERTAIN the owner of the key did not answer; a write may have taken place",
             ),
         };
+
+        // All forwarded operations of a batch share one deadline.
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + FORWARD_TIME_MAX);
         let answer = timeout_at(deadline, receiver)
             .await
@@ -246,13 +290,14 @@ async fn collect(outcomes: &mut Vec<Outcome>) -> Vec<Answer> {
     answers
 }
 
+/// Encodes the reply to one request, and consumes the answers that belong to it.
 fn reply(out: &mut Encoder<'_>, shape: Shape, answers: &mut impl Iterator<Item = Answer>) {
     match shape {
         Shape::One => answers.take(1).for_each(|answer| encode(out, &answer)),
         Shape::Quit => out.ok(),
-        Shape::Keys(nodes) => step(out, answers.take(nodes).collect(), |key| key),
-        Shape::Records(nodes) => step(out, answers.take(nodes).collect(), |frame| {
-            Record::read(frame).map_or(&[], |it| it.key)
+        Shape::Keys(nodes) => encode_scan_step(out, answers.take(nodes).collect(), |key| key),
+        Shape::Records(nodes) => encode_scan_step(out, answers.take(nodes).collect(), |frame| {
+            Record::read(frame).map_or(&[], |record| record.key)
         }),
         Shape::Hello(_) => {
             out.map(3);
@@ -263,19 +308,23 @@ fn reply(out: &mut Encoder<'_>, shape: Shape, answers: &mut impl Iterator<Item =
                 env!("CARGO_PKG_VERSION"),
                 "proto",
             ];
-            words.iter().for_each(|it| out.bulk(it.as_bytes()));
+            words.iter().for_each(|word| out.bulk(word.as_bytes()));
             out.integer(out.protocol().number());
         }
         Shape::Sum(count) | Shape::Values(count) | Shape::AllOk(count) => {
             let answers: Vec<_> = answers.take(count).collect();
-            let is_failure =
-                |it: &&Answer| matches!(it, Answer::Error(why) if !why.starts_with("WRONGTYPE"));
+            // One failed operation fails the whole command. A key of the wrong type is no failure:
+            // `MGET` returns null for it, as in Redis.
+            let is_failure = |answer: &&Answer| match answer {
+                Answer::Error(why) => !why.starts_with("WRONGTYPE"),
+                _ => false,
+            };
             match (answers.iter().find(is_failure), shape) {
                 (Some(failure), _) => encode(out, failure),
                 (None, Shape::Sum(_)) => out.count(
                     answers
                         .iter()
-                        .filter(|it| **it == Answer::Integer(1))
+                        .filter(|answer| **answer == Answer::Integer(1))
                         .count(),
                 ),
                 (None, Shape::Values(_)) => {
@@ -293,13 +342,14 @@ fn reply(out: &mut Encoder<'_>, shape: Shape, answers: &mut impl Iterator<Item =
     }
 }
 
-fn step(out: &mut Encoder<'_>, parts: Vec<Answer>, key_of: fn(&[u8]) -> &[u8]) {
+/// Encodes the reply to one step of a scan, from the parts that the nodes have returned.
+fn encode_scan_step(out: &mut Encoder<'_>, parts: Vec<Answer>, key_of: fn(&[u8]) -> &[u8]) {
     match scan::combine(parts.into_iter(), key_of) {
         Ok((cursor, items)) => {
             out.array(2);
             out.bulk(cursor.to_string().as_bytes());
             out.array(items.len());
-            items.iter().for_each(|it| out.bulk(it));
+            items.iter().for_each(|item| out.bulk(item));
         }
         Err(failure) => encode(out, &failure),
     }
@@ -317,7 +367,7 @@ fn encode(out: &mut Encoder<'_>, answer: &Answer) {
                 Answer::Set(_) => out.set(values.len()),
                 _ => out.array(values.len()),
             }
-            values.iter().for_each(|it| out.bulk(it));
+            values.iter().for_each(|value| out.bulk(value));
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The commands of clients: each becomes operations on single keys, or is answered at once.
+//! Dispatches the Redis commands. A command either becomes operations on single keys, which may be
+//! forwarded to other nodes, or is answered at once.
 
 use resp::Protocol;
 use resp::decode::Request;
@@ -14,16 +15,17 @@ use crate::value::{Answer, Operation};
 pub const NAME_LEN_MAX: usize = 4096;
 /// The maximum total size of the values that one `MGET` reads.
 pub const REPLY_LEN_MAX: usize = 64 << 20;
-/// The reply to a larger one.
+/// The error for a reply that exceeds [`REPLY_LEN_MAX`].
 pub const TOO_LARGE: &str = "ERR the reply is too large; ask for fewer keys";
-/// How many records a `SCAN` examines unless it is told. Each step asks all nodes.
+/// The default `COUNT` of a `SCAN`. It is higher than in Redis, because each step asks all nodes.
 const SCAN_COUNT: u32 = 100;
 /// The commands that read or write keys.
 const KEYED: &str = "SET GET INCR DEL SADD SREM MSET MGET DECR INCRBY DECRBY TYPE SMEMBERS SCARD \
     SISMEMBER UNLINK EXISTS SCAN MESH.SIBLINGS MESH.DUMP";
+/// Other commands with a fixed number of arguments. The list serves only to choose an error text.
 const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MESH.REMOVE";
 
-/// How the answers to the operations of a command make its reply.
+/// How the answers to a command's operations are combined into its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Shape {
     /// A single answer.
@@ -36,7 +38,7 @@ pub enum Shape {
     AllOk(usize),
     /// One step of a key scan, with a part from each of this many nodes.
     Keys(usize),
-    /// The same for a scan of records.
+    /// One step of a record scan for a backup, with a part from each of this many nodes.
     Records(usize),
     /// No operations. The connection uses this protocol version from now on.
     Hello(Option<Protocol>),
@@ -49,22 +51,25 @@ pub fn needs_barrier(request: Request<'_>) -> bool {
     let name = request.args.at(0).unwrap_or_default();
     KEYED
         .split(' ')
-        .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+        .any(|keyed| name.eq_ignore_ascii_case(keyed.as_bytes()))
 }
 
-/// Carries a command out, and appends the outcomes that its reply needs.
+/// Executes a command, and appends the outcomes of its operations. Returns how to build the reply
+/// from them.
 pub fn run(
     node: &mut Node,
     peers: &Peers,
     request: Request<'_>,
     outcomes: &mut Vec<Outcome>,
 ) -> Shape {
+    // Convert the command's name to upper case without allocating.
     let mut buffer = [0; 16];
     let typed = request.args.at(0).unwrap_or_default();
     let name = buffer.get_mut(..typed.len()).unwrap_or_default();
     name.iter_mut()
         .zip(typed)
-        .for_each(|(upper, it)| *upper = it.to_ascii_uppercase());
+        .for_each(|(upper, byte)| *upper = byte.to_ascii_uppercase());
+
     let mut call = Call {
         node,
         peers,
@@ -73,23 +78,26 @@ pub fn run(
         outcomes,
     };
     call.dispatch()
-        .unwrap_or_else(|why| call.say(Answer::Error(why)))
+        .unwrap_or_else(|why| call.reply_with(Answer::Error(why)))
 }
 
+/// One command that is being executed.
 struct Call<'a> {
     node: &'a mut Node,
     peers: &'a Peers,
-    /// In capitals; empty if it is too long to be known.
+    /// The command's name in upper case. Empty if it is longer than any known name.
     name: &'a [u8],
     request: Request<'a>,
     outcomes: &'a mut Vec<Outcome>,
 }
 
 impl<'a> Call<'a> {
+    /// Executes the command. An error is the text of the error reply.
     fn dispatch(&mut self) -> Result<Shape, String> {
         let count = self.request.args.len() - 1;
+        // Commands on a single key yield an operation. All others return from their arm.
         let operation = match (self.name, count) {
-            (b"SET", 2) => Operation::Set(Bytes(self.word(2))),
+            (b"SET", 2) => Operation::Set(Bytes(self.arg(2))),
             (b"SET", 3..) => {
                 return Err("ERR mesh has no conditions and no expiry; kv has them".into());
             }
@@ -108,13 +116,15 @@ impl<'a> Call<'a> {
             (b"SREM", 2..) => Operation::Remove(self.names(2, 1)?.map(Bytes).collect()),
             (b"SMEMBERS", 1) => Operation::Members,
             (b"SCARD", 1) => Operation::Count,
-            (b"SISMEMBER", 2) => Operation::Contains(Bytes(self.word(2))),
-            (b"DEL" | b"UNLINK", 1..) => return self.each(&Operation::Delete, Shape::Sum(count)),
-            (b"EXISTS", 1..) => return self.each(&Operation::Exists, Shape::Sum(count)),
-            (b"MGET", 1..) => return self.each(&Operation::Get, Shape::Values(count)),
+            (b"SISMEMBER", 2) => Operation::Contains(Bytes(self.arg(2))),
+            (b"DEL" | b"UNLINK", 1..) => {
+                return self.for_each_key(&Operation::Delete, Shape::Sum(count));
+            }
+            (b"EXISTS", 1..) => return self.for_each_key(&Operation::Exists, Shape::Sum(count)),
+            (b"MGET", 1..) => return self.for_each_key(&Operation::Get, Shape::Values(count)),
             (b"MSET", 2..) if count.is_multiple_of(2) => {
                 for (pair, key) in self.names(1, 2)?.enumerate() {
-                    let value = Bytes(self.word(2 + 2 * pair));
+                    let value = Bytes(self.arg(2 + 2 * pair));
                     self.outcomes
                         .push(self.node.perform(key, Operation::Set(value)));
                 }
@@ -124,21 +134,23 @@ impl<'a> Call<'a> {
             (b"MESH.DUMP", 1) => return self.step(COUNT_MAX, Items::Records).map(Shape::Records),
             _ => return self.without_key(count),
         };
-        let key = check_len(self.word(1))?;
+
+        let key = check_len(self.arg(1))?;
         self.outcomes.push(self.node.perform(key, operation));
         Ok(Shape::One)
     }
 
+    /// Executes a command that names no key, and has `count` arguments.
     fn without_key(&mut self, count: usize) -> Result<Shape, String> {
         let answer = match (self.name, count) {
             (b"PING", 0) => Answer::Status("PONG".into()),
-            (b"PING" | b"ECHO", 1) => Answer::Value(Some(self.word(1).to_vec())),
+            (b"PING" | b"ECHO", 1) => Answer::Value(Some(self.arg(1).to_vec())),
             (b"SELECT", 1) if self.number(1)? != 0 => {
                 return Err("ERR DB index is out of range".into());
             }
             (b"SELECT", 1) | (b"READONLY" | b"READWRITE", 0) => Answer::Ok,
-            // Client libraries say their names when they connect, and tools ask what there is.
-            (b"CLIENT", 2..) if self.word(1).to_ascii_uppercase().starts_with(b"SET") => Answer::Ok,
+            // Libraries send `CLIENT SETNAME` or `SETINFO` when they connect, and tools `COMMAND`.
+            (b"CLIENT", 2..) if self.arg(1).to_ascii_uppercase().starts_with(b"SET") => Answer::Ok,
             (b"COMMAND", _) => Answer::List(Vec::new()),
             (b"DBSIZE", 0) => Answer::Integer(self.node.store.live() as i64),
             (b"INFO", _) => Answer::Value(Some(info(self.node, self.peers).into_bytes())),
@@ -150,17 +162,21 @@ impl<'a> Call<'a> {
                     .map(|()| Answer::Ok)
                     .map_err(|why| format!("ERR {why}"))?
             }
-            _ => return Err(self.misuse()),
+            _ => return Err(self.usage_error()),
         };
-        Ok(self.say(answer))
+        Ok(self.reply_with(answer))
     }
 
-    fn scan(&mut self, words: usize) -> Result<Shape, String> {
-        let (mut count, mut pattern, mut type_name) = (SCAN_COUNT, None, None);
-        for index in (2..=words).step_by(2) {
-            let value = self.word(index + 1);
-            match &self.word(index).to_ascii_uppercase()[..] {
-                _ if index == words => return Err("ERR syntax error".into()),
+    /// Executes `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`, which has `words` arguments.
+    fn scan(&mut self, arg_count: usize) -> Result<Shape, String> {
+        let mut count = SCAN_COUNT;
+        let mut pattern = None;
+        let mut type_name = None;
+        for index in (2..=arg_count).step_by(2) {
+            let value = self.arg(index + 1);
+            match &self.arg(index).to_ascii_uppercase()[..] {
+                // The last option lacks its value.
+                _ if index == arg_count => return Err("ERR syntax error".into()),
                 b"MATCH" | b"TYPE" if value.len() > PATTERN_LEN_MAX => {
                     return Err(format!("ERR a pattern has at most {PATTERN_LEN_MAX} bytes"));
                 }
@@ -176,11 +192,11 @@ impl<'a> Call<'a> {
             .map(Shape::Keys)
     }
 
-    /// Begins a step of a scan, and returns how many nodes take it.
+    /// Begins one step of a scan, and returns the number of nodes that were asked.
     fn step(&mut self, count: u32, items: Items<'_>) -> Result<usize, String> {
-        let cursor = str::from_utf8(self.word(1))
+        let cursor = str::from_utf8(self.arg(1))
             .ok()
-            .and_then(|it| it.parse().ok());
+            .and_then(|text| text.parse().ok());
         let mut outcomes = self
             .node
             .scan(cursor.ok_or("ERR invalid cursor")?, count, items)?;
@@ -189,22 +205,22 @@ impl<'a> Call<'a> {
         Ok(nodes)
     }
 
-    fn misuse(&self) -> String {
-        let typed = self.word(0);
+    /// The error for an unknown command, or for a wrong number of arguments.
+    fn usage_error(&self) -> String {
+        let typed = self.arg(0);
         let typed = typed[..typed.len().min(64)].escape_ascii();
-        match KEYED
-            .split(' ')
-            .chain(UNKEYED.split(' '))
-            .any(|it| it.as_bytes() == self.name)
-        {
-            true => format!("ERR wrong number of arguments for '{typed}' command"),
-            false => format!("ERR unknown command '{typed}'"),
+        let mut commands = KEYED.split(' ').chain(UNKEYED.split(' '));
+        if commands.any(|known| known.as_bytes() == self.name) {
+            format!("ERR wrong number of arguments for '{typed}' command")
+        } else {
+            format!("ERR unknown command '{typed}'")
         }
     }
 
-    /// The same operation on every argument.
-    fn each(&mut self, operation: &Operation<'a>, shape: Shape) -> Result<Shape, String> {
-        let (first, mut bytes) = (self.outcomes.len(), 0);
+    /// Performs the same operation on every argument.
+    fn for_each_key(&mut self, operation: &Operation<'a>, shape: Shape) -> Result<Shape, String> {
+        let first = self.outcomes.len();
+        let mut bytes = 0;
         for key in self.names(1, 1)? {
             let outcome = self.node.perform(key, operation.clone());
             if let Outcome::Here(answer) = &outcome {
@@ -212,6 +228,7 @@ impl<'a> Call<'a> {
             }
             self.outcomes.push(outcome);
             if bytes > REPLY_LEN_MAX {
+                // The error replaces all outcomes of this command.
                 self.outcomes.truncate(first);
                 return Err(TOO_LARGE.into());
             }
@@ -219,44 +236,50 @@ impl<'a> Call<'a> {
         Ok(shape)
     }
 
-    fn say(&mut self, answer: Answer) -> Shape {
+    /// Makes `answer` the whole reply.
+    fn reply_with(&mut self, answer: Answer) -> Shape {
         self.outcomes.push(Outcome::Here(answer));
         Shape::One
     }
 
-    fn word(&self, index: usize) -> &'a [u8] {
+    /// The argument at `index`, where 0 is the command's name. Empty if there is none.
+    fn arg(&self, index: usize) -> &'a [u8] {
         self.request.args.at(index).unwrap_or_default()
     }
 
     fn number(&self, index: usize) -> Result<i64, String> {
-        let number = str::from_utf8(self.word(index))
+        let number = str::from_utf8(self.arg(index))
             .ok()
-            .and_then(|it| it.parse().ok());
+            .and_then(|text| text.parse().ok());
         number.ok_or_else(|| "ERR value is not an integer or out of range".into())
     }
 
-    /// Every `step`th argument from `first` on, if none of them is too long.
+    /// Every `step`th argument from `first` on, as keys or set members. All lengths are checked
+    /// first, so that an invalid command has no partial effect.
     fn names(
         &self,
         first: usize,
         step: usize,
     ) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>, String> {
         let names = self.request.args.skip(first).iter().step_by(step);
-        names.clone().try_for_each(|it| check_len(it).map(drop))?;
+        names
+            .clone()
+            .try_for_each(|name| check_len(name).map(drop))?;
         Ok(names)
     }
 }
 
 fn check_len(name: &[u8]) -> Result<&[u8], String> {
-    match name.len() <= NAME_LEN_MAX {
-        true => Ok(name),
-        false => Err(format!(
+    if name.len() <= NAME_LEN_MAX {
+        Ok(name)
+    } else {
+        Err(format!(
             "ERR a key or a member has at most {NAME_LEN_MAX} bytes"
-        )),
+        ))
     }
 }
 
-/// A line for each node: id, address, and how it stands with this one.
+/// The lines of `MESH.NODES`: each node's id, its address, and its state as seen from this node.
 fn nodes(node: &Node) -> impl Iterator<Item = String> {
     node.meta.roster.0.iter().map(|(id, entry)| {
         let state = match node.links.get(id) {
@@ -276,8 +299,9 @@ fn nodes(node: &Node) -> impl Iterator<Item = String> {
     })
 }
 
+/// The text of `INFO`.
 fn info(node: &Node, peers: &Peers) -> String {
-    let reached = node.links.keys().filter(|it| node.reaches(**it)).count();
+    let reached = node.links.keys().filter(|id| node.reaches(**id)).count();
     let fields = [
         ("id", node.id.number().into()),
         ("nodes", node.meta.roster.0.len()),

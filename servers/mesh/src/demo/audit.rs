@@ -1,4 +1,5 @@
-//! Polls every node until all of them have every acknowledged write.
+//! Checks the outcome of the demo: polls all nodes until they agree and have every acknowledged
+//! write.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -10,27 +11,30 @@ use tokio::time::sleep;
 
 use super::script::{COUNTER, NAMES, SHARED, Side, own_key, shared_key};
 
-/// After this the nodes are taken as they are.
+/// How long to wait for the nodes to converge.
 const TIME_MAX: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(10);
-/// Keys in one request.
+/// The number of keys in one `MGET`.
 const BATCH: usize = 1_000;
 
-/// What a node holds after the cut.
+/// The state of one node after the partition, compared with the acknowledged writes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Audit {
-    /// Acknowledged writes that are missing, and increments that nobody made.
+    /// Acknowledged writes that are missing, plus increments that no client made.
     pub(super) lost: u64,
     pub(super) counter: u64,
+    /// The number of shared keys that have several values.
     pub(super) conflicts: usize,
     /// A key in conflict, and its values.
     pub(super) example: Option<(String, Vec<String>)>,
     /// Whether all nodes gave the same answers.
-    pub(super) is_level: bool,
+    pub(super) has_converged: bool,
+    /// The values of each shared key, kept so that the audits of two nodes can be compared.
     shared: Vec<Vec<String>>,
 }
 
-/// Returns when all nodes hold the same and nothing is missing; or, at last, with the node that misses most.
+/// Waits until all nodes agree and no write is missing, or until `TIME_MAX` has passed. Returns the
+/// audit of the node that has lost the most.
 pub(super) async fn wait(
     nodes: &[SocketAddr],
     sides: &[Side; 2],
@@ -40,21 +44,30 @@ pub(super) async fn wait(
     loop {
         let mut audits = Vec::new();
         for node in nodes {
-            audits.push(of(*node, sides, has_siblings).await?);
+            audits.push(audit_node(*node, sides, has_siblings).await?);
         }
-        let is_level = audits.iter().all(|it| *it == audits[0]);
+
+        let has_converged = audits.iter().all(|audit| *audit == audits[0]);
         let worst = audits
             .into_iter()
-            .max_by_key(|it| it.lost)
+            .max_by_key(|audit| audit.lost)
             .unwrap_or_default();
-        if is_level && worst.lost == 0 || start.elapsed() > TIME_MAX {
-            return Ok(Audit { is_level, ..worst });
+        if has_converged && worst.lost == 0 || start.elapsed() > TIME_MAX {
+            return Ok(Audit {
+                has_converged,
+                ..worst
+            });
         }
         sleep(PAUSE).await;
     }
 }
 
-async fn of(node: SocketAddr, sides: &[Side; 2], has_siblings: bool) -> anyhow::Result<Audit> {
+/// Reads all keys of the script from one node, and compares them with the clients' results.
+async fn audit_node(
+    node: SocketAddr,
+    sides: &[Side; 2],
+    has_siblings: bool,
+) -> anyhow::Result<Audit> {
     let mut connection = Connection::open(node).await?;
     let mut ask = async |command: &str, keys: &[String]| {
         let words = [command].into_iter().chain(keys.iter().map(String::as_str));
@@ -65,25 +78,35 @@ async fn of(node: SocketAddr, sides: &[Side; 2], has_siblings: bool) -> anyhow::
         };
         connection.call(&words, strings).await
     };
-    // Lets a node of kv answer from its own copy, as one of mesh does.
+
+    // This lets a node of kv answer from its own copy, as a node of mesh does.
     ask("READONLY", &[]).await?;
+
+    // An increment that failed may still have taken effect, so the counter has a valid range.
     let counter = ask("GET", &[COUNTER.into()])
         .await?
         .concat()
         .parse()
         .unwrap_or(0);
-    let least: u64 = sides.iter().map(|it| it.increments).sum();
-    let most = least + sides.iter().map(|it| it.doubtful_increments).sum::<u64>();
+    let least: u64 = sides.iter().map(|side| side.increments).sum();
+    let most = least
+        + sides
+            .iter()
+            .map(|side| side.doubtful_increments)
+            .sum::<u64>();
     let mut audit = Audit {
         counter,
         lost: least.saturating_sub(counter) + counter.saturating_sub(most),
         ..Audit::default()
     };
+
+    // Each shared key must still have each side's last acknowledged write.
     for index in 0..SHARED {
         let key = [shared_key(index)];
         let values = ask(if has_siblings { "MESH.SIBLINGS" } else { "GET" }, &key).await?;
         for (name, side) in NAMES.iter().zip(sides) {
-            // A later write of this side may have taken place without an answer.
+            // Values are `SIDE:ROUND`. A later round is fine too, because a write may have taken
+            // effect without being acknowledged.
             let round = |value: &String| value.strip_prefix(name)?.strip_prefix(':')?.parse().ok();
             audit.lost += u64::from(values.iter().filter_map(round).max() < side.shared[index]);
         }
@@ -95,8 +118,10 @@ async fn of(node: SocketAddr, sides: &[Side; 2], has_siblings: bool) -> anyhow::
         }
         audit.shared.push(values);
     }
-    for (side, told) in sides.iter().enumerate() {
-        for rounds in told.own.chunks(BATCH) {
+
+    // Each key that only one side wrote must have its own name as its value.
+    for (side, results) in sides.iter().enumerate() {
+        for rounds in results.own.chunks(BATCH) {
             let keys: Vec<_> = rounds.iter().map(|round| own_key(side, *round)).collect();
             let values = ask("MGET", &keys).await?;
             let found = keys.iter().zip(&values).filter(|(key, value)| key == value);
