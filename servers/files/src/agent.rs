@@ -1,12 +1,15 @@
-//! What one server does to write, read and repair. All I/O and time go through a [`Host`], so the
-//! simulation runs this same code.
+//! The logic by which one server writes, reads and repairs chunks. All I/O and time go through a
+//! [`Host`], so the simulation runs this same code.
 //!
-//! The invariants between writes, repair and garbage collection:
+//! A file is *listed* if the metadata records it as a copy of a chunk. A *sweep* is a garbage
+//! collection pass over one server's files. The `names` module explains write sessions.
 //!
-//! 1. A file is stored under an open shift, and synced, before a command of that shift lists it.
-//!    A [`Lease`] is held from the one to the other. Only a recovery lists files of closed shifts.
-//! 2. A sweep deletes only unlisted files of closed shifts, which by 1 can never be listed.
-//! 3. A repair stores only bytes that match the checksum in the names. It also obeys 1.
+//! These invariants keep writes, repair and garbage collection from interfering:
+//!
+//! 1. A file is stored and synced in an open write session before a command of that session lists
+//!    it. A [`Lease`] is held in between. Only a recovery lists files of closed sessions.
+//! 2. A sweep deletes only unlisted files of closed sessions, which by 1 can never be listed.
+//! 3. A repair stores only bytes that match the checksum in the metadata. It also obeys 1.
 //! 4. A sweep keeps an unlisted copy while its chunk lacks copies.
 
 mod read;
@@ -34,8 +37,9 @@ pub const HEDGE_DELAY: Duration = Duration::from_secs(2);
 
 /// The agent's I/O and clock. Every call completes, at the latest with a timeout.
 pub trait Host: Send + Sync {
-    /// Executes a command or answers a query, linearizably.
+    /// Executes a command or answers a query on the metadata, linearizably.
     fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>>;
+
     /// Stores or reads a copy on a server, which may be this one.
     fn call(
         &self,
@@ -43,17 +47,20 @@ pub trait Host: Send + Sync {
         request: Request,
         data: Bytes,
     ) -> BoxFuture<'_, Result<(Reply, Bytes)>>;
+
+    /// Completes after `time`.
     fn sleep(&self, time: Duration) -> BoxFuture<'_, ()>;
 }
 
+/// One server's client of the metadata and of the other servers' disks.
 pub struct Agent {
     pub id: ServerId,
-    /// How many bad copies it has reported, on any server.
+    /// The number of bad copies that this agent has reported, on any server.
     pub bad_copies: AtomicU64,
     host: Arc<dyn Host>,
     view: Mutex<Arc<View>>,
     shifts: Mutex<shift::Shifts>,
-    /// Held while a shift is opened, so that many waiting requests open only one.
+    /// Held while a write session is being opened, so that concurrent requests open only one.
     opening: futures::lock::Mutex<()>,
 }
 
@@ -69,14 +76,16 @@ impl Agent {
         }
     }
 
-    /// As of the last [`refresh`](Self::refresh).
+    /// The cached view, as of the last [`refresh`](Self::refresh).
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&lock(&self.view))
     }
 
+    /// Fetches the current view, caches it and returns it.
     pub async fn refresh(&self) -> Result<Arc<View>> {
         let new = take!(Found::View, self.query(Query::View).await?);
         let mut view = lock(&self.view);
+        // Concurrent refreshes may finish out of order, and the cache must not go back.
         if new.index >= view.index {
             *view = Arc::new(new);
         }
@@ -84,45 +93,50 @@ impl Agent {
     }
 
     pub async fn query(&self, query: Query) -> Result<Found> {
-        Ok(take!(
-            Reply::Found,
-            self.host.ask_names(Request::Query(query)).await?
-        ))
+        let request = Request::Query(query);
+        Ok(take!(Reply::Found, self.host.ask_names(request).await?))
     }
 
+    /// Sends a command once. A change that must be retried goes through [`commit`](Self::commit).
     pub async fn execute(&self, command: Command) -> Result<Answer> {
         let request = Request::Execute(Box::new(command));
         Ok(take!(Reply::Answer, self.host.ask_names(request).await?))
     }
 
-    /// Makes a change that lists no file.
+    /// Commits a change that lists no new file, and so can use any write session.
     pub async fn change(&self, change: Change) -> Result<Answer> {
         self.commit(&self.lease().await?, change).await
     }
 
-    /// Gets a verified copy of a chunk onto this server, and lists it. `late` is a file on this
-    /// disk that may have arrived after its write had ended; if intact, it saves the transfer.
+    /// Gets a verified copy of a chunk onto this server, and lists it.
+    ///
+    /// `late` is a file on this disk that may have arrived after its write had ended. If it is
+    /// intact, it saves the transfer.
     pub async fn repair(&self, id: ChunkId, late: Option<FileId>) -> Result<()> {
         let located = take!(Found::Chunks, self.query(Query::Chunks(vec![id])).await?);
         let Some((_, chunk)) = located.first().cloned() else {
+            // The chunk has been purged since the repair was planned.
             return Ok(());
         };
-        if let Some(file) = late.map(|it| chunk.file(id, it.1)) {
+
+        if let Some(file) = late.map(|FileId(_, shift)| chunk.file(id, shift)) {
             let read = Request::Read(file, 0..file.len as usize);
             if let Ok((_, data)) = self.host.call(self.id, read, Bytes::new()).await {
-                return self.keep(file, data).await;
+                return self.store_and_list(file, data).await;
             }
         }
+
         let mut reader = Reader::new(&[(id, chunk.len)], 0..chunk.len.into(), located);
         let mut data = Vec::with_capacity(chunk.len as usize);
         while let Some(bytes) = reader.next(self).await? {
             data.extend_from_slice(&bytes);
         }
-        self.keep(chunk.file(id, id.0), data.into()).await
+        self.store_and_list(chunk.file(id, id.0), data.into()).await
     }
 
-    /// Stores the data of a file here under the current shift, and lists that copy.
-    async fn keep(&self, mut file: File, data: Bytes) -> Result<()> {
+    /// Stores `data` on this server as a file of the current write session, whichever session
+    /// `file` names, and lists that copy.
+    async fn store_and_list(&self, mut file: File, data: Bytes) -> Result<()> {
         let lease = self.lease().await?;
         file.id.1 = lease.shift();
         self.host.call(self.id, Request::Store(file), data).await?;
@@ -131,33 +145,42 @@ impl Agent {
             .map(drop)
     }
 
-    /// Returns those of this server's files that are to be deleted. One whose chunk lacks copies
-    /// is listed instead: in place after a restore, and otherwise as a new file of an open shift.
+    /// Returns those of this server's `files` that are to be deleted.
     ///
-    /// After a restore it fails if an intact file may be left unlisted, so the sweep does not count.
+    /// An unlisted file whose chunk lacks copies is listed instead: in place after a restore, and
+    /// otherwise as a new file of an open write session.
+    ///
+    /// After a restore, this fails if an intact file may be left unlisted, so that the server is
+    /// not recorded as swept.
     pub async fn sweep(&self, files: Vec<FileId>) -> Result<Vec<FileId>> {
         let sweep = take!(
             Found::Sweep,
             self.query(Query::Sweep(self.id, files)).await?
         );
         let is_restored = !sweep.strays.is_empty() && self.refresh().await?.is_restored;
-        let (mut intact, mut result) = (Vec::new(), Ok(sweep.garbage));
+
+        let mut intact = Vec::new();
+        let mut result = Ok(sweep.garbage);
         for file in sweep.strays {
             let read = Request::Read(file, 0..file.len as usize);
             match self.host.call(self.id, read, Bytes::new()).await {
                 Ok(_) if is_restored => intact.push(file.id),
-                // The file stays for the next sweep. On a full disk the garbage has to go first.
-                Ok((_, data)) => drop(self.keep(file, data).await),
+                // A failure is ignored, and the file stays for the next sweep: on a full disk, the
+                // garbage has to be deleted first.
+                Ok((_, data)) => drop(self.store_and_list(file, data).await),
+                // The file could not be read, but it may be intact.
                 Err(error) if is_restored && error != Error::Damaged => result = Err(error),
                 Err(_) => {}
             }
         }
+
         if !intact.is_empty() {
             self.change(Change::Adopt(intact)).await?;
         }
         result
     }
 
+    /// Awaits `work`, or drops it and returns `None` after `HEDGE_DELAY`.
     async fn unless_slow<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         match select(pin!(work), self.host.sleep(HEDGE_DELAY)).await {
             Either::Left((done, _)) => Some(done),

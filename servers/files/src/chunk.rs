@@ -1,8 +1,9 @@
-//! Chunks, and the file that holds one copy.
+//! Chunk ids, and the format of the file that holds one copy of a chunk.
 //!
-//! A file is a label, a CRC-32 for each block of 64 KiB, and the data. The label has the format, the
-//! cluster, the chunk's id and length, and its own CRC; numbers are little-endian. The names keep
-//! the CRC of the blocks' CRCs, so one block can be checked against them without reading the others.
+//! A file consists of a label, a CRC-32 for each block of 64 KiB, and the data. The label has the
+//! format, the cluster, the chunk's id and length, and its own CRC; numbers are little-endian. The
+//! metadata keeps the CRC of the blocks' CRCs, so one block can be verified against the metadata
+//! without reading the others.
 
 use std::fmt;
 use std::ops::Range;
@@ -17,9 +18,10 @@ pub const LABEL_BYTES: usize = 40;
 const FORMAT: &[u8; 8] = b"chunk 1\n";
 
 pub type ServerId = u64;
+/// The id of a write session. Later sessions have higher ids.
 pub type ShiftId = u64;
 
-/// The shift in which a chunk was first written, and its number there.
+/// The write session in which a chunk was first written, and its number in that session.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct ChunkId(pub ShiftId, pub u64);
 
@@ -29,15 +31,16 @@ impl ChunkId {
     }
 }
 
-/// The name of a file: its chunk, and the shift in which this copy was written.
+/// The name of a file: its chunk, and the write session in which this copy was written.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct FileId(pub ChunkId, pub ShiftId);
 
 impl FileId {
+    /// Parses a file name. Only the exact spelling that `Display` writes is accepted.
     pub fn parse(name: &str) -> Option<Self> {
         let mut numbers = name.split(['-', '.']);
         let mut next = || u64::from_str_radix(numbers.next()?, 16).ok();
-        Some(Self(ChunkId(next()?, next()?), next()?)).filter(|it| it.to_string() == name)
+        Some(Self(ChunkId(next()?, next()?), next()?)).filter(|parsed| parsed.to_string() == name)
     }
 }
 
@@ -47,7 +50,7 @@ impl fmt::Display for FileId {
     }
 }
 
-/// A file, and what it must contain.
+/// A file's id, with the length and checksum that its data must have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct File {
     pub id: FileId,
@@ -55,12 +58,13 @@ pub struct File {
     pub crc: u32,
 }
 
+/// The CRC-32 of each block of `data`, as a file stores them.
 fn block_crcs(data: &[u8]) -> Vec<u8> {
     let crcs = data.chunks(BLOCK_BYTES).map(crc32fast::hash);
     crcs.flat_map(u32::to_le_bytes).collect()
 }
 
-/// The CRC that the names keep for a chunk.
+/// The CRC that the metadata keeps for a chunk.
 pub fn crc(data: &[u8]) -> u32 {
     crc32fast::hash(&block_crcs(data))
 }
@@ -73,19 +77,23 @@ pub fn is_foreign(label: &[u8; LABEL_BYTES], cluster: u64) -> bool {
 }
 
 impl File {
+    /// The first `LABEL_BYTES` bytes of the file.
     fn label(&self, cluster: u64) -> Vec<u8> {
-        let (id, len) = (self.id.0.to_bytes(), self.len.to_le_bytes());
+        let id = self.id.0.to_bytes();
+        let len = self.len.to_le_bytes();
         let mut label = [&FORMAT[..], &cluster.to_le_bytes(), &id, &len].concat();
         label.extend(crc32fast::hash(&label).to_le_bytes());
         label
     }
 
-    /// What precedes `data` in the file, unless that is not this chunk.
+    /// The label and block CRCs that precede `data` in the file. Fails with `Damaged` if `data`
+    /// does not have this file's length and checksum.
     pub fn head(&self, cluster: u64, data: &[u8]) -> Result<Vec<u8>> {
         let crcs = block_crcs(data);
-        match data.len() == self.len as usize && crc32fast::hash(&crcs) == self.crc {
-            true => Ok([self.label(cluster), crcs].concat()),
-            false => Err(Error::Damaged),
+        if data.len() == self.len as usize && crc32fast::hash(&crcs) == self.crc {
+            Ok([self.label(cluster), crcs].concat())
+        } else {
+            Err(Error::Damaged)
         }
     }
 
@@ -101,16 +109,24 @@ impl File {
         if range.is_empty() || range.end > len || len > CHUNK_BYTES_MAX {
             return Err(Error::Refused("the range is outside the chunk".into()));
         }
+
+        // The block CRCs count only if the label is right and they match the metadata's CRC.
         let head = read(0..LABEL_BYTES + 4 * len.div_ceil(BLOCK_BYTES))?;
         let crcs = head.strip_prefix(&self.label(cluster)[..]);
-        let crcs = crcs.filter(|it| crc32fast::hash(it) == self.crc);
-        let (first, last) = (range.start / BLOCK_BYTES, range.end.div_ceil(BLOCK_BYTES));
-        let crcs = crcs.and_then(|it| it.get(4 * first..4 * last));
-        let (start, end) = (first * BLOCK_BYTES, len.min(last * BLOCK_BYTES));
+        let crcs = crcs.filter(|crcs| crc32fast::hash(crcs) == self.crc);
+
+        // Only whole blocks can be verified, so widen the range to block boundaries.
+        let first_block = range.start / BLOCK_BYTES;
+        let end_block = range.end.div_ceil(BLOCK_BYTES);
+        let crcs = crcs.and_then(|crcs| crcs.get(4 * first_block..4 * end_block));
+        let start = first_block * BLOCK_BYTES;
+        let end = len.min(end_block * BLOCK_BYTES);
+
         let data = read(head.len() + start..head.len() + end)?;
-        match data.len() == end - start && crcs == Some(&block_crcs(&data)) {
-            true => Ok(bytes::Bytes::from(data).slice(range.start - start..range.end - start)),
-            false => Err(Error::Damaged),
+        if data.len() == end - start && crcs == Some(&block_crcs(&data)) {
+            Ok(bytes::Bytes::from(data).slice(range.start - start..range.end - start))
+        } else {
+            Err(Error::Damaged)
         }
     }
 }

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Only after `Unavailable` and `ShiftClosed` may a change have taken effect.
+/// The failure of an operation. A failed change had no effect, except that after `Unavailable` and
+/// `ShiftClosed` its outcome is unknown.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Error {
     NoSuchBucket,
@@ -14,9 +15,11 @@ pub enum Error {
     NoSuchUpload,
     BucketNotEmpty,
     PreconditionFailed,
+    /// The offset of an append is not the size of the object.
     InvalidWriteOffset,
     InvalidPart,
     TooManyParts,
+    /// The write session has been closed, so it accepts no more changes.
     ShiftClosed,
     /// A copy is missing or has a wrong checksum.
     Damaged,

@@ -39,7 +39,7 @@ pub use error::{Error, Result};
 #[cfg(feature = "server")]
 pub use server::admin::{Order, Status};
 
-/// No mutex here guards an invariant that a panic could break.
+/// Locks a mutex and ignores poisoning: no mutex here guards an invariant that a panic could break.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

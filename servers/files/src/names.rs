@@ -1,12 +1,15 @@
-//! The replicated metadata, called *the names*: buckets, objects, and the locations of their
-//! chunks.
+//! The metadata: buckets, objects, and the locations of their chunks. It is the state machine that
+//! Raft replicates, and the program's messages call it "the names".
 //!
-//! Chunks are immutable. A write stores new ones, and one command publishes them. Files are written
-//! in a *shift*, a leased write session of one server. Only a command of that shift can list a
-//! file, and a closed shift never reopens. So an unlisted file of a closed shift is garbage for
-//! ever, independently of any clock.
+//! Chunks are immutable. A write stores new ones as files on several servers, and then one command
+//! publishes them. A file is *listed* while the metadata records it as a copy of a chunk.
 //!
-//! All large maps are persistent, so a clone for a snapshot or a repair plan copies only their roots.
+//! Files are written in a *write session* ([`Shift`]), which one server leases. Only a command of
+//! that session can list a file, and a closed session never reopens. So an unlisted file of a
+//! closed session is garbage for ever, independently of any clock.
+//!
+//! All large maps are persistent data structures, so a clone for a snapshot or a repair plan copies
+//! only their roots.
 
 mod command;
 mod copies;
@@ -30,39 +33,53 @@ pub use query::*;
 pub use recovery::Recovery;
 pub use walks::{Amount, Horizon, Occupant};
 
+/// An ordered map that is cloned in constant time.
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 
+/// The number of copies that a chunk should have.
 pub const COPIES: usize = 3;
+/// The fewest copies with which a write succeeds.
 pub const COPIES_MIN: usize = 2;
+/// The most parts or appends of one object.
 pub const PARTS_MAX: usize = 10_000;
+/// The most access keys of a cluster.
 const KEYS_MAX: usize = 1000;
 
+/// The metadata of a cluster.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Names {
     pub view: View,
     pub buckets: Map<String, Bucket>,
     pub chunks: Map<ChunkId, Chunk>,
+    /// The unfinished multipart uploads. An id is the log index that began it, so the oldest is
+    /// first.
     pub uploads: Map<u64, Upload>,
-    /// Oldest first.
+    /// Deleted and replaced objects by entry number, oldest first.
     pub trash: Map<u64, Trashed>,
+    /// An index of `trash`: the name and entry number of each object.
     trash_by_name: rpds::RedBlackTreeSetSync<(Name, u64)>,
+    /// The last entry number that was given out.
     last_trashed: u64,
-    /// The open ones.
+    /// The open write sessions.
     pub shifts: BTreeMap<ShiftId, Shift>,
+    /// The last session id that was given out.
     pub(crate) last_shift: ShiftId,
     /// Servers that were drained. Their ids are not used again.
     retired: BTreeSet<ServerId>,
     /// How many copies were ever found missing or damaged.
     #[serde(default)]
     pub bad_copies: u64,
-    /// The id in the servers' directories. It is stored before a backup, and by a recovery.
+    /// The cluster id, as in the servers' directories. It is stored before a backup, and by a
+    /// recovery.
     #[serde(default)]
     pub cluster: Option<u64>,
-    /// From a recovery until deletion is allowed: the servers that have not joined since.
+    /// The servers that have not joined again since a recovery. It is `Some` from the recovery
+    /// until deletion is allowed.
     #[serde(default)]
     unheard: Option<BTreeSet<ServerId>>,
-    /// The two times of the last command.
+    /// The wall time of the last command, in milliseconds since 1970.
     time: u64,
+    /// The cluster's monotonic clock, `Context::elapsed`, at the last command.
     elapsed: Duration,
 }
 
@@ -73,8 +90,10 @@ impl InMemory for Names {
 
     fn apply(&mut self, command: Command, context: &Context) -> Result<Answer> {
         let time = context.time.duration_since(std::time::UNIX_EPOCH);
-        self.time = time.map_or(0, |it| it.as_millis() as u64);
-        (self.view.index, self.elapsed) = (context.index, context.elapsed);
+        self.time = time.map_or(0, |since_epoch| since_epoch.as_millis() as u64);
+        self.view.index = context.index;
+        self.elapsed = context.elapsed;
+
         match command {
             Command::Join(profile) => self.join(profile)?,
             Command::Open(server) => return self.open(server),
@@ -87,6 +106,7 @@ impl InMemory for Names {
                     if keep.contains(id) {
                         shift.renewed = context.elapsed;
                     }
+                    // A session above `current` may have been opened after this command was sent.
                     shift.server != server || *id >= current || keep.contains(id)
                 });
                 self.shifts.get(&current).ok_or(Error::ShiftClosed)?;
@@ -111,6 +131,7 @@ fn refused<T>(why: impl Into<String>) -> Result<T> {
 }
 
 impl Names {
+    /// Opens a write session for a known server, and answers with its id.
     fn open(&mut self, server: ServerId) -> Result<Answer> {
         self.server(server)?;
         self.last_shift = self.last_shift.checked_add(1).ok_or(Error::ShiftClosed)?;
@@ -124,6 +145,7 @@ impl Names {
         Ok(Answer::Id(self.last_shift))
     }
 
+    /// Applies a change of the session `id`, or repeats the stored answer if it is a retry.
     fn change_once(
         &mut self,
         id: ShiftId,
@@ -132,6 +154,9 @@ impl Names {
         change: Change,
     ) -> Result<Answer> {
         let shift = self.shifts.get_mut(&id).ok_or(Error::ShiftClosed)?;
+
+        // Forget the answers that the sender no longer waits for. A delayed duplicate of such a
+        // change must be refused, since it may have been applied already.
         shift.settled = shift.settled.max(settled);
         shift.answers = shift.answers.split_off(&shift.settled);
         if number < shift.settled {
@@ -140,15 +165,18 @@ impl Names {
         if let Some(answer) = shift.answers.get(&number) {
             return answer.clone();
         }
+
         shift.renewed = self.elapsed;
         let server = shift.server;
         let answer = self.change(server, id, change);
+        // An `Expire` may have closed its own session.
         if let Some(shift) = self.shifts.get_mut(&id) {
             shift.answers.insert(number, answer.clone());
         }
         answer
     }
 
+    /// Applies a change that the server `sender` has sent in the session `shift`.
     fn change(&mut self, sender: ServerId, shift: ShiftId, change: Change) -> Result<Answer> {
         match change {
             Change::CreateBucket(bucket) => self.create_bucket(bucket, None)?,
@@ -174,7 +202,9 @@ impl Names {
             } => return self.touch(name, index, headers),
             Change::Tag(name, tags) => return self.tag(name, tags),
             Change::Delete { bucket, keys } => {
-                let keys = keys.into_iter().map(|it| (it.0, it.1, Expected::default()));
+                let keys = keys
+                    .into_iter()
+                    .map(|(key, condition)| (key, condition, Expected::default()));
                 return self.delete(&bucket, keys.collect());
             }
             Change::DeleteExpected { bucket, keys } => return self.delete(&bucket, keys),
@@ -208,16 +238,19 @@ impl Names {
             }
             Change::Expire(ages) => {
                 self.expire_servers(ages);
+                // Both must run, hence `|` and not `||`.
                 let has_more = self.expire_trash(ages.trash) | self.expire_upload(ages.upload);
                 return Ok(Answer::HasMore(has_more));
             }
             Change::Copied(chunk) => self.list_copy(chunk, sender, shift),
-            Change::Swept => self.view.unswept.retain(|it| *it != sender),
+            Change::Swept => self.view.unswept.retain(|id| *id != sender),
             Change::Damaged(server, files) => self.mark_damaged(server, &files),
             Change::Unlist(chunk, server) => self.unlist_copy(chunk, server)?,
             Change::Health(server, health) => {
-                let (now, server) = (self.elapsed, self.server(server)?);
-                (server.health, server.since) = (health, now);
+                let now = self.elapsed;
+                let server = self.server(server)?;
+                server.health = health;
+                server.since = now;
             }
             Change::Drain(server) => self.drain(server)?,
             Change::Scrub => self.view.scrub_ordered = self.view.index,
@@ -233,7 +266,9 @@ impl Names {
         Ok(Answer::Done)
     }
 
+    /// Adds or replaces an access key, or removes it if `key` is `None`.
     fn set_key(&mut self, id: String, key: Option<AccessKey>) -> Result<()> {
+        // The change is made on a copy of the map, so that a refusal has no effect.
         let keys = &self.view.keys;
         let keys = match key {
             Some(_) if keys.size() >= KEYS_MAX => {
@@ -243,7 +278,8 @@ impl Names {
             None if keys.contains_key(&id) => keys.remove(&id),
             None => return refused(format!("there is no key {id:?}; see `files key list`")),
         };
-        if !keys.values().any(|it| it.rights.is_admin) {
+
+        if !keys.values().any(|key| key.rights.is_admin) {
             return refused("this is the last key that administers; add another first");
         }
         self.view.keys = keys;

@@ -1,10 +1,11 @@
-//! Where the copies of a chunk belong, and the steps that get them there.
+//! Decides where the copies of a chunk belong, and plans the steps that get them there.
 //!
-//! Repairing, draining and filling a new server are the same: copy the chunk to a preferred server
-//! that lacks it, and when all three have it, unlist the other copies.
+//! Repairing, draining and filling a new server all work alike: copy the chunk to a preferred
+//! server that lacks it, and when all three have it, unlist the other copies.
 //!
 //! No step deletes a file. A copy is added before one is unlisted, and only its server's sweep
-//! removes an unlisted file. The names check each step again, so a stale plan can only waste work.
+//! removes an unlisted file. The metadata checks each step again when it is committed, so a stale
+//! plan can only waste work.
 
 mod queue;
 
@@ -19,10 +20,12 @@ use crate::chunk::{ChunkId, ServerId};
 use crate::names::{COPIES, Chunk, Health, Names, Server, Servers};
 pub use queue::Queue;
 
-/// For each target and degree of urgency. The rest waits for the next plan.
+/// The most steps in one plan for each target server and number of live copies. The rest wait for
+/// the next plan.
 const STEPS_MAX: usize = 16_384;
 
-/// Up to three eligible servers: by rendezvous hashing weighted by disk size, with zones apart.
+/// Up to three eligible servers for a chunk, in different zones where possible. They are chosen by
+/// rendezvous hashing, weighted by disk size. A draining server is never chosen.
 pub fn preferred(
     servers: &Servers,
     chunk: ChunkId,
@@ -30,27 +33,32 @@ pub fn preferred(
 ) -> Vec<ServerId> {
     let eligible = servers
         .values()
-        .filter(|it| !it.is_draining && is_eligible(it));
-    let weighted = eligible.map(|it| Weighted::new(it.profile.id, it.profile.disk_gib.max(1)));
+        .filter(|server| !server.is_draining && is_eligible(server));
+    let weighted =
+        eligible.map(|server| Weighted::new(server.profile.id, server.profile.disk_gib.max(1)));
     let Ok(placement) = WeightedRendezvous::new(weighted.collect::<Vec<_>>()) else {
         return Vec::new();
     };
+
     let zone = |id| {
         [servers
             .get(&id)
-            .map_or(0, |it| crc32fast::hash(it.profile.zone.as_bytes()))]
+            .map_or(0, |server| crc32fast::hash(server.profile.zone.as_bytes()))]
     };
     let candidates = Candidates::new(&placement, Key::of(&chunk.to_bytes()), zone);
     candidates.preferred(&mut [0; COPIES]).to_vec()
 }
 
+/// One step towards the preferred placement of a chunk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
+    /// The server `to` fetches a copy of the chunk, which has `len` bytes.
     Copy {
         chunk: ChunkId,
         to: ServerId,
         len: u32,
     },
+    /// The surplus copy on this server is removed from the metadata.
     Unlist(ChunkId, ServerId),
 }
 
@@ -69,6 +77,7 @@ impl Step {
     }
 }
 
+/// Counts of chunks by their state of replication.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Census {
     /// The chunks with no, one, two, and three or more good copies on servers that answer.
@@ -78,36 +87,43 @@ pub struct Census {
 }
 
 impl Census {
+    /// The number of chunks with fewer than three live copies.
     pub fn lacking(&self) -> u64 {
         self.by_copies[..COPIES].iter().sum()
     }
 }
 
+/// The number of a chunk's good copies on servers that answer.
 pub fn live_copies(servers: &Servers, chunk: &Chunk) -> usize {
     let answers = |id| servers.get(&id).is_some_and(Server::answers);
     chunk
         .copies
         .iter()
-        .filter(|it| it.is_good && answers(it.server))
+        .filter(|copy| copy.is_good && answers(copy.server))
         .count()
 }
 
-/// Looks at every chunk. The steps for those with the fewest copies come first.
+/// Examines every chunk, and returns the steps to take and a census. Chunks with the fewest live
+/// copies come first, except that those with none come last.
 pub fn plan(names: &Names) -> (Vec<Step>, Census) {
-    let (mut steps, mut census) = ([const { Vec::new() }; COPIES + 1], Census::default());
+    // Indexed by the chunk's number of live copies.
+    let mut steps = [const { Vec::new() }; COPIES + 1];
+    let mut census = Census::default();
     let mut counts = BTreeMap::new();
+
     for (id, chunk) in &names.chunks {
         let live = live_copies(&names.view.servers, chunk).min(COPIES);
         census.by_copies[live] += 1;
         if let Some(step) = step(&names.view.servers, *id, chunk, live) {
             census.pending += 1;
-            // After a restore, a server that still sweeps may have the chunk, or lack a listed copy.
+            // After a restore, a server that is still sweeping may have an unlisted copy of the
+            // chunk, or lack a listed one.
             let is_early = match step {
                 Step::Copy { to, .. } => names.view.is_sweeping(to),
                 Step::Unlist(..) => chunk
                     .copies
                     .iter()
-                    .any(|it| names.view.is_sweeping(it.server)),
+                    .any(|copy| names.view.is_sweeping(copy.server)),
             };
             let count = counts.entry((live, step.target())).or_insert(0);
             if !is_early && *count < STEPS_MAX {
@@ -116,29 +132,39 @@ pub fn plan(names: &Names) -> (Vec<Step>, Census) {
             }
         }
     }
-    // Piecing a chunk together from damaged copies may fail for ever, and must not delay the rest.
+
+    // Chunks without a live copy go last. Piecing one together from damaged copies may fail for
+    // ever, and must not delay the rest.
     steps.rotate_left(1);
     (steps.concat(), census)
 }
 
+/// The next step for a chunk with `live` live copies, if one is needed and can be taken now.
 fn step(servers: &Servers, id: ChunkId, chunk: &Chunk, live: usize) -> Option<Step> {
-    let holds = |server| chunk.copy_on(server).is_some_and(|it| it.is_good);
+    let holds = |server| chunk.copy_on(server).is_some_and(|copy| copy.is_good);
     let answers = |server: &ServerId| servers.get(server).is_some_and(Server::answers);
     let wanted = preferred(servers, id, |server| match server.health {
         Health::Up => true,
+        // It can keep its copy, but cannot take a new one.
         Health::ReadOnly => holds(server.profile.id),
         // It may be restarting, which is worth waiting for unless one copy is left.
         Health::Suspect => holds(server.profile.id) && live > 1,
         Health::Down => false,
     });
-    let mut holders = chunk.copies.iter().map(|it| it.server);
-    if let Some(&to) = wanted.iter().find(|it| !holds(**it)) {
-        return holders.any(|it| answers(&it)).then_some(Step::Copy {
-            chunk: id,
-            to,
-            len: chunk.len,
-        });
+
+    let mut holders = chunk.copies.iter().map(|copy| copy.server);
+    if let Some(&to) = wanted.iter().find(|server| !holds(**server)) {
+        // Any copy on a server that answers can be a source: a damaged one may have good blocks.
+        return holders
+            .any(|holder| answers(&holder))
+            .then_some(Step::Copy {
+                chunk: id,
+                to,
+                len: chunk.len,
+            });
     }
-    let extra = holders.find(|it| !wanted.contains(it))?;
+
+    // Every wanted server has a good copy. Unlist another one only if three of them answer.
+    let extra = holders.find(|holder| !wanted.contains(holder))?;
     (wanted.len() == COPIES && wanted.iter().all(answers)).then_some(Step::Unlist(id, extra))
 }

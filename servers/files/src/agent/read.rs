@@ -1,7 +1,8 @@
-//! Reads a range of an object from the nearest copies, and passes over bad and slow ones.
+//! Reads a range of an object from the nearest copies, and skips bad and slow ones.
 //!
-//! Every byte is checked against the names. A reader holds nothing back from repair or garbage
-//! collection: it locates a chunk again if its copies have moved, and fails if they were purged.
+//! Every byte is checked against the checksums in the metadata. A reader does not block repair or
+//! garbage collection: it locates a chunk again if its copies have moved, and fails if they were
+//! purged.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -16,22 +17,29 @@ use crate::names::{Found, LOCATED_MAX, Located, Query};
 use crate::wire::{Request, take};
 use crate::{Error, Result};
 
-/// The most that one step of a reader returns.
+/// The most bytes that one step of a reader returns.
 pub const SEGMENT_BYTES: usize = 8 * BLOCK_BYTES;
 
+/// A cursor over a byte range of an object. Each call of [`next`](Self::next) is one step.
 pub struct Reader {
-    /// The most that the next step returns, in whole blocks.
+    /// The most bytes that the next step returns. It is a multiple of the block size.
     pub step_bytes: usize,
+    /// The chunks that remain to be read, each with the unread range within it.
     rest: VecDeque<(ChunkId, Range<usize>)>,
+    /// The cached locations of the next few chunks.
     located: Located,
     /// Servers that have failed this reader or were slow, which it asks last.
     avoided: Vec<ServerId>,
 }
 
 impl Reader {
+    /// Reads `range` of the object that consists of `chunks`, given with their lengths. `located`
+    /// holds the locations that the caller already knows.
     pub fn new(chunks: &[(ChunkId, u32)], range: Range<u64>, located: Located) -> Self {
-        let (mut rest, mut start) = (VecDeque::new(), 0);
+        let mut rest = VecDeque::new();
+        let mut start = 0;
         for &(id, len) in chunks {
+            // Turns an offset in the object into one in this chunk, clamped to its bounds.
             let within = |at: u64| at.saturating_sub(start).min(len.into()) as usize;
             let range = within(range.start)..within(range.end);
             if !range.is_empty() {
@@ -39,6 +47,7 @@ impl Reader {
             }
             start += u64::from(len);
         }
+
         Self {
             step_bytes: SEGMENT_BYTES,
             rest,
@@ -51,9 +60,9 @@ impl Reader {
     pub fn next_bytes(&self) -> usize {
         let blocks =
             |range: &Range<usize>| range.end.div_ceil(BLOCK_BYTES) - range.start / BLOCK_BYTES;
-        self.rest
-            .front()
-            .map_or(0, |it| self.step_bytes.min(blocks(&it.1) * BLOCK_BYTES))
+        self.rest.front().map_or(0, |(_, range)| {
+            self.step_bytes.min(blocks(range) * BLOCK_BYTES)
+        })
     }
 
     /// The next verified bytes, or `None` at the end.
@@ -61,18 +70,22 @@ impl Reader {
         let Some((id, range)) = self.rest.front().cloned() else {
             return Ok(None);
         };
-        if !self.located.iter().any(|it| it.0 == id) {
+        if !self.located.iter().any(|(known, _)| *known == id) {
             self.locate(agent).await?;
         }
+
+        // The part of the range before the next multiple of `unit`.
         let up_to = |unit: usize| range.start..range.end.min((range.start / unit + 1) * unit);
         let bytes = match self.fetch(agent, id, up_to(self.step_bytes)).await {
             Ok(bytes) => bytes,
-            // The copies may have moved, or each may be damaged in another block.
+            // The copies may have moved, so locate them again. Each may also be damaged in a
+            // different block, so read only one block this time.
             Err(_) => {
                 self.locate(agent).await?;
                 self.fetch(agent, id, up_to(BLOCK_BYTES)).await?
             }
         };
+
         self.rest.pop_front();
         if bytes.len() < range.len() {
             self.rest
@@ -81,21 +94,34 @@ impl Reader {
         Ok(Some(bytes))
     }
 
+    /// Looks up the copies of the next chunks, and replaces the cached locations.
     async fn locate(&mut self, agent: &Agent) -> Result<()> {
-        let ids = self.rest.iter().take(LOCATED_MAX).map(|it| it.0).collect();
+        let ids = self
+            .rest
+            .iter()
+            .take(LOCATED_MAX)
+            .map(|(id, _)| *id)
+            .collect();
         self.located = take!(Found::Chunks, agent.query(Query::Chunks(ids)).await?);
         Ok(())
     }
 
+    /// Reads a range of one chunk. The copies are asked in order of preference, the next one as
+    /// soon as a call fails or is slow. Slow calls keep running, and the first success wins.
     async fn fetch(&mut self, agent: &Agent, id: ChunkId, range: Range<usize>) -> Result<Bytes> {
-        let Some((_, chunk)) = self.located.iter_mut().find(|it| it.0 == id) else {
+        let Some((_, chunk)) = self.located.iter_mut().find(|(known, _)| *known == id) else {
             return Err(Error::unavailable("the object was purged during the read"));
         };
+
+        // Good copies first, then servers that have not failed this reader, then near ones.
         let view = agent.view();
-        let zone = |id| view.servers.get(&id).map(|it| &it.profile.zone);
+        let zone = |id| view.servers.get(&id).map(|server| &server.profile.zone);
         chunk.copies.sort_by_key(|copy| {
             let server = copy.server;
-            let is_silent = view.servers.get(&server).is_none_or(|it| !it.answers());
+            let is_silent = view
+                .servers
+                .get(&server)
+                .is_none_or(|known| !known.answers());
             let distance = (
                 server != agent.id,
                 is_silent,
@@ -109,7 +135,9 @@ impl Reader {
                 (server ^ id.1) % 7,
             )
         });
-        let (mut calls, mut reasons) = (FuturesUnordered::new(), String::new());
+
+        let mut calls = FuturesUnordered::new();
+        let mut reasons = String::new();
         for turn in 0.. {
             let asked = chunk.copies.get(turn).copied();
             if let Some(copy) = asked {
@@ -121,7 +149,9 @@ impl Reader {
                 );
                 calls.push(async move { (turn, file.id, call.await) });
             }
+
             match agent.unless_slow(calls.next()).await {
+                // Every copy has been asked, and no call is left.
                 Some(None) => break,
                 Some(Some((_, _, Ok((_, bytes))))) if bytes.len() == range.len() => {
                     return Ok(bytes);
@@ -134,11 +164,13 @@ impl Reader {
                         agent.unless_slow(agent.report(copy.server, file)).await;
                     }
                 }
+                // A reply of the wrong length, or none in time.
                 Some(Some(_)) | None => {}
             }
+
             let avoided = asked
-                .map(|it| it.server)
-                .filter(|it| !self.avoided.contains(it));
+                .map(|copy| copy.server)
+                .filter(|server| !self.avoided.contains(server));
             self.avoided.extend(avoided);
         }
         Err(Error::Unavailable(format!(

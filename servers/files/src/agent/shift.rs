@@ -1,7 +1,9 @@
-//! A server's shifts: leased write sessions, each kept open for as long as a request uses it.
+//! A server's write sessions. Each is leased from the metadata, and kept open for as long as a
+//! request uses it.
 //!
-//! No file of an open shift is deleted. If the names close a shift all the same, because its server
-//! was silent, its later changes fail. So no write lists a file that a sweep may have deleted.
+//! No file of an open session is deleted. If the metadata closes a session that is still in use,
+//! because its server was silent, the later changes of that session fail. So no write lists a file
+//! that a sweep may have deleted.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
@@ -17,25 +19,31 @@ use crate::{Error, Result, lock};
 const ATTEMPTS: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// The write sessions of this server.
 #[derive(Default)]
 pub(super) struct Shifts {
+    /// The session that new requests use.
     current: Option<Lease>,
+    /// The sessions to renew. Each stays in use until its last `Lease` is dropped.
     in_use: Vec<Weak<Open>>,
 }
 
+/// An open write session, shared by its leases.
 struct Open {
     id: ShiftId,
     numbers: Mutex<Numbers>,
 }
 
+/// The sequence numbers that a write session has given out.
 #[derive(Default)]
 struct Numbers {
     last_chunk: u64,
     last_change: u64,
+    /// The numbers of the changes whose answers are still awaited.
     in_flight: BTreeSet<u64>,
 }
 
-/// Keeps a shift open, and with it the files that are not listed yet.
+/// Keeps a write session open, which protects its unlisted files from garbage collection.
 #[derive(Clone)]
 pub struct Lease(Arc<Open>);
 
@@ -44,31 +52,33 @@ impl Lease {
         self.0.id
     }
 
+    /// Allocates a chunk id in this session.
     pub(super) fn next_chunk(&self) -> ChunkId {
         let mut numbers = lock(&self.0.numbers);
         numbers.last_chunk += 1;
         ChunkId(self.0.id, numbers.last_chunk)
     }
 
-    fn number(&self, change: Change) -> (Command, InFlight<'_>) {
+    /// Wraps a change in a command with the session's next sequence number.
+    fn next_command(&self, change: Change) -> (Command, InFlight<'_>) {
         let mut numbers = lock(&self.0.numbers);
         numbers.last_change += 1;
-        let (shift, number) = (self.0.id, numbers.last_change);
+        let number = numbers.last_change;
+        // The metadata may forget the answers before the oldest one that is still awaited.
         let settled = numbers.in_flight.first().copied().unwrap_or(number);
         numbers.in_flight.insert(number);
-        (
-            Command::Change {
-                shift,
-                number,
-                settled,
-                change,
-            },
-            InFlight(&self.0, number),
-        )
+
+        let command = Command::Change {
+            shift: self.0.id,
+            number,
+            settled,
+            change,
+        };
+        (command, InFlight(&self.0, number))
     }
 }
 
-/// Until it is dropped, the names remember the answer to this number.
+/// Marks a change's number as awaited. Until it is dropped, the metadata remembers the answer.
 struct InFlight<'a>(&'a Open, u64);
 
 impl Drop for InFlight<'_> {
@@ -78,16 +88,19 @@ impl Drop for InFlight<'_> {
 }
 
 impl Agent {
-    /// The current shift, which is opened if there is none.
+    /// A lease on the current write session, which is opened if there is none.
     pub async fn lease(&self) -> Result<Lease> {
         let current = || lock(&self.shifts).current.clone();
         if let Some(lease) = current() {
             return Ok(lease);
         }
+
         let Some(_opening) = self.opening.try_lock() else {
+            // Another request is opening a session. Wait for it, and share its success or failure.
             drop(self.opening.lock().await);
             return current().ok_or(Error::ShiftClosed);
         };
+
         let id = take!(Answer::Id, self.execute(Command::Open(self.id)).await?);
         let lease = Lease(Arc::new(Open {
             id,
@@ -98,37 +111,36 @@ impl Agent {
         Ok(shifts.current.insert(lease).clone())
     }
 
-    /// Later requests get a new shift.
+    /// Makes later requests open a new write session. The old one stays open while it is in use.
     pub fn end_shift(&self) {
         lock(&self.shifts).current = None;
     }
 
-    /// Renews the shifts in use, and closes the others, also those from before a restart.
+    /// Renews the write sessions in use, and closes the others, including those from before a
+    /// restart.
     pub async fn renew(&self) -> Result<()> {
         let current = self.lease().await?.shift();
         let keep = {
             let in_use = &mut lock(&self.shifts).in_use;
-            in_use.retain(|it| it.strong_count() > 0);
+            in_use.retain(|session| session.strong_count() > 0);
             in_use
                 .iter()
-                .filter_map(|it| Some(it.upgrade()?.id))
+                .filter_map(|session| Some(session.upgrade()?.id))
                 .collect()
         };
-        self.execute_in(
+
+        let command = Command::Renew {
+            server: self.id,
             current,
-            Command::Renew {
-                server: self.id,
-                current,
-                keep,
-            },
-        )
-        .await
-        .map(drop)
+            keep,
+        };
+        self.execute_in(current, command).await.map(drop)
     }
 
-    /// Makes a change at most once, however often it has to be sent.
+    /// Commits a change in the lease's session. It takes effect at most once, however often it has
+    /// to be sent.
     pub async fn commit(&self, lease: &Lease, change: Change) -> Result<Answer> {
-        let (command, _in_flight) = lease.number(change);
+        let (command, _in_flight) = lease.next_command(change);
         for _ in 1..ATTEMPTS {
             match self.execute_in(lease.shift(), command.clone()).await {
                 Err(Error::Unavailable(_)) => self.host.sleep(RETRY_DELAY).await,
@@ -138,10 +150,14 @@ impl Agent {
         self.execute_in(lease.shift(), command).await
     }
 
+    /// Executes a command of the session `shift`. If that session turns out to be closed, later
+    /// requests no longer use it.
     async fn execute_in(&self, shift: ShiftId, command: Command) -> Result<Answer> {
         let answer = self.execute(command).await;
         if answer == Err(Error::ShiftClosed) {
-            lock(&self.shifts).current.take_if(|it| it.shift() == shift);
+            lock(&self.shifts)
+                .current
+                .take_if(|lease| lease.shift() == shift);
         }
         answer
     }

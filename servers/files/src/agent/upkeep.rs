@@ -1,6 +1,7 @@
-//! The steps of the scrub, the sweep and the eviction of trash that need no disk.
+//! The steps of background work that need no disk. The *scrub* reads a server's copies to find
+//! damage, the *sweep* deletes its garbage, and *eviction* drops trash early when its disk is full.
 //!
-//! A walk over a server's copies ends at its [`Horizon`], however fast new chunks are written. A
+//! A pass over a server's copies ends at its [`Horizon`], however fast new chunks are written. A
 //! report of damage only marks a copy: it stays listed, and so on disk, until it is replaced.
 
 use std::sync::atomic::Ordering;
@@ -12,11 +13,12 @@ use crate::names::{Amount, Change, Found, Horizon, Occupant, Query};
 use crate::wire::take;
 
 impl Agent {
+    /// The end of a pass that starts now.
     pub async fn horizon(&self) -> Result<Horizon> {
         Ok(take!(Found::Horizon, self.query(Query::Horizon).await?))
     }
 
-    /// The next of this server's good copies, and the cursor after them. `None` ends the pass.
+    /// The next page of this server's good copies, and the cursor after it. `None` ends the pass.
     pub async fn held(
         &self,
         horizon: &Horizon,
@@ -26,37 +28,41 @@ impl Agent {
             return Ok(None);
         };
         let (mut files, last) = take!(Found::Held, self.query(Query::Held(self.id, after)).await?);
-        files.retain(|it| horizon.includes(it.id.0));
+        files.retain(|file| horizon.includes(file.id.0));
         Ok(last.map(|last| (files, last)))
     }
 
     /// Reports a copy that could not be read, unless it has been unlisted or reported meanwhile.
+    /// Returns whether it was reported.
     pub async fn report(&self, server: ServerId, file: FileId) -> Result<bool> {
         let located = take!(
             Found::Chunks,
             self.query(Query::Chunks(vec![file.0])).await?
         );
-        let copy = located.first().and_then(|it| it.1.copy_on(server));
-        let is_news = copy.is_some_and(|it| it.shift == file.1 && it.is_good);
-        if is_news {
+        let copy = located.first().and_then(|(_, chunk)| chunk.copy_on(server));
+        let is_listed_as_good = copy.is_some_and(|copy| copy.shift == file.1 && copy.is_good);
+        if is_listed_as_good {
             self.mark_damaged(server, vec![file]).await?;
         }
-        Ok(is_news)
+        Ok(is_listed_as_good)
     }
 
+    /// Records in the metadata that these files of `server` are missing or damaged.
     pub async fn mark_damaged(&self, server: ServerId, files: Vec<FileId>) -> Result<()> {
         self.bad_copies
             .fetch_add(files.len() as u64, Ordering::Relaxed);
         self.change(Change::Damaged(server, files)).await.map(drop)
     }
 
-    /// The oldest eligible entries of the trash that together free `wanted` on this server, or all.
+    /// The oldest eligible entries of the trash that together free `wanted` on this server, or all
+    /// eligible entries if they free less.
     pub async fn oldest_trash(
         &self,
         mut wanted: Amount,
         is_eligible: fn(&Occupant) -> bool,
     ) -> Result<Vec<Occupant>> {
-        let (mut oldest, mut cursor) = (Vec::new(), Some(0));
+        let mut oldest = Vec::new();
+        let mut cursor = Some(0);
         while let Some(after) = cursor.filter(|_| !wanted.is_zero()) {
             let found = self.query(Query::Occupants(self.id, after)).await?;
             let (page, last) = take!(Found::Occupants, found);

@@ -1,7 +1,8 @@
 //! Stores one chunk on three servers at once.
 //!
 //! The result has only copies that were acknowledged as synced, and at least two. A copy that
-//! arrives after that is unlisted: the repair uses it, or else a sweep deletes it after its shift.
+//! arrives later stays unlisted: a repair uses it, or else a sweep deletes it once its write
+//! session is closed.
 
 use std::time::Duration;
 
@@ -20,37 +21,41 @@ use crate::{Error, Result};
 const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The next server to ask. A suspect is asked only if no other is left, since it may be back.
-fn next(
+/// The next server to ask. One that is not `Up` is asked only if no other is left, since it may
+/// have recovered.
+fn next_server(
     servers: &Servers,
     id: ChunkId,
     asked: &[ServerId],
-    passed: &[ServerId],
+    skipped: &[ServerId],
 ) -> Option<ServerId> {
-    let is_hopeful = |it: &Server| it.health == Health::Up && !passed.contains(&it.profile.id);
-    let first = preferred(servers, id, is_hopeful)
+    let is_candidate =
+        |server: &Server| server.health == Health::Up && !skipped.contains(&server.profile.id);
+    let first = preferred(servers, id, is_candidate)
         .into_iter()
-        .find(|it| !asked.contains(it));
+        .find(|server| !asked.contains(server));
     first.or_else(|| {
-        preferred(servers, id, |it| !asked.contains(&it.profile.id))
+        preferred(servers, id, |server| !asked.contains(&server.profile.id))
             .first()
             .copied()
     })
 }
 
 impl Agent {
-    /// Stores at least two copies. A store can be repeated, so a lost connection does not fail it.
+    /// Stores `data` as a new chunk with at least two copies, which the caller must then list.
+    /// Storing a file is idempotent, so it is retried after a lost connection.
     pub async fn store(&self, lease: &Lease, data: Bytes) -> Result<(ChunkId, Chunk)> {
-        if self
+        // The cached view may be older than the servers that have just joined.
+        let staying = self
             .view()
             .servers
             .values()
-            .filter(|it| !it.is_draining)
-            .count()
-            < COPIES
-        {
+            .filter(|server| !server.is_draining)
+            .count();
+        if staying < COPIES {
             self.refresh().await?;
         }
+
         let id = lease.next_chunk();
         let mut chunk = Chunk {
             len: data.len() as u32,
@@ -58,19 +63,22 @@ impl Agent {
             copies: Vec::new(),
         };
         let file = chunk.file(id, lease.shift());
-        let mut retry_time = None;
+
+        let mut retry_timer = None;
         loop {
             let reasons = self.ask_each_once(file, &data, &mut chunk).await;
             let stored = chunk.copies.len();
             if stored >= COPIES_MIN {
                 return Ok((id, chunk));
             }
-            let is_up = |it: &&Server| it.health == Health::Up && !it.is_draining;
+
+            let is_up = |server: &&Server| server.health == Health::Up && !server.is_draining;
             let up = self.view().servers.values().filter(is_up).count();
-            let retry_time = retry_time.get_or_insert_with(|| self.host.sleep(RETRY_TIME));
+            // The timer starts at the first failure, and is only polled, never awaited.
+            let retry_timer = retry_timer.get_or_insert_with(|| self.host.sleep(RETRY_TIME));
             let advice = if up < COPIES_MIN {
                 "start or join more"
-            } else if retry_time.now_or_never().is_some() {
+            } else if retry_timer.now_or_never().is_some() {
                 "enough are up, so check their disks and the network"
             } else {
                 self.host.sleep(RETRY_DELAY).await;
@@ -82,26 +90,33 @@ impl Agent {
         }
     }
 
-    /// Adds copies to the chunk, and returns the reasons of the failures. A server that fails or is
-    /// slow is replaced by the next. If none is left, two copies suffice.
+    /// Adds copies to the chunk, asking each server at most once, and returns the reasons of the
+    /// failures. A server that fails or is slow is replaced by the next. If none is left, two
+    /// copies suffice.
     async fn ask_each_once(&self, file: File, data: &Bytes, chunk: &mut Chunk) -> String {
-        let (view, FileId(id, shift)) = (self.view(), file.id);
-        let mut asked: Vec<ServerId> = chunk.copies.iter().map(|it| it.server).collect();
-        // Those passed over have failed or were slow. A late answer still counts.
-        let (mut passed, mut reasons) = (Vec::new(), String::new());
+        let view = self.view();
+        let FileId(id, shift) = file.id;
+        let mut asked: Vec<ServerId> = chunk.copies.iter().map(|copy| copy.server).collect();
+        // The asked servers that have failed or were slow. A late answer still counts.
+        let mut skipped = Vec::new();
+        let mut reasons = String::new();
         let mut calls = FuturesUnordered::new();
+
         while chunk.copies.len() < COPIES {
-            while asked.len() - passed.len() < COPIES
-                && let Some(server) = next(&view.servers, id, &asked, &passed)
+            // Keep three servers that have stored the chunk, or are expected to.
+            while asked.len() - skipped.len() < COPIES
+                && let Some(server) = next_server(&view.servers, id, &asked, &skipped)
             {
                 asked.push(server);
                 let call = self.host.call(server, Request::Store(file), data.clone());
                 calls.push(async move { (server, call.await) });
             }
+
             match self.unless_slow(calls.next()).await {
+                // Every server has been asked, and no call is left.
                 Some(None) => break,
                 Some(Some((server, result))) => {
-                    passed.retain(|it| *it != server);
+                    skipped.retain(|other| *other != server);
                     match result {
                         Ok(_) => chunk.copies.push(Replica {
                             server,
@@ -110,15 +125,16 @@ impl Agent {
                         }),
                         Err(error) => {
                             reasons += &format!("; server {server}: {error}");
-                            passed.push(server);
+                            skipped.push(server);
                         }
                     }
                 }
                 None => {
-                    passed.clone_from(&asked);
-                    passed.retain(|it| chunk.copy_on(*it).is_none());
+                    // No answer in time: all servers without a copy so far count as slow.
+                    skipped.clone_from(&asked);
+                    skipped.retain(|server| chunk.copy_on(*server).is_none());
                     if chunk.copies.len() >= COPIES_MIN
-                        && next(&view.servers, id, &asked, &passed).is_none()
+                        && next_server(&view.servers, id, &asked, &skipped).is_none()
                     {
                         break;
                     }

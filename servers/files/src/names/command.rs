@@ -1,8 +1,8 @@
-//! The commands of the log, and their answers.
+//! The commands in the Raft log, and their answers.
 //!
 //! Servers of different releases apply the same log, so a released command never changes its
-//! effect. New behaviour is a new last variant, whose `version` keeps it out of the log until
-//! every server that holds the names can apply it.
+//! effect. New behaviour is a new last variant, whose `version` keeps it out of the log until every
+//! server that holds the metadata can apply it.
 
 use std::time::Duration;
 
@@ -19,29 +19,32 @@ use crate::{Error, Result};
 pub enum Command {
     /// Adds a server, or updates its addresses.
     Join(Profile),
-    /// Opens a shift for a server.
+    /// Opens a write session for a server.
     Open(ServerId),
-    /// Renews the shifts in `keep`, and closes the server's other shifts before `current`.
+    /// Renews the write sessions in `keep`, and closes the server's other sessions before
+    /// `current`.
     Renew {
         server: ServerId,
         current: ShiftId,
         keep: Vec<ShiftId>,
     },
-    /// Makes a change at most once for each shift and number.
+    /// Applies a change at most once for each write session and `number`. The sender no longer
+    /// waits for the answers to numbers below `settled`.
     Change {
         shift: ShiftId,
         number: u64,
         settled: u64,
         change: Change,
     },
-    /// The names come from a backup. Shifts go on `gap` above the backup's and above `seen`.
+    /// Records that the metadata comes from a backup. Session ids continue `gap` above the backup's
+    /// last one or `seen`, whichever is higher.
     Restored { seen: ShiftId, gap: u64 },
-    /// As `Restored`, with all that the first survivor knows.
+    /// Like `Restored`, with everything that the first surviving server knows.
     Recovered(Recovery),
 }
 
 impl Command {
-    /// The first version of the names that can apply it.
+    /// The first version of the state machine that can apply this command.
     pub fn version(&self) -> u8 {
         match self {
             Self::Join(_) | Self::Open(_) | Self::Renew { .. } | Self::Restored { .. } => 0,
@@ -51,7 +54,7 @@ impl Command {
     }
 }
 
-/// Chunks that were stored in the shift of the command.
+/// The result of writing a body: chunks that were stored in the command's write session.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Written {
     pub chunks: Vec<(ChunkId, Chunk)>,
@@ -59,11 +62,12 @@ pub struct Written {
     pub checksum: Option<Checksum>,
 }
 
+/// A change of the metadata. Its *sender* is the server whose write session it is made in.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Change {
     CreateBucket(String),
     DeleteBucket(String),
-    /// With an offset it appends.
+    /// Creates or replaces an object. With an `offset`, it appends instead.
     Put {
         name: Name,
         written: Written,
@@ -77,22 +81,27 @@ pub enum Change {
         index: u64,
         headers: Headers,
     },
+    /// Moves objects to the trash, each if its condition holds.
     Delete {
         bucket: String,
         keys: Vec<(String, Condition)>,
     },
+    /// Begins a multipart upload.
     Begin {
         name: Name,
         headers: Headers,
         checksum: Option<(Algorithm, Scope)>,
     },
+    /// Adds or replaces a part of an upload.
     Part {
         name: Name,
         upload: u64,
         number: u16,
         written: Written,
     },
+    /// Turns the chosen parts of an upload into an object.
     Complete(Completion),
+    /// Ends an upload, and drops its parts.
     Abort {
         name: Name,
         upload: u64,
@@ -105,22 +114,27 @@ pub enum Change {
     },
     /// Drops some of the trash, and answers whether more is left.
     Purge,
-    /// Ends some of what is older than this, and answers whether more is left.
+    /// Applies the timeouts to servers, write sessions, some of the trash and one upload. Answers
+    /// whether more may be left.
     Expire(Ages),
-    /// The shift's server has stored a copy in this shift.
+    /// The sender has stored a copy of this chunk in this write session.
     Copied(ChunkId),
-    /// After a restore, the shift's server has compared all its files with the names.
+    /// After a restore, the sender has compared all its files with the metadata.
     Swept,
+    /// Marks these copies on a server as missing or damaged.
     Damaged(ServerId, Vec<FileId>),
     /// Unlists a copy, if three good ones remain.
     Unlist(ChunkId, ServerId),
     Health(ServerId, Health),
+    /// Starts moving all copies away from a server, which is removed once it has none.
     Drain(ServerId),
     /// Orders every server to read all its copies at once.
     Scrub,
-    /// The shift's server has carried out the order with this index.
+    /// The sender has finished the scrub that was ordered at this log index.
     Scrubbed(u64),
+    /// Lets servers delete garbage again after a restore.
     AllowDeletion,
+    /// Adds, replaces or removes the access key with this id.
     Key(String, Option<AccessKey>),
     /// Replaces or removes the tags of an object.
     Tag(Name, Option<String>),
@@ -133,14 +147,14 @@ pub enum Change {
         bucket: String,
         keys: Vec<(String, Condition, Expected)>,
     },
-    /// Stores the id of the cluster, so that a backup says whose it is.
+    /// Stores the id of the cluster, so that a backup shows which cluster it belongs to.
     Identify(u64),
-    /// After a restore, lists intact files of the shift's server under the names that they have.
+    /// After a restore, lists intact files of the sender under their existing file names.
     Adopt(Vec<FileId>),
     CancelDrain(ServerId),
     /// Drops some of the trash of one name, and answers whether more is left.
     PurgeKey(Name),
-    /// Drops these entries of the trash, and makes every server begin a new shift.
+    /// Drops these entries of the trash, and makes every server begin a new write session.
     Evict(Vec<u64>),
 }
 
@@ -149,10 +163,12 @@ impl Change {
         // A server of version 0 would send the tags to readers, and drop them in some copies.
         if let Self::Put { headers, .. } | Self::Touch { headers, .. } | Self::Begin { headers, .. } =
             self
-            && headers.iter().any(|it| it.0 == TAGS)
+            && headers.iter().any(|(name, _)| name == TAGS)
         {
             return 1;
         }
+
+        // The changes of version 0. A variant that is not named here needs version 1.
         let is_original = matches!(
             self,
             Self::CreateBucket(_)
@@ -182,30 +198,35 @@ impl Change {
     }
 }
 
+/// The request to complete a multipart upload.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Completion {
     pub name: Name,
     pub upload: u64,
-    /// A bitmap of the numbers of the parts.
+    /// A bitmap of the numbers of the chosen parts.
     pub parts: Vec<u8>,
-    /// The index of the newest part whose ETag the sender has compared.
+    /// The log index of the newest part whose ETag the sender has compared.
     pub seen: u64,
     pub etag: String,
     pub checksum: Option<Checksum>,
     pub condition: Condition,
 }
 
+/// The timeouts that `Change::Expire` applies.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Ages {
+    /// How long an object stays in the trash.
     pub trash: Duration,
+    /// How long a multipart upload may stay unfinished.
     pub upload: Duration,
-    /// The timeout of a shift that is not renewed.
+    /// The timeout of a write session that is not renewed.
     pub shift: Duration,
     /// How long a server is suspected before it counts as down.
     pub suspicion: Duration,
 }
 
-/// What must hold of the object that a change replaces. ETags are as in HTTP: a list, or `*`.
+/// A precondition on an existing object: HTTP's `If-Match` and `If-None-Match`. Each is a list of
+/// ETags, or `*`.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Condition {
     pub matches: Option<String>,
@@ -213,6 +234,7 @@ pub struct Condition {
 }
 
 impl Condition {
+    /// The condition that the object does not exist.
     pub fn absent() -> Self {
         Self {
             matches: None,
@@ -220,6 +242,7 @@ impl Condition {
         }
     }
 
+    /// Checks the condition against the current object, which is `None` if there is none.
     pub fn check(&self, found: Option<&Content>) -> Result<()> {
         let Some(found) = found else {
             return self
@@ -227,22 +250,24 @@ impl Condition {
                 .as_ref()
                 .map_or(Ok(()), |_| Err(Error::NoSuchKey));
         };
+
         let has = |list: &str| {
             let mut etags = list.split(',').map(str::trim);
-            etags.any(|it| it == "*" || it.trim_matches('"') == found.etag)
+            etags.any(|etag| etag == "*" || etag.trim_matches('"') == found.etag)
         };
         // RFC 9110 §13.1: only If-None-Match compares weakly.
         let has_weakly = |list: &str| has(&list.replace("W/", ""));
-        match self.matches.as_deref().is_none_or(has)
+        if self.matches.as_deref().is_none_or(has)
             && !self.none_matches.as_deref().is_some_and(has_weakly)
         {
-            true => Ok(()),
-            false => Err(Error::PreconditionFailed),
+            Ok(())
+        } else {
+            Err(Error::PreconditionFailed)
         }
     }
 }
 
-/// What a delete may demand of an object, beside its ETag.
+/// The preconditions of a delete other than the ETag.
 #[derive(Clone, Copy, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Expected {
     pub size: Option<i64>,
@@ -252,15 +277,18 @@ pub struct Expected {
 
 impl Expected {
     pub(super) fn check(self, found: &Content) -> Result<()> {
-        let holds =
-            |expected: Option<i64>, found| expected.is_none_or(|it| u64::try_from(it) == Ok(found));
-        (holds(self.size, found.size) && holds(self.modified, found.modified / 1000))
-            .then_some(())
-            .ok_or(Error::PreconditionFailed)
+        let holds = |expected: Option<i64>, found| {
+            expected.is_none_or(|value| u64::try_from(value) == Ok(found))
+        };
+        if holds(self.size, found.size) && holds(self.modified, found.modified / 1000) {
+            Ok(())
+        } else {
+            Err(Error::PreconditionFailed)
+        }
     }
 }
 
-/// What a list shows of an object.
+/// The attributes of an object that a listing shows.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Summary {
     pub size: u64,
@@ -278,13 +306,15 @@ impl Content {
     }
 }
 
+/// The result of a successful command.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Answer {
     Done,
-    /// Of a new shift or upload.
+    /// The id of a new write session or upload.
     Id(u64),
     Stored(Summary),
-    /// For each key.
+    /// The result for each key of a delete, in order.
     Deleted(Vec<Result<()>>),
+    /// Whether the sender should repeat the change, because one command does only limited work.
     HasMore(bool),
 }

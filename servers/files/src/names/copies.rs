@@ -1,8 +1,12 @@
 //! Commands about servers, and about the copies that they hold.
 //!
-//! The invariants: a write lists at least two copies of each chunk, all of its own shift. A copy is
-//! unlisted only with its chunk, or while three other good ones are on servers that answer. A server
-//! leaves only when it is drained and no copy on it is listed, and its id is not given out again.
+//! The invariants:
+//!
+//! 1. A write lists at least two copies of each chunk, all of its own write session.
+//! 2. A copy is unlisted only with its chunk, or while three other good ones are on servers that
+//!    answer.
+//! 3. A server leaves only when it is drained and no copy on it is listed. Its id is not given out
+//!    again.
 
 use std::time::Duration;
 
@@ -13,7 +17,7 @@ use crate::chunk::{ChunkId, FileId, ServerId, ShiftId};
 use crate::{Error, Result};
 
 const SERVERS_MAX: usize = 64;
-/// The members of a cluster of `raft-driver`.
+/// The most members that a cluster of `raft-driver` can have.
 const VOTERS_MAX: usize = 7;
 
 impl Names {
@@ -22,13 +26,15 @@ impl Names {
         self.view.servers.get_mut(&id).ok_or_else(unknown)
     }
 
+    /// The servers other than `id` that are not draining.
     fn staying_besides(&self, id: ServerId) -> impl Iterator<Item = &Server> {
         self.view
             .servers
             .values()
-            .filter(move |it| !it.is_draining && it.profile.id != id)
+            .filter(move |server| !server.is_draining && server.profile.id != id)
     }
 
+    /// Adds a server, or updates a known one. Every server sends this each time it starts.
     pub(super) fn join(&mut self, profile: Profile) -> Result<()> {
         let id = profile.id;
         let known = self.view.servers.get_mut(&id);
@@ -40,6 +46,7 @@ impl Names {
                 }
                 return Ok(());
             }
+            // Another incarnation has another directory, which lacks the listed copies.
             Some(_) => {
                 return refused(format!(
                     "the id {id} is taken; join with a new --id, and if that server's disk was \
@@ -53,8 +60,10 @@ impl Names {
             }
             None => {}
         }
+
         self.ensure_room(&profile)?;
-        // It may have been a member since the backup, and have files.
+        // After a recovery, a server that seems new may have joined after the backup was taken, and
+        // have files.
         if self.unheard.is_some() {
             self.view.unswept.push(id);
         }
@@ -72,25 +81,40 @@ impl Names {
         }
         let server = self.server(id)?.clone();
         if server.is_draining {
+            // While it was draining, another server may have taken its address or its place.
             self.ensure_room(&server.profile)?;
             self.server(id)?.is_draining = false;
         }
         Ok(())
     }
 
-    /// A server that has not been heard since a recovery keeps neither its addresses nor its seat.
+    /// Fails if this server's addresses are taken, or if the cluster or the Raft group is full.
+    /// Servers that are draining, or have not joined again since a recovery, do not count.
     fn ensure_room(&self, profile: &Profile) -> Result<()> {
-        let is_heard = |id| self.unheard.as_ref().is_none_or(|it| !it.contains(&id));
-        let staying = || self.staying_besides(profile.id).map(|it| &it.profile);
-        let others = || staying().filter(|it| is_heard(it.id));
-        let is_ours = |it: &String| *it == profile.peer || Some(it) == profile.raft.as_ref();
-        if let Some(other) = others().find(|it| it.raft.iter().chain([&it.peer]).any(is_ours)) {
+        let has_rejoined = |id| {
+            self.unheard
+                .as_ref()
+                .is_none_or(|unheard| !unheard.contains(&id))
+        };
+        let staying = || {
+            self.staying_besides(profile.id)
+                .map(|server| &server.profile)
+        };
+        let others = || staying().filter(|other| has_rejoined(other.id));
+        let is_ours =
+            |address: &String| *address == profile.peer || Some(address) == profile.raft.as_ref();
+
+        if let Some(other) =
+            others().find(|other| other.raft.iter().chain([&other.peer]).any(is_ours))
+        {
             return refused(format!(
                 "server {0} has that address; choose another, or run `files drain {0}` first",
                 other.id
             ));
         }
-        if profile.raft.is_some() && others().filter(|it| it.raft.is_some()).count() >= VOTERS_MAX {
+        if profile.raft.is_some()
+            && others().filter(|other| other.raft.is_some()).count() >= VOTERS_MAX
+        {
             return refused(format!(
                 "{VOTERS_MAX} servers hold the names; join with --chunks-only"
             ));
@@ -101,6 +125,7 @@ impl Names {
         Ok(())
     }
 
+    /// Marks a server as draining, unless the cluster cannot do without it.
     pub(super) fn drain(&mut self, id: ServerId) -> Result<()> {
         if self.server(id)?.answers() && self.staying_besides(id).count() < COPIES {
             return refused(format!(
@@ -110,7 +135,7 @@ impl Names {
         }
         if !self
             .staying_besides(id)
-            .any(|it| it.profile.raft.is_some() && it.answers())
+            .any(|server| server.profile.raft.is_some() && server.answers())
         {
             return refused("no other running server holds the names; let one join first");
         }
@@ -118,6 +143,8 @@ impl Names {
         Ok(())
     }
 
+    /// Marks long-suspected servers as down, removes drained ones, and closes the write sessions
+    /// that have timed out or whose server was removed.
     pub(super) fn expire_servers(&mut self, ages: Ages) {
         let age = |since: Duration| self.elapsed.saturating_sub(since);
         self.view.servers.retain(|id, server| {
@@ -133,103 +160,127 @@ impl Names {
             }
             !is_empty
         });
-        self.shifts
-            .retain(|_, it| age(it.renewed) < ages.shift && !self.retired.contains(&it.server));
+
+        self.shifts.retain(|_, shift| {
+            age(shift.renewed) < ages.shift && !self.retired.contains(&shift.server)
+        });
     }
 
-    fn count(&mut self, server: ServerId, len: u32, copies: i64) {
+    /// Adds `copies` copies of `len` bytes to a server's totals. A negative number subtracts.
+    fn adjust_totals(&mut self, server: ServerId, len: u32, copies: i64) {
         if let Some(server) = self.view.servers.get_mut(&server) {
             server.copies = server.copies.saturating_add_signed(copies);
             server.bytes = server.bytes.saturating_add_signed(copies * i64::from(len));
         }
     }
 
-    /// Lists new chunks. This is the last step of a command that can fail.
+    /// Lists newly written chunks, and returns the content that they form. A command must do its
+    /// other checks first, because nothing may fail after this has succeeded.
     pub(super) fn list_chunks(&mut self, shift: ShiftId, mut written: Written) -> Result<Content> {
         let mut last = None;
         for (id, chunk) in &mut written.chunks {
+            // The ids must ascend, which also rules out a chunk that occurs twice.
             if id.0 != shift || last.replace(*id) >= Some(*id) || self.chunks.contains_key(id) {
                 return refused("a chunk has an owner already, or is of another shift");
             }
+            // Count only copies of this session, on servers that still exist, one for each.
             chunk
                 .copies
-                .retain(|it| it.shift == shift && self.view.servers.contains_key(&it.server));
-            chunk.copies.sort_by_key(|it| it.server);
-            chunk.copies.dedup_by_key(|it| it.server);
+                .retain(|copy| copy.shift == shift && self.view.servers.contains_key(&copy.server));
+            chunk.copies.sort_by_key(|copy| copy.server);
+            chunk.copies.dedup_by_key(|copy| copy.server);
             if chunk.copies.len() < COPIES_MIN {
                 return Err(Error::unavailable(
                     "servers were drained during the write; try again",
                 ));
             }
         }
+
         let content = Content {
-            size: written.chunks.iter().map(|it| u64::from(it.1.len)).sum(),
+            size: written
+                .chunks
+                .iter()
+                .map(|(_, chunk)| u64::from(chunk.len))
+                .sum(),
             etag: written.etag,
             checksum: written.checksum,
-            chunks: written.chunks.iter().map(|it| (it.0, it.1.len)).collect(),
+            chunks: written
+                .chunks
+                .iter()
+                .map(|(id, chunk)| (*id, chunk.len))
+                .collect(),
             modified: self.time,
             index: self.view.index,
         };
         for (id, chunk) in written.chunks {
             for copy in &chunk.copies {
-                self.count(copy.server, chunk.len, 1);
+                self.adjust_totals(copy.server, chunk.len, 1);
             }
             self.chunks.insert_mut(id, chunk);
         }
         Ok(content)
     }
 
+    /// Removes the chunks of `content` from the metadata. Sweeps later delete their files.
     pub(super) fn unlist_chunks(&mut self, content: &Content) {
         for (id, len) in &content.chunks {
-            let copies = self.chunks.get(id).map(|it| it.copies.clone());
+            let copies = self.chunks.get(id).map(|chunk| chunk.copies.clone());
             for copy in copies.into_iter().flatten() {
-                self.count(copy.server, *len, -1);
+                self.adjust_totals(copy.server, *len, -1);
             }
             self.chunks.remove_mut(id);
         }
     }
 
+    /// Lists a good copy on `server`, in place of any that it had. Does nothing if the chunk is
+    /// gone.
     pub(super) fn list_copy(&mut self, id: ChunkId, server: ServerId, shift: ShiftId) {
         if let Some(chunk) = self.chunks.get_mut(&id) {
-            let (len, is_new) = (chunk.len, chunk.copy_on(server).is_none());
-            chunk.copies.retain(|it| it.server != server);
+            let len = chunk.len;
+            let is_new = chunk.copy_on(server).is_none();
+            chunk.copies.retain(|copy| copy.server != server);
             chunk.copies.push(Replica {
                 server,
                 shift,
                 is_good: true,
             });
-            self.count(server, len, is_new.into());
+            self.adjust_totals(server, len, is_new.into());
         }
     }
 
+    /// Unlists the copy on `server`, if three other good ones are on servers that answer.
     pub(super) fn unlist_copy(&mut self, id: ChunkId, server: ServerId) -> Result<()> {
         let Some(chunk) = self
             .chunks
             .get_mut(&id)
-            .filter(|it| it.copy_on(server).is_some())
+            .filter(|chunk| chunk.copy_on(server).is_some())
         else {
             return Ok(());
         };
+
+        // The plan that asked for this may be stale, so count the other copies again.
         let answers = |id| self.view.servers.get(&id).is_some_and(Server::answers);
-        let others = chunk.copies.iter().filter(|it| it.server != server);
-        if others.filter(|it| it.is_good && answers(it.server)).count() < COPIES {
+        let others = chunk.copies.iter().filter(|copy| copy.server != server);
+        let live = others.filter(|copy| copy.is_good && answers(copy.server));
+        if live.count() < COPIES {
             return refused("too few good copies would remain");
         }
-        chunk.copies.retain(|it| it.server != server);
+
+        chunk.copies.retain(|copy| copy.server != server);
         let len = chunk.len;
-        self.count(server, len, -1);
+        self.adjust_totals(server, len, -1);
         Ok(())
     }
 
-    /// A damaged copy stays listed until it is replaced: its other blocks may be the last good ones.
+    /// Marks copies as damaged. Each stays listed until it is replaced, because its other blocks
+    /// may be the last good ones.
     pub(super) fn mark_damaged(&mut self, server: ServerId, files: &[FileId]) {
         for FileId(id, shift) in files {
-            for copy in self
-                .chunks
-                .get_mut(id)
-                .into_iter()
-                .flat_map(|it| &mut it.copies)
-            {
+            let Some(chunk) = self.chunks.get_mut(id) else {
+                continue;
+            };
+            for copy in &mut chunk.copies {
+                // A report about a file that has since been replaced matches no copy.
                 if (copy.server, copy.shift) == (server, *shift) {
                     self.bad_copies += u64::from(std::mem::take(&mut copy.is_good));
                 }

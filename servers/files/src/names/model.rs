@@ -1,5 +1,7 @@
-//! The records that the names consist of. Times of day are milliseconds since 1970; a `Duration`
-//! is a reading of the cluster's own clock, which never jumps.
+//! The records that the metadata consists of.
+//!
+//! Wall times are milliseconds since 1970. A `Duration` is a reading of the cluster's own clock,
+//! which never jumps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ pub type Headers = Vec<(String, String)>;
 /// The header that holds an object's tags. Responses leave it out.
 pub const TAGS: &str = "x-amz-tagging";
 
+/// An algorithm of S3's `x-amz-checksum-*` headers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Algorithm {
     Crc32,
@@ -26,7 +29,7 @@ pub enum Algorithm {
     Sha256,
 }
 
-/// In base64. A checksum of the checksums of N parts ends with `-N`.
+/// A checksum in base64. A checksum of the checksums of N parts ends with `-N`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Checksum(pub Algorithm, pub String);
 
@@ -36,10 +39,10 @@ pub struct Content {
     pub size: u64,
     pub etag: String,
     pub checksum: Option<Checksum>,
-    /// With their lengths.
+    /// The chunks in order, each with its length.
     pub chunks: Vec<(ChunkId, u32)>,
     pub modified: u64,
-    /// The index of the command that wrote it, or last changed its tags.
+    /// The log index of the command that wrote it, or last changed its tags.
     pub index: u64,
 }
 
@@ -49,10 +52,11 @@ pub struct Object {
     pub headers: Headers,
     /// The sizes and checksums of its parts or appends; empty after a plain put.
     pub parts: Vec<(u64, Option<Checksum>)>,
-    /// The upload that made it, so that a repeated "complete" succeeds.
+    /// The multipart upload that made it, so that a repeated completion succeeds.
     pub upload: Option<u64>,
 }
 
+/// The full name of an object.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Name {
     pub bucket: String,
@@ -69,12 +73,12 @@ pub struct Bucket {
     pub settings: BTreeMap<Setting, String>,
 }
 
-/// What a bucket can be given. The values are texts in the syntax of S3.
+/// A setting of a bucket. Its value is a text in the syntax of S3.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Setting {
     /// The name of a region. It has no effect on where data is.
     Location,
-    /// A query string.
+    /// The bucket's tags, as a URL query string.
     Tags,
     /// The XML of a `CORSConfiguration`.
     Cors,
@@ -87,6 +91,7 @@ pub enum Scope {
     FullObject,
 }
 
+/// An unfinished multipart upload.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Upload {
     pub name: Name,
@@ -96,6 +101,7 @@ pub struct Upload {
     pub parts: Map<u16, Content>,
 }
 
+/// An entry of the trash: a deleted or replaced object that can still be brought back.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Trashed {
     pub name: Name,
@@ -103,13 +109,17 @@ pub struct Trashed {
     pub since: Duration,
 }
 
+/// One listed copy of a chunk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Replica {
     pub server: ServerId,
+    /// The write session in which this copy was stored.
     pub shift: ShiftId,
+    /// False once the copy has been reported as missing or damaged.
     pub is_good: bool,
 }
 
+/// A chunk's length and checksum, and the locations of its copies.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Chunk {
     pub len: u32,
@@ -120,53 +130,65 @@ pub struct Chunk {
 
 impl Chunk {
     pub fn copy_on(&self, server: ServerId) -> Option<&Replica> {
-        self.copies.iter().find(|it| it.server == server)
+        self.copies.iter().find(|copy| copy.server == server)
     }
 
+    /// The file that holds this chunk's copy from the write session `shift`.
     pub fn file(&self, id: ChunkId, shift: ShiftId) -> File {
-        let (id, len, crc) = (FileId(id, shift), self.len, self.crc);
-        File { id, len, crc }
+        File {
+            id: FileId(id, shift),
+            len: self.len,
+            crc: self.crc,
+        }
     }
 }
 
-/// What a server says of itself.
+/// The description that a server gives of itself when it joins.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Profile {
     pub id: ServerId,
-    /// Tells its directory from another one with the same id.
+    /// A random number that tells its directory from another one with the same id.
     pub incarnation: u64,
+    /// Its failure domain, such as a rack.
     pub zone: String,
+    /// Its address for requests from other servers.
     pub peer: String,
-    /// Its address for Raft, if it holds the names.
+    /// Its address for Raft, if it holds the metadata.
     pub raft: Option<String>,
     pub disk_gib: u32,
 }
 
+/// The state of a server, as the leader has last recorded it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Health {
     Up,
     /// It answers, but its disk is full, hangs or has failed a sync.
     ReadOnly,
+    /// It does not answer, but may only be restarting.
     Suspect,
     /// It has been silent for so long that its copies are replaced.
     Down,
 }
 
+/// The metadata's record of a server.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Server {
     pub profile: Profile,
     pub health: Health,
     /// When its health last changed.
     pub since: Duration,
+    /// Whether its copies are being moved away, so that it can be removed.
     pub is_draining: bool,
-    /// The last order to scrub that it has carried out.
+    /// The log index of the last order to scrub that it has carried out.
     pub scrubbed: u64,
+    /// The number of listed copies on it.
     pub copies: u64,
+    /// The total size of those copies.
     pub bytes: u64,
 }
 
 impl Server {
-    /// One that has not answered yet.
+    /// A new server, which is suspect until it answers.
     pub(super) fn new(profile: Profile, since: Duration) -> Self {
         Self {
             profile,
@@ -179,6 +201,7 @@ impl Server {
         }
     }
 
+    /// Whether the server responds, so that its copies can be read.
     pub fn answers(&self) -> bool {
         matches!(self.health, Health::Up | Health::ReadOnly)
     }
@@ -186,17 +209,19 @@ impl Server {
 
 pub type Servers = BTreeMap<ServerId, Server>;
 
-/// While a shift is open, files that were written in it can still be listed.
+/// An open write session. Files that were written in it can still be listed.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Shift {
     pub server: ServerId,
+    /// When it was opened, or last renewed or used.
     pub renewed: Duration,
     /// The server no longer waits for changes with lower numbers.
     pub settled: u64,
+    /// The answers to the changes from `settled` on, by number, for retries.
     pub answers: BTreeMap<u64, Result<Answer>>,
 }
 
-/// What a key may do. A bucket is named in full, or by a prefix and `*`.
+/// The permissions of an access key. A bucket is named in full, or by a prefix and `*`.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Rights {
     pub is_admin: bool,
@@ -206,19 +231,21 @@ pub struct Rights {
 
 impl Rights {
     pub fn can_read(&self, bucket: &str) -> bool {
-        self.can_write(bucket) || names_bucket(&self.reads, bucket)
+        self.can_write(bucket) || matches_any(&self.reads, bucket)
     }
 
     pub fn can_write(&self, bucket: &str) -> bool {
-        self.is_admin || names_bucket(&self.writes, bucket)
+        self.is_admin || matches_any(&self.writes, bucket)
     }
 }
 
-fn names_bucket(patterns: &[String], bucket: &str) -> bool {
-    patterns.iter().any(|it| match it.strip_suffix('*') {
-        Some(prefix) => bucket.starts_with(prefix),
-        None => it == bucket,
-    })
+fn matches_any(patterns: &[String], bucket: &str) -> bool {
+    patterns
+        .iter()
+        .any(|pattern| match pattern.strip_suffix('*') {
+            Some(prefix) => bucket.starts_with(prefix),
+            None => pattern == bucket,
+        })
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -235,20 +262,21 @@ impl std::fmt::Debug for AccessKey {
     }
 }
 
-/// The small part of the names, of which every server keeps a recent copy.
+/// The small part of the metadata of which every server caches a recent copy.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
 pub struct View {
-    /// The index of the last command.
+    /// The log index of the last command.
     pub index: u64,
     pub servers: Servers,
     pub keys: Map<String, AccessKey>,
-    /// The index of the last purge, after which servers change shifts so that space is freed soon.
+    /// The log index of the last purge. When it changes, servers begin new write sessions, so that
+    /// the purged files can be deleted soon.
     pub purged: u64,
-    /// The index of the last order to scrub at once.
+    /// The log index of the last order to scrub at once.
     pub scrub_ordered: u64,
-    /// After a restore no file is deleted until the operator allows it.
+    /// Set by a restore. No file is deleted until the operator allows it, which clears this.
     pub is_restored: bool,
-    /// The servers that have not compared their files with the restored names yet.
+    /// The servers that have not compared their files with the restored metadata yet.
     pub unswept: Vec<ServerId>,
 }
 

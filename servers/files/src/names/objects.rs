@@ -1,9 +1,12 @@
-//! Commands about buckets, objects, uploads and the trash. Each checks first and changes afterwards.
+//! Commands about buckets, objects, uploads and the trash. Each makes all its checks before it
+//! changes anything.
 //!
 //! Every listed chunk belongs to exactly one object, part or entry of the trash, so chunks need no
-//! count of references. A copy writes new ones. An append, a completion and an undelete move them.
+//! reference count. Copying an object writes new chunks. An append, a completion and an undelete
+//! move existing ones.
+//!
 //! A replaced or deleted object goes to the trash whole, and repair treats its chunks like any
-//! others. Chunks are unlisted only when their part or entry of the trash ends; garbage collection
+//! others. Chunks are unlisted only when their part or trash entry is dropped; garbage collection
 //! then finds their files. Headers and tags change in place, and their old values are not kept.
 
 use std::sync::Arc;
@@ -37,30 +40,28 @@ impl Names {
         self.bucket(&name.bucket)?;
         self.uploads
             .get(&id)
-            .filter(|it| it.name == *name)
+            .filter(|upload| upload.name == *name)
             .ok_or(Error::NoSuchUpload)
     }
 
+    /// Checks a precondition against the current object of this name.
     pub(super) fn check(&self, name: &Name, condition: &Condition) -> Result<()> {
-        condition.check(self.object(name)?.map(|it| &it.content))
+        condition.check(self.object(name)?.map(|object| &object.content))
     }
 
+    /// Creates a bucket. If it exists, this succeeds and changes nothing.
     pub(super) fn create_bucket(&mut self, name: String, location: Option<String>) -> Result<()> {
         if !self.buckets.contains_key(&name) {
             if self.buckets.size() >= BUCKETS_MAX {
                 return refused(format!("a cluster has at most {BUCKETS_MAX} buckets"));
             }
-            self.buckets.insert_mut(
-                name,
-                Bucket {
-                    created: self.time,
-                    settings: location
-                        .map(|it| (Setting::Location, it))
-                        .into_iter()
-                        .collect(),
-                    ..Bucket::default()
-                },
-            );
+            let location = location.map(|region| (Setting::Location, region));
+            let bucket = Bucket {
+                created: self.time,
+                settings: location.into_iter().collect(),
+                ..Bucket::default()
+            };
+            self.buckets.insert_mut(name, bucket);
         }
         Ok(())
     }
@@ -73,10 +74,11 @@ impl Names {
     ) -> Result<()> {
         let settings = &mut self.bucket_mut(bucket)?.settings;
         settings.remove(&setting);
-        settings.extend(value.map(|it| (setting, it)));
+        settings.extend(value.map(|value| (setting, value)));
         Ok(())
     }
 
+    /// Deletes an empty bucket, and aborts its uploads.
     pub(super) fn delete_bucket(&mut self, name: &str) -> Result<()> {
         let bucket = self.bucket(name)?.clone();
         if !bucket.objects.is_empty() {
@@ -89,8 +91,8 @@ impl Names {
         Ok(())
     }
 
-    /// Sets an object whose predecessor is in the trash, or has passed its chunks on.
-    fn set(&mut self, name: Name, object: Object) -> Result<Answer> {
+    /// Stores an object. Its predecessor must be in the trash, or have passed its chunks on.
+    fn store_object(&mut self, name: Name, object: Object) -> Result<Answer> {
         let summary = object.content.summary();
         self.bucket_mut(&name.bucket)?
             .objects
@@ -98,7 +100,8 @@ impl Names {
         Ok(Answer::Stored(summary))
     }
 
-    fn discard(&mut self, name: &Name) -> Result<()> {
+    /// Moves the object of this name to the trash, if there is one.
+    fn move_to_trash(&mut self, name: &Name) -> Result<()> {
         if let Some(object) = self.object(name)?.cloned() {
             self.bucket_mut(&name.bucket)?.objects.remove_mut(&name.key);
             self.last_trashed += 1;
@@ -114,6 +117,7 @@ impl Names {
         Ok(())
     }
 
+    /// Creates or replaces an object, or appends to it if there is an `offset`.
     pub(super) fn put(
         &mut self,
         shift: ShiftId,
@@ -123,39 +127,40 @@ impl Names {
         offset: Option<u64>,
     ) -> Result<Answer> {
         match (offset, self.object(&name)?) {
+            // An append at offset 0 creates a missing object.
             (None, _) | (Some(0), None) => {
                 let content = self.list_chunks(shift, written)?;
-                self.discard(&name)?;
-                self.set(
-                    name,
-                    Object {
-                        content,
-                        headers,
-                        ..Object::default()
-                    },
-                )
+                self.move_to_trash(&name)?;
+                let object = Object {
+                    content,
+                    headers,
+                    ..Object::default()
+                };
+                self.store_object(name, object)
             }
             (Some(_), None) => Err(Error::NoSuchKey),
             (Some(offset), Some(old)) if offset != old.content.size => {
                 Err(Error::InvalidWriteOffset)
             }
             (Some(_), Some(old)) if old.parts.len() >= PARTS_MAX => Err(Error::TooManyParts),
-            // Many clients send a type with every request.
+            // Many clients send a default content type with every request, so that is no change.
             (Some(_), Some(old))
-                if headers.iter().any(|it| {
-                    !old.headers.contains(it)
-                        && (it.0 != "content-type" || !it.1.ends_with("/octet-stream"))
+                if headers.iter().any(|header| {
+                    let (name, value) = header;
+                    !old.headers.contains(header)
+                        && (name != "content-type" || !value.ends_with("/octet-stream"))
                 }) =>
             {
                 refused("an append cannot change the metadata or content headers")
             }
             (Some(_), Some(old)) => {
                 let object = appended(Object::clone(old), self.list_chunks(shift, written)?);
-                self.set(name, object)
+                self.store_object(name, object)
             }
         }
     }
 
+    /// Replaces an object's headers, unless the object has changed since log index `index`.
     pub(super) fn touch(&mut self, name: Name, index: u64, headers: Headers) -> Result<Answer> {
         let mut object = Object::clone(self.object(&name)?.ok_or(Error::NoSuchKey)?);
         if object.content.index != index {
@@ -163,17 +168,21 @@ impl Names {
                 "the object has changed during the copy; try again",
             ));
         }
-        (object.headers, object.content.modified) = (headers, self.time);
-        self.set(name, object)
+        object.headers = headers;
+        object.content.modified = self.time;
+        self.store_object(name, object)
     }
 
-    /// The ETag and the time stay. The new index fails a `Touch` that has read the old tags.
+    /// Replaces an object's tags. Its ETag and modification time stay, but its index changes, so
+    /// that a `Touch` that has read the old tags fails.
     pub(super) fn tag(&mut self, name: Name, tags: Option<String>) -> Result<Answer> {
         let mut object = Object::clone(self.object(&name)?.ok_or(Error::NoSuchKey)?);
-        object.headers.retain(|it| it.0 != TAGS);
-        object.headers.extend(tags.map(|it| (TAGS.to_owned(), it)));
+        object.headers.retain(|(header, _)| header != TAGS);
+        object
+            .headers
+            .extend(tags.map(|tags| (TAGS.to_owned(), tags)));
         object.content.index = self.view.index;
-        self.set(name, object)
+        self.store_object(name, object)
     }
 
     pub(super) fn delete(
@@ -187,22 +196,25 @@ impl Names {
                 bucket: bucket.to_owned(),
                 key,
             };
+            // Deleting a missing object succeeds, whatever the conditions.
             if let Some(object) = self.object(&name)? {
                 condition.check(Some(&object.content))?;
                 expected.check(&object.content)?;
             }
-            self.discard(&name)
+            self.move_to_trash(&name)
         };
         Ok(Answer::Deleted(keys.into_iter().map(delete).collect()))
     }
 
+    /// Begins a multipart upload, whose id is the log index of this command.
     pub(super) fn begin(
         &mut self,
         name: Name,
         headers: Headers,
         checksum: Option<(Algorithm, Scope)>,
     ) -> Result<Answer> {
-        let (id, time) = (self.view.index, self.time);
+        let id = self.view.index;
+        let time = self.time;
         let uploads = &mut self.bucket_mut(&name.bucket)?.uploads;
         let ids = uploads.get(&name.key).cloned().unwrap_or_default();
         uploads.insert_mut(name.key.clone(), ids.insert(id, time));
@@ -217,6 +229,7 @@ impl Names {
         Ok(Answer::Id(id))
     }
 
+    /// Adds a part to an upload. An earlier part with this number is dropped.
     pub(super) fn add_part(
         &mut self,
         shift: ShiftId,
@@ -225,17 +238,15 @@ impl Names {
         written: Written,
     ) -> Result<Answer> {
         let content = self.list_chunks(shift, written)?;
-        let parts = &mut self
-            .uploads
-            .get_mut(&upload)
-            .ok_or(Error::NoSuchUpload)?
-            .parts;
-        let (old, summary) = (parts.get(&number).cloned(), content.summary());
-        parts.insert_mut(number, content);
+        let upload = self.uploads.get_mut(&upload).ok_or(Error::NoSuchUpload)?;
+        let old = upload.parts.get(&number).cloned();
+        let summary = content.summary();
+        upload.parts.insert_mut(number, content);
         self.unlist_chunks(&old.unwrap_or_default());
         Ok(Answer::Stored(summary))
     }
 
+    /// Turns the chosen parts of an upload into an object, and drops its other parts.
     pub(super) fn complete(&mut self, completion: Completion) -> Result<Answer> {
         let Completion {
             name,
@@ -246,59 +257,65 @@ impl Names {
             checksum,
             condition,
         } = completion;
+        // A repeated completion finds the object that the first one made.
         if let Some(done) = self
             .object(&name)?
-            .filter(|it| it.upload == Some(id) && it.content.etag == etag)
+            .filter(|object| object.upload == Some(id) && object.content.etag == etag)
         {
             return Ok(Answer::Stored(done.content.summary()));
         }
+
         let upload = self.upload(&name, id)?;
         self.check(&name, &condition)?;
         let is_chosen = |number: u16| {
             parts
                 .get(usize::from(number / 8))
-                .is_some_and(|it| it >> (number % 8) & 1 == 1)
+                .is_some_and(|byte| byte >> (number % 8) & 1 == 1)
         };
+        // A part that was replaced after the sender compared its ETag counts as missing.
         let chosen = upload
             .parts
             .iter()
             .filter(|(number, part)| is_chosen(**number) && part.index <= seen);
-        let chosen: Vec<&Content> = chosen.map(|it| it.1).collect();
-        if chosen.len()
-            != parts
-                .iter()
-                .map(|it| it.count_ones() as usize)
-                .sum::<usize>()
-        {
+        let chosen: Vec<&Content> = chosen.map(|(_, part)| part).collect();
+        let requested: usize = parts.iter().map(|byte| byte.count_ones() as usize).sum();
+        if chosen.len() != requested {
             return Err(Error::InvalidPart);
         }
+
         let object = Object {
             content: Content {
-                size: chosen.iter().map(|it| it.size).sum(),
+                size: chosen.iter().map(|part| part.size).sum(),
                 etag,
                 checksum,
-                chunks: chosen.iter().flat_map(|it| &it.chunks).copied().collect(),
+                chunks: chosen
+                    .iter()
+                    .flat_map(|part| &part.chunks)
+                    .copied()
+                    .collect(),
                 modified: self.time,
                 index: self.view.index,
             },
             headers: upload.headers.clone(),
             parts: chosen
                 .iter()
-                .map(|it| (it.size, it.checksum.clone()))
+                .map(|part| (part.size, part.checksum.clone()))
                 .collect(),
             upload: Some(id),
         };
         self.end_upload(id, is_chosen);
-        self.discard(&name)?;
-        self.set(name, object)
+        self.move_to_trash(&name)?;
+        self.store_object(name, object)
     }
 
+    /// Removes an upload, and unlists the chunks of its parts except those for which `is_kept`
+    /// holds.
     pub(super) fn end_upload(&mut self, id: u64, is_kept: impl Fn(u16) -> bool) {
         let Some(Upload { name, parts, .. }) = self.uploads.get(&id).cloned() else {
             return;
         };
         self.uploads.remove_mut(&id);
-        for (_, part) in parts.iter().filter(|it| !is_kept(*it.0)) {
+        for (_, part) in parts.iter().filter(|(number, _)| !is_kept(**number)) {
             self.unlist_chunks(part);
         }
         if let Ok(bucket) = self.bucket_mut(&name.bucket)
@@ -311,18 +328,20 @@ impl Names {
         }
     }
 
-    /// Ends the oldest upload if it has this age, and says whether it did.
+    /// Aborts the oldest upload if it is at least `age` old, and returns whether it did.
     pub(super) fn expire_upload(&mut self, age: Duration) -> bool {
         let oldest = self
             .uploads
             .first()
-            .filter(|it| self.elapsed.saturating_sub(it.1.began) >= age);
-        oldest
-            .map(|it| *it.0)
-            .map(|id| self.end_upload(id, |_| false))
-            .is_some()
+            .filter(|(_, upload)| self.elapsed.saturating_sub(upload.began) >= age);
+        let Some((&id, _)) = oldest else {
+            return false;
+        };
+        self.end_upload(id, |_| false);
+        true
     }
 
+    /// Removes an entry from the trash and returns its object, whose chunks are still listed.
     pub(super) fn take_from_trash(&mut self, entry: u64) -> Option<Arc<Object>> {
         let trashed = self.trash.get(&entry)?.clone();
         self.trash.remove_mut(&entry);
@@ -330,6 +349,7 @@ impl Names {
         Some(trashed.object)
     }
 
+    /// Brings back the given trash entry of this name, or else the newest one.
     pub(super) fn undelete(
         &mut self,
         name: Name,
@@ -338,27 +358,39 @@ impl Names {
     ) -> Result<Answer> {
         let entries =
             (name.clone(), entry.unwrap_or(0))..=(name.clone(), entry.unwrap_or(u64::MAX));
-        let newest = self.trash_by_name.range(entries).next_back().map(|it| it.1);
-        let Some((entry, trashed)) = newest.and_then(|it| Some((it, self.trash.get(&it)?))) else {
+        let newest = self
+            .trash_by_name
+            .range(entries)
+            .next_back()
+            .map(|(_, entry)| *entry);
+        let Some((entry, trashed)) =
+            newest.and_then(|entry| Some((entry, self.trash.get(&entry)?)))
+        else {
             return refused("the trash does not have it; see `files trash`");
         };
         self.check(&name, condition)?;
+
+        // An object that cannot be read must not replace the current one.
         let mut chunks = trashed
             .object
             .content
             .chunks
             .iter()
-            .filter_map(|it| self.chunks.get(&it.0));
-        if chunks.any(|it| crate::plan::live_copies(&self.view.servers, it) == 0) {
+            .filter_map(|(id, _)| self.chunks.get(id));
+        if chunks.any(|chunk| crate::plan::live_copies(&self.view.servers, chunk) == 0) {
             return refused("no server that answers has all its data; see `files status`");
         }
+
         let object = self.take_from_trash(entry).unwrap_or_default();
-        self.discard(&name)?;
-        self.set(name, Arc::unwrap_or_clone(object))
+        self.move_to_trash(&name)?;
+        self.store_object(name, Arc::unwrap_or_clone(object))
     }
 
+    /// Drops the trash entries of one name, up to `EXPIRED_MAX`, and answers whether more are left.
     pub(super) fn purge_key(&mut self, name: Name) -> Result<Answer> {
-        let (trash, mut work) = (self.trash_by_name.clone(), 0);
+        // The loop changes the index, so it iterates over a cheap clone.
+        let trash = self.trash_by_name.clone();
+        let mut work = 0;
         for (_, entry) in trash.range((name.clone(), 0)..=(name, u64::MAX)) {
             if work >= EXPIRED_MAX {
                 return Ok(Answer::HasMore(true));
@@ -376,7 +408,7 @@ impl Names {
         }
     }
 
-    /// Says whether more of this age is left.
+    /// Drops trash that is at least `age` old, up to `EXPIRED_MAX`. Returns whether more is left.
     pub(super) fn expire_trash(&mut self, age: Duration) -> bool {
         let mut work = 0;
         while let Some((&entry, oldest)) = self.trash.first()
@@ -393,9 +425,11 @@ impl Names {
     }
 }
 
+/// The object with `tail` added as its last part.
 fn appended(mut object: Object, tail: Content) -> Object {
     let mut old = object.content;
     if object.parts.is_empty() {
+        // After a plain put, the existing bytes become the first part.
         object.parts.push((old.size, old.checksum));
     }
     object.parts.push((tail.size, tail.checksum));

@@ -11,43 +11,50 @@ use super::{
 use crate::chunk::{ChunkId, File, FileId, ServerId};
 use crate::{Error, Result};
 
+/// The most entries in one page.
 pub const PAGE_MAX: usize = 1000;
 
+/// A read of the metadata. Its result is the variant of [`Found`] with the same name.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Query {
     View,
     Buckets,
     Object(Name),
+    /// The locations of the first `LOCATED_MAX` of these chunks.
     Chunks(Vec<ChunkId>),
     Objects(Listing),
-    /// With an id, the later uploads of the key `after` come first.
+    /// A page of a bucket's uploads. With an upload id, the page starts with the later uploads of
+    /// the key `after`.
     Uploads(Listing, Option<u64>),
-    /// An upload with a page of its parts: those after a part number, up to a limit.
+    /// The upload with this id, and a page of its parts: those after a part number, up to a limit.
     Upload(Name, u64, u16, usize),
-    /// The trash after this name and entry.
+    /// A page of the trash, after this name and entry number.
     Trash(Name, u64),
-    /// The good copies on a server, among the chunks after this one.
+    /// The good copies on a server, among a page of the chunks after this one.
     Held(ServerId, ChunkId),
-    /// Which of the files on a server are not needed.
+    /// Which of these files on a server are garbage, and which should be listed.
     Sweep(ServerId, Vec<FileId>),
     /// A setting of a bucket.
     Setting(String, Setting),
+    /// The end of a pass over the chunks that starts now.
     Horizon,
     /// The entries of the trash after this one that have copies on a server.
     Occupants(ServerId, u64),
 }
 
+/// The parameters of an S3 listing.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Listing {
     pub bucket: String,
     pub prefix: String,
-    /// Empty for none.
+    /// Keys that have this after the prefix are grouped into common prefixes. Empty for none.
     pub delimiter: String,
+    /// The listing starts after this key or common prefix.
     pub after: String,
     pub limit: usize,
 }
 
-/// Keys in byte order. One without a value is a common prefix.
+/// One page of a listing, with keys in byte order. An entry without a value is a common prefix.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Page<T> {
     pub entries: Vec<(String, Option<T>)>,
@@ -57,32 +64,36 @@ pub struct Page<T> {
 /// Chunks by id; those that no longer exist are left out.
 pub type Located = Vec<(ChunkId, Chunk)>;
 
+/// The unlisted files that a server has to act on.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Sweep {
-    /// They can never be listed again.
+    /// Files that can never be listed again, and so can be deleted.
     pub garbage: Vec<FileId>,
     /// Unlisted copies of chunks that lack copies, as after a restore.
     pub strays: Vec<File>,
 }
 
+/// The result of a [`Query`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Found {
     View(View),
+    /// The name and creation time of each bucket.
     Buckets(Vec<(String, u64)>),
-    /// With its first chunks.
+    /// The object, and the locations of its first chunks.
     Object((Arc<Object>, Located)),
     Chunks(Located),
     Objects(Page<Summary>),
-    /// Ids, and when they began.
+    /// The id and start time of each upload.
     Uploads(Page<(u64, u64)>),
     Upload(Box<Upload>),
+    /// The name, entry number and summary of each object.
     Trash(Vec<(Name, u64, Summary)>),
-    /// With the chunk after which to go on.
+    /// The files, and the cursor for the next page. The cursor is `None` if no chunk was left.
     Held((Vec<File>, Option<ChunkId>)),
     Sweep(Sweep),
     Setting(Option<String>),
     Horizon(Horizon),
-    /// With the entry after which to go on.
+    /// The entries, and the cursor for the next page. The cursor is `None` if no entry was left.
     Occupants((Vec<Occupant>, Option<u64>)),
 }
 
@@ -96,7 +107,7 @@ impl Names {
             Query::Buckets => Found::Buckets(
                 self.buckets
                     .iter()
-                    .map(|(name, it)| (name.clone(), it.created))
+                    .map(|(name, bucket)| (name.clone(), bucket.created))
                     .collect(),
             ),
             Query::Setting(bucket, setting) => {
@@ -104,25 +115,28 @@ impl Names {
             }
             Query::Object(name) => {
                 let object = self.object(name)?.ok_or(Error::NoSuchKey)?;
-                let located = self.locate(object.content.chunks.iter().map(|it| it.0));
+                let located = self.locate(object.content.chunks.iter().map(|(id, _)| *id));
                 Found::Object((Arc::clone(object), located))
             }
             Query::Chunks(ids) => Found::Chunks(self.locate(ids.iter().copied())),
             Query::Objects(listing) => {
                 let entries = listing.walk(&self.bucket(&listing.bucket)?.objects);
-                Found::Objects(
-                    listing.page(entries.map(|(key, it)| (key, it.map(|it| it.content.summary())))),
-                )
+                let summaries = entries
+                    .map(|(key, object)| (key, object.map(|object| object.content.summary())));
+                Found::Objects(listing.page(summaries))
             }
             Query::Uploads(listing, after) => Found::Uploads(self.list_uploads(listing, *after)?),
             Query::Upload(name, id, after, limit) => {
                 let mut upload = self.upload(name, *id)?.clone();
+                // Cloning the map of parts is cheap, so rebuild it only for a partial page.
                 if *after > 0 || *limit < upload.parts.size() {
                     let parts = upload
                         .parts
                         .range((Excluded(*after), Unbounded))
                         .take(*limit);
-                    upload.parts = parts.map(|(number, it)| (*number, it.clone())).collect();
+                    upload.parts = parts
+                        .map(|(number, part)| (*number, part.clone()))
+                        .collect();
                 }
                 Found::Upload(Box::new(upload))
             }
@@ -140,14 +154,15 @@ impl Names {
                 Found::Trash(entries.collect())
             }
             Query::Held(server, after) => {
-                let (mut files, mut last) = (Vec::new(), None);
+                let mut files = Vec::new();
+                let mut last = None;
                 for (id, chunk) in self
                     .chunks
                     .range((Excluded(*after), Unbounded))
                     .take(PAGE_MAX)
                 {
-                    let copy = chunk.copy_on(*server).filter(|it| it.is_good);
-                    files.extend(copy.map(|it| chunk.file(*id, it.shift)));
+                    let copy = chunk.copy_on(*server).filter(|copy| copy.is_good);
+                    files.extend(copy.map(|copy| chunk.file(*id, copy.shift)));
                     last = Some(*id);
                 }
                 Found::Held((files, last))
@@ -164,18 +179,22 @@ impl Names {
             .collect()
     }
 
+    /// Sorts a server's files into garbage and strays. A file that is neither is left alone.
     fn sweep(&self, server: ServerId, files: &[FileId]) -> Sweep {
         let mut sweep = Sweep::default();
         for &FileId(id, shift) in files {
             let chunk = self.chunks.get(&id);
-            let copy = chunk.and_then(|it| it.copy_on(server));
-            if copy.is_some_and(|it| it.shift == shift) || self.shifts.contains_key(&shift) {
+            let copy = chunk.and_then(|chunk| chunk.copy_on(server));
+            // The file is listed, or its write session is open and may still list it.
+            if copy.is_some_and(|copy| copy.shift == shift) || self.shifts.contains_key(&shift) {
                 continue;
             }
-            let needed = chunk.filter(|it| self.view.confirmed_copies(it) < COPIES);
-            if let Some(chunk) = needed.filter(|_| copy.is_none_or(|it| !it.is_good)) {
+
+            let needed = chunk.filter(|chunk| self.view.confirmed_copies(chunk) < COPIES);
+            if let Some(chunk) = needed.filter(|_| copy.is_none_or(|copy| !copy.is_good)) {
                 sweep.strays.push(chunk.file(id, shift));
             } else if shift <= self.last_shift && !self.view.is_restored {
+                // The session is known to be closed only if this metadata has given out its id.
                 sweep.garbage.push(FileId(id, shift));
             }
         }
@@ -183,10 +202,10 @@ impl Names {
     }
 
     fn list_uploads(&self, listing: &Listing, after: Option<u64>) -> Result<Page<(u64, u64)>> {
-        let (uploads, marker) = (
-            &self.bucket(&listing.bucket)?.uploads,
-            listing.after.as_str(),
-        );
+        let uploads = &self.bucket(&listing.bucket)?.uploads;
+        let marker = listing.after.as_str();
+
+        // The previous page may have ended among the uploads of the key `marker`.
         let is_listed =
             marker.starts_with(&listing.prefix) && listing.common_prefix(marker).is_none();
         let rest = after.filter(|_| is_listed).zip(uploads.get(marker));
@@ -194,19 +213,22 @@ impl Names {
         let keys = listing
             .walk(uploads)
             .map(|(key, ids)| (key, ids, Unbounded));
-        Ok(
-            listing.page(rest.into_iter().chain(keys).flat_map(|(key, ids, from)| {
-                let each = ids
-                    .into_iter()
-                    .flat_map(move |it| it.range((from, Unbounded)));
-                let each = each.map(move |(id, began)| (key, Some((*id, *began))));
-                each.chain(ids.is_none().then_some((key, None)))
-            })),
-        )
+
+        // A key yields one entry for each upload. A common prefix has no ids, and yields one entry.
+        let entries = rest.into_iter().chain(keys).flat_map(|(key, ids, from)| {
+            let each = ids
+                .into_iter()
+                .flat_map(move |ids| ids.range((from, Unbounded)));
+            let each = each.map(move |(id, began)| (key, Some((*id, *began))));
+            each.chain(ids.is_none().then_some((key, None)))
+        });
+        Ok(listing.page(entries))
     }
 }
 
 impl Listing {
+    /// The start of `key` up to and including the first delimiter after the prefix, if there is
+    /// one.
     fn common_prefix<'a>(&self, key: &'a str) -> Option<&'a str> {
         let rest = key
             .strip_prefix(&self.prefix)
@@ -214,26 +236,33 @@ impl Listing {
         key.get(..self.prefix.len() + rest.find(&self.delimiter)? + self.delimiter.len())
     }
 
-    /// It jumps over the keys of a common prefix, so a page costs the same however many there are.
+    /// The keys and common prefixes of this listing, in order. A common prefix has no value.
+    ///
+    /// The walk jumps over the keys of a common prefix, so a page costs the same however many there
+    /// are.
     fn walk<'a, V>(
         &'a self,
         map: &'a Map<String, V>,
     ) -> impl Iterator<Item = (&'a str, Option<&'a V>)> {
         let from = |bound: Bound<String>| map.range::<String, _>((bound, Unbounded));
-        let mut rest = Some(from(match self.after < self.prefix {
-            true => Included(self.prefix.clone()),
-            false => Excluded(self.after.clone()),
-        }));
+        let start = if self.after < self.prefix {
+            Included(self.prefix.clone())
+        } else {
+            Excluded(self.after.clone())
+        };
+        let mut rest = Some(from(start));
+
         std::iter::from_fn(move || {
             loop {
                 let (key, value) = rest
                     .as_mut()?
                     .next()
-                    .filter(|it| it.0.starts_with(&self.prefix))?;
+                    .filter(|(key, _)| key.starts_with(&self.prefix))?;
                 let Some(common) = self.common_prefix(key) else {
                     return Some((key.as_str(), Some(value)));
                 };
-                rest = beyond(common).map(|it| from(Included(it)));
+                rest = beyond(common).map(|next_key| from(Included(next_key)));
+                // A common prefix up to `after` belongs to an earlier page.
                 if *common > *self.after {
                     return Some((common, None));
                 }
@@ -241,6 +270,7 @@ impl Listing {
         })
     }
 
+    /// Collects one page, and looks one entry ahead to see whether it is truncated.
     fn page<'a, T>(&self, entries: impl Iterator<Item = (&'a str, Option<T>)>) -> Page<T> {
         let mut rest = entries.map(|(key, value)| (key.to_owned(), value)).fuse();
         let entries = rest.by_ref().take(self.limit.min(PAGE_MAX)).collect();

@@ -1,13 +1,16 @@
-//! Recovery of the metadata from a backup or from one survivor, either of which may be stale.
+//! Recovery of the metadata from a backup or from one surviving server, either of which may be
+//! stale.
 //!
-//! The invariants, from `Restored` or `Recovered` until the operator allows deletion:
+//! A server *has swept* once it has compared all its files with the restored metadata. These
+//! invariants hold from `Restored` or `Recovered` until the operator allows deletion:
 //!
-//! 1. No file is deleted. Only for that reason may a file of a closed shift be listed again.
-//! 2. A listed copy counts only once its server has swept. So a server lists every other copy that
-//!    it finds, unless three are confirmed, and gets no new copy before it has swept.
-//! 3. No object is called lost, and deletion is not allowed, while a server is
+//! 1. No file is deleted. Only for that reason may a file of a closed write session be listed
+//!    again.
+//! 2. A listed copy is confirmed only once its server has swept. So a server lists every other copy
+//!    that it finds, unless three are confirmed, and gets no new copy before it has swept.
+//! 3. No object is reported as lost, and deletion is not allowed, while a server is
 //!    [awaited](View::awaited). Only the operator declares a server lost, by draining it.
-//! 4. A server that is present is not refused for the sake of one that is only remembered.
+//! 4. A running server is not refused because of one that only the old metadata remembers.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
@@ -18,41 +21,45 @@ use crate::Result;
 use crate::chunk::{FileId, ServerId, ShiftId};
 use crate::plan::live_copies;
 
-/// What the directory of the first survivor knows.
+/// The facts that a recovery takes from the directory of the first surviving server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recovery {
     pub cluster: u64,
+    /// The survivor itself.
     pub own: Profile,
-    /// The servers that it has last seen. The names may be older than some of them.
+    /// The servers that the survivor has last seen. Some may have joined after the metadata was
+    /// saved.
     pub others: Vec<Profile>,
-    /// Shifts go on `gap` above those in the names, and above `seen`.
+    /// The highest write session among the survivor's files.
     pub seen: ShiftId,
+    /// Session ids continue this far above the metadata's last one or `seen`, whichever is higher.
     pub gap: u64,
 }
 
 impl View {
-    /// The servers that may have copies which the restored names do not list.
+    /// The servers that may have copies which the restored metadata does not list. A silent server
+    /// that is draining has been declared lost, and is left out.
     pub fn awaited(&self) -> impl Iterator<Item = &Server> {
         let unswept = self.unswept.iter().filter_map(|id| self.servers.get(id));
-        unswept.filter(|it| it.answers() || !it.is_draining)
+        unswept.filter(|server| server.answers() || !server.is_draining)
     }
 
-    /// Whether this server runs, and still compares its files with the restored names.
+    /// Whether this server answers, and is still comparing its files with the restored metadata.
     pub fn is_sweeping(&self, id: ServerId) -> bool {
         self.unswept.contains(&id) && self.servers.get(&id).is_some_and(Server::answers)
     }
 
-    /// The good copies on servers that answer and have swept.
+    /// The number of good copies on servers that answer and have swept.
     pub(super) fn confirmed_copies(&self, chunk: &Chunk) -> usize {
-        let unconfirmed = chunk.copies.iter().filter(|it| it.is_good);
-        let unconfirmed = unconfirmed.filter(|it| self.is_sweeping(it.server));
+        let unconfirmed = chunk.copies.iter().filter(|copy| copy.is_good);
+        let unconfirmed = unconfirmed.filter(|copy| self.is_sweeping(copy.server));
         live_copies(&self.servers, chunk) - unconfirmed.count()
     }
 
-    /// Fails while a server may yet bring copies, so that no intact object is called lost.
+    /// Fails while a server may yet bring copies, so that no intact object is reported as lost.
     pub fn ensure_all_counted(&self) -> Result<()> {
         let mut servers = self.servers.values();
-        match servers.find(|it| !it.answers() && !it.is_draining) {
+        match servers.find(|server| !server.answers() && !server.is_draining) {
             Some(silent) => refused(format!(
                 "server {} does not answer, and may have copies; start it, or drain it if it is lost",
                 silent.profile.id
@@ -73,18 +80,26 @@ impl View {
 }
 
 impl Names {
+    /// Closes all write sessions, suspends deletion, and requires a sweep from every server.
     pub(super) fn note_restore(&mut self, seen: ShiftId, gap: u64) {
         self.shifts.clear();
+        // Files on the disks may be newer than the metadata, so their session ids must not be
+        // reused.
         self.last_shift = self.last_shift.max(seen).saturating_add(gap);
         self.view.is_restored = true;
         self.view.unswept = self.view.servers.keys().copied().collect();
     }
 
-    /// Health and drains are of the past too: a server that was leaving may have the last copies.
+    /// Merges the survivor's knowledge of the servers into the metadata, and records the restore.
     pub(super) fn recover(&mut self, recovery: Recovery) {
-        let (own, now) = (recovery.own, self.elapsed);
+        let own = recovery.own;
+        let now = self.elapsed;
+
         self.retired.remove(&own.id);
-        let others = recovery.others.iter().filter(|it| it.id != own.id);
+        let others = recovery
+            .others
+            .iter()
+            .filter(|profile| profile.id != own.id);
         for profile in others.chain([&own]) {
             if !self.retired.contains(&profile.id) {
                 let new = || Server::new(profile.clone(), now);
@@ -92,19 +107,26 @@ impl Names {
                 server.profile.clone_from(profile);
             }
         }
+
+        // The recorded health and drains are stale too: a server that was leaving may now have the
+        // last copies.
         for (id, server) in &mut self.view.servers {
-            (server.since, server.is_draining) = (now, false);
-            server.health = match *id == own.id {
-                true => Health::Up,
-                false => Health::Suspect,
+            server.since = now;
+            server.is_draining = false;
+            server.health = if *id == own.id {
+                Health::Up
+            } else {
+                Health::Suspect
             };
         }
+
         let others = self.view.servers.keys().filter(|id| **id != own.id);
-        (self.unheard, self.cluster) = (Some(others.copied().collect()), Some(recovery.cluster));
+        self.unheard = Some(others.copied().collect());
+        self.cluster = Some(recovery.cluster);
         self.note_restore(recovery.seen, recovery.gap);
     }
 
-    /// The sender has read these files of its own, and found them intact.
+    /// Lists, in place, files that the sender has read from its own disk and found intact.
     pub(super) fn adopt(&mut self, sender: ServerId, files: &[FileId]) -> Result<()> {
         if !self.view.is_restored {
             return refused("files may be deleted again, so none is listed in place");
@@ -115,29 +137,34 @@ impl Names {
         Ok(())
     }
 
-    /// Until every server has said what it lacks, a stray copy may be the last without seeming so.
+    /// Ends a restore, unless a server is still awaited. Until every server has reported the copies
+    /// that it lacks, an unlisted copy that seems surplus may be the last one.
     pub(super) fn allow_deletion(&mut self) -> Result<()> {
         self.view.ensure_swept()?;
-        (self.view.is_restored, self.unheard) = (false, None);
+        self.view.is_restored = false;
+        self.unheard = None;
         Ok(())
     }
 
-    /// The objects after this one with a chunk that has no good copy on a server that answers.
+    /// The objects after `after` with a chunk that has no good copy on a server that answers.
     pub fn unreadable(&self, after: &Name) -> impl Iterator<Item = Name> {
         let is_gone = |id| {
             let chunk = self.chunks.get(id);
-            chunk.is_none_or(|it| live_copies(&self.view.servers, it) == 0)
+            chunk.is_none_or(|chunk| live_copies(&self.view.servers, chunk) == 0)
         };
+
         let first = Included(after.bucket.clone());
         let buckets = self.buckets.range::<String, _>((first, Unbounded));
-        buckets.flat_map(move |(bucket, it)| {
-            let first = match *bucket == after.bucket {
-                true => Excluded(after.key.clone()),
-                false => Unbounded,
+        buckets.flat_map(move |(bucket, contents)| {
+            let first = if *bucket == after.bucket {
+                Excluded(after.key.clone())
+            } else {
+                Unbounded
             };
-            let objects = it.objects.range::<String, _>((first, Unbounded));
-            let gone =
-                objects.filter(move |it| it.1.content.chunks.iter().any(|it| is_gone(&it.0)));
+            let objects = contents.objects.range::<String, _>((first, Unbounded));
+            let gone = objects.filter(move |(_, object)| {
+                object.content.chunks.iter().any(|chunk| is_gone(&chunk.0))
+            });
             gone.map(|(key, _)| Name {
                 bucket: bucket.clone(),
                 key: key.clone(),

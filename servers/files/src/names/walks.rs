@@ -9,22 +9,25 @@ use super::{Names, PAGE_MAX, refused};
 use crate::Result;
 use crate::chunk::{ChunkId, ServerId, ShiftId};
 
-/// The end of a pass over the chunks. It includes all that were listed when it was taken.
+/// The end of a pass over the chunks. It includes all chunks that were listed when it was taken.
 ///
-/// Each open shift adds chunks at its own place in the order of ids, so each needs its own end.
+/// Each open write session adds chunks at its own position in the order of ids, so each needs its
+/// own end.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Horizon {
     last_shift: ShiftId,
-    /// The number of the last listed chunk of each open shift.
+    /// The number of the last listed chunk of each open write session.
     open: BTreeMap<ShiftId, u64>,
 }
 
 impl Horizon {
+    /// Whether the pass covers this chunk.
     pub fn includes(&self, ChunkId(shift, number): ChunkId) -> bool {
         shift <= self.last_shift && self.open.get(&shift).is_none_or(|last| number <= *last)
     }
 
-    /// Moves a cursor past the later chunks of its shift. `None` if the pass is over.
+    /// Moves a cursor that is beyond its session's end past all chunks of that session. Returns
+    /// `None` if the pass is over.
     pub fn skip(&self, cursor: ChunkId) -> Option<ChunkId> {
         let number = if self.includes(cursor) {
             cursor.1
@@ -47,19 +50,19 @@ impl Amount {
         self == Self::default()
     }
 
-    /// Subtracts as much of `freed` as there is.
+    /// Subtracts `freed`, stopping at zero.
     pub fn reduce(&mut self, freed: Self) {
         self.bytes = self.bytes.saturating_sub(freed.bytes);
         self.files = self.files.saturating_sub(freed.files);
     }
 }
 
-/// What an entry of the trash occupies on one server.
+/// The space that an entry of the trash occupies on one server.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Occupant {
     pub entry: u64,
     pub amount: Amount,
-    /// One of these files is of an open shift, so it could not be deleted yet.
+    /// One of its files belongs to an open write session, and so could not be deleted yet.
     pub is_pinned: bool,
 }
 
@@ -69,7 +72,7 @@ impl Names {
             let mut chunks = self
                 .chunks
                 .range(ChunkId(shift, 0)..=ChunkId(shift, u64::MAX));
-            (shift, chunks.next_back().map_or(0, |it| it.0.1))
+            (shift, chunks.next_back().map_or(0, |(id, _)| id.1))
         };
         Horizon {
             last_shift: self.last_shift,
@@ -77,30 +80,42 @@ impl Names {
         }
     }
 
-    /// The size of the objects in the trash. It visits all of them.
+    /// The total size of the objects in the trash. This visits all of them.
     pub fn trash_bytes(&self) -> u64 {
-        self.trash.values().map(|it| it.object.content.size).sum()
+        self.trash
+            .values()
+            .map(|trashed| trashed.object.content.size)
+            .sum()
     }
 
-    /// One page, oldest first, and the entry after which to go on.
+    /// One page of the trash entries with copies on `server`, oldest first, and the cursor for the
+    /// next page.
     pub(super) fn occupants(&self, server: ServerId, after: u64) -> (Vec<Occupant>, Option<u64>) {
-        let (mut page, mut last, mut work) = (Vec::new(), None, 0);
+        let mut page = Vec::new();
+        let mut last = None;
+        let mut work = 0;
         for (&entry, trashed) in self.trash.range((Excluded(after), Unbounded)) {
-            let (mut amount, mut is_pinned) = (Amount::default(), false);
+            let mut amount = Amount::default();
+            let mut is_pinned = false;
             let chunks = &trashed.object.content.chunks;
             for (id, len) in chunks {
-                if let Some(copy) = self.chunks.get(id).and_then(|it| it.copy_on(server)) {
+                if let Some(copy) = self.chunks.get(id).and_then(|chunk| chunk.copy_on(server)) {
                     amount.bytes += u64::from(*len);
                     amount.files += 1;
                     is_pinned |= self.shifts.contains_key(&copy.shift);
                 }
             }
-            page.extend((amount.files > 0).then_some(Occupant {
-                entry,
-                amount,
-                is_pinned,
-            }));
-            (last, work) = (Some(entry), work + 1 + chunks.len());
+            if amount.files > 0 {
+                page.push(Occupant {
+                    entry,
+                    amount,
+                    is_pinned,
+                });
+            }
+
+            // Commands wait for this query, so the page is bounded by work and not by results.
+            last = Some(entry);
+            work += 1 + chunks.len();
             if work >= PAGE_MAX {
                 break;
             }
@@ -108,6 +123,7 @@ impl Names {
         (page, last)
     }
 
+    /// Drops these entries of the trash early. Entries that are already gone are ignored.
     pub(super) fn evict(&mut self, entries: &[u64]) -> Result<()> {
         if self.view.is_restored {
             return refused("the names were restored, so dropping the trash would free nothing");
@@ -116,6 +132,7 @@ impl Names {
             let object = self.take_from_trash(*entry).unwrap_or_default();
             self.unlist_chunks(&object.content);
         }
+        // Even with no entries, this makes the servers begin new write sessions.
         self.view.purged = self.view.index;
         Ok(())
     }

@@ -9,21 +9,24 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::Step;
 use crate::chunk::{ChunkId, ServerId};
 
-/// The slots are divided among the lanes. A copy of more than a MiB takes several.
+/// The slots are divided among the targets' queues. A copy of more than a MiB takes several.
 const SLOTS: usize = 128;
 const TARGET_SLOTS_MAX: usize = 32;
 const LARGE_COPY_SLOTS: usize = 4;
 
+/// The waiting and running steps, by target server. `Unlist` steps share the target `None`.
 #[derive(Default)]
 pub struct Queue {
     /// The steps that wait, each with its position in the plan.
-    lanes: BTreeMap<Option<ServerId>, VecDeque<(usize, Step)>>,
+    queues: BTreeMap<Option<ServerId>, VecDeque<(usize, Step)>>,
     used_slots: BTreeMap<Option<ServerId>, usize>,
     in_flight: BTreeSet<ChunkId>,
-    /// The chunks that have had a step in flight since the next plan was begun.
+    /// The chunks that have had a step in flight since `begin_plan`. The new plan may be out of
+    /// date for them, so its steps for them are dropped.
     touched: BTreeSet<ChunkId>,
 }
 
+/// The number of slots that a step occupies while it runs.
 fn slots(step: Step) -> usize {
     match step {
         Step::Copy { len, .. } if len > 1 << 20 => LARGE_COPY_SLOTS,
@@ -32,38 +35,43 @@ fn slots(step: Step) -> usize {
 }
 
 impl Queue {
-    /// To be called before the names are read for the next plan.
+    /// Must be called before the metadata is read for the next plan.
     pub fn begin_plan(&mut self) {
         self.touched.clone_from(&self.in_flight);
     }
 
+    /// Replaces all waiting steps with those of a new plan, which has the most urgent first.
     pub fn replace(&mut self, steps: Vec<Step>) {
-        self.lanes.clear();
+        self.queues.clear();
         for (rank, step) in steps.into_iter().enumerate() {
-            let lane = self.lanes.entry(step.target()).or_default();
-            lane.extend((!self.touched.contains(&step.chunk())).then_some((rank, step)));
+            let queue = self.queues.entry(step.target()).or_default();
+            if !self.touched.contains(&step.chunk()) {
+                queue.push_back((rank, step));
+            }
         }
     }
 
     /// Whether a server's queue has started all its steps, so that a new plan may have more for it.
     pub fn has_drained_queue(&self) -> bool {
-        self.lanes.values().any(VecDeque::is_empty)
+        self.queues.values().any(VecDeque::is_empty)
     }
 
+    /// Takes the most urgent step whose target has enough free slots, and counts it as in flight.
     pub fn start(&mut self) -> Option<Step> {
-        let share = (SLOTS / self.lanes.len().max(1)).clamp(LARGE_COPY_SLOTS, TARGET_SLOTS_MAX);
+        let share = (SLOTS / self.queues.len().max(1)).clamp(LARGE_COPY_SLOTS, TARGET_SLOTS_MAX);
         let used = |step: Step| self.used_slots.get(&step.target()).unwrap_or(&0);
-        let heads = self.lanes.values().filter_map(VecDeque::front);
-        let fitting = heads.filter(|it| used(it.1) + slots(it.1) <= share);
-        let (_, step) = *fitting.min_by_key(|it| it.0)?;
-        self.lanes.get_mut(&step.target())?.pop_front();
+        let heads = self.queues.values().filter_map(VecDeque::front);
+        let fitting = heads.filter(|(_, step)| used(*step) + slots(*step) <= share);
+        let (_, step) = *fitting.min_by_key(|(rank, _)| *rank)?;
+
+        self.queues.get_mut(&step.target())?.pop_front();
         *self.used_slots.entry(step.target()).or_default() += slots(step);
         self.in_flight.insert(step.chunk());
         self.touched.insert(step.chunk());
         Some(step)
     }
 
-    /// A step that was started has succeeded or failed.
+    /// Frees the slots of a started step, whether it has succeeded or failed.
     pub fn finish(&mut self, step: Step) {
         *self.used_slots.entry(step.target()).or_default() -= slots(step);
         self.in_flight.remove(&step.chunk());
