@@ -1,6 +1,9 @@
-//! The command line.
+//! The command line: parses the arguments, sets up logging and the runtime, and runs a subcommand.
+//!
+//! `serve` runs a server. Most other subcommands send a signed `Order` to a running server. `init`,
+//! `recover`, `restore` and `resume` work on a server's directory instead.
 
-/// Like `println!`, but a closed pipe is an error and no panic.
+/// Like `println!`, but a closed pipe returns an error instead of panicking.
 macro_rules! say {
     ($($text:tt)*) => {{
         use std::io::Write as _;
@@ -78,6 +81,7 @@ enum Command {
     Completions(Completions),
 }
 
+// The arguments of a subcommand, together with the server to which it is sent.
 #[derive(Args)]
 struct Remote<T: Args> {
     #[command(flatten)]
@@ -97,23 +101,26 @@ struct Endpoint {
     tls_ca: Option<PathBuf>,
 }
 
-fn variable(name: &str) -> Option<String> {
-    // A file of exports may have had CRLF.
-    Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty())
+/// An environment variable without surrounding whitespace, or `None` if it is unset or empty.
+fn env_variable(name: &str) -> Option<String> {
+    // The variable may come from a file of exports with CRLF line ends.
+    Some(std::env::var(name).ok()?.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 fn key_from_environment() -> Option<Key> {
     Some(Key {
-        id: variable("AWS_ACCESS_KEY_ID")?,
-        secret: variable("AWS_SECRET_ACCESS_KEY")?,
+        id: env_variable("AWS_ACCESS_KEY_ID")?,
+        secret: env_variable("AWS_SECRET_ACCESS_KEY")?,
     })
 }
 
 impl Endpoint {
     fn client(self) -> Result<Client> {
         let key = key_from_environment().context("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the key that `files init` has printed; if it is lost, run `files key add --admin --dir DIRECTORY` at a server")?;
-        let endpoint = self.endpoint.or(variable("AWS_ENDPOINT_URL"));
-        let authority = self.tls_ca.or(variable("AWS_CA_BUNDLE").map(PathBuf::from));
+        let endpoint = self.endpoint.or(env_variable("AWS_ENDPOINT_URL"));
+        let authority = self
+            .tls_ca
+            .or(env_variable("AWS_CA_BUNDLE").map(PathBuf::from));
         Client::new(
             endpoint.as_deref().unwrap_or("http://127.0.0.1:9001"),
             key,
@@ -125,29 +132,30 @@ impl Endpoint {
 async fn run(command: Command) -> Result<()> {
     match command {
         Command::Init(server) => server.init().await,
-        Command::Join(it) => it.what.join(&it.at.client()?).await,
+        Command::Join(Remote { what, at }) => what.join(&at.client()?).await,
         Command::Serve(options) => server::serve(*options).await,
-        Command::Status(it) => it.what.run(&it.at.client()?).await,
-        Command::OkToStop(it) => it.what.run(&it.at.client()?).await,
-        Command::Key(it) => it.what.run(it.at).await,
-        Command::Drain(it) => it.what.run(&it.at.client()?).await,
+        Command::Status(Remote { what, at }) => what.run(&at.client()?).await,
+        Command::OkToStop(Remote { what, at }) => what.run(&at.client()?).await,
+        Command::Key(Remote { what, at }) => what.run(at).await,
+        Command::Drain(Remote { what, at }) => what.run(&at.client()?).await,
         Command::Check(at) => operate::check(&at.client()?).await,
-        Command::Trash(it) => it.what.run(&it.at.client()?).await,
-        Command::Undelete(it) => it.what.run(&it.at.client()?).await,
-        Command::Purge(it) => it.what.run(&it.at.client()?).await,
-        Command::Backup(it) => unless_interrupted(it.what.run(&it.at.client()?)).await,
+        Command::Trash(Remote { what, at }) => what.run(&at.client()?).await,
+        Command::Undelete(Remote { what, at }) => what.run(&at.client()?).await,
+        Command::Purge(Remote { what, at }) => what.run(&at.client()?).await,
+        Command::Backup(Remote { what, at }) => unless_interrupted(what.run(&at.client()?)).await,
         Command::Recover(recover) => recover.run().await,
         Command::Lost(at) => recover::lost(&at.client()?).await,
         Command::Restore(restore) => restore.run().await,
         Command::Resume(resume) => resume.run(),
-        Command::Completions(it) => Ok(it.print::<Cli>()?),
+        Command::Completions(completions) => Ok(completions.print::<Cli>()?),
         Command::Demo(demo) => demo.run().await,
-        Command::Bench(it) => it.what.run(&it.at.client()?).await,
+        Command::Bench(Remote { what, at }) => what.run(&at.client()?).await,
     }
 }
 
 pub fn main() -> ExitCode {
     let command = Cli::parse().command;
+
     let level = if matches!(command, Command::Serve(_)) {
         "info"
     } else {
@@ -165,28 +173,31 @@ pub fn main() -> ExitCode {
         .with_ansi(io::stderr().is_terminal())
         .with_writer(io::stderr)
         .init();
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     let result = runtime.map_err(Into::into).and_then(|runtime| {
         let result = tokio::task::LocalSet::new().block_on(&runtime, run(command));
-        // A thread may wait for a disk that hangs.
+        // Do not wait for the blocking threads: one may be stuck on a disk that hangs.
         runtime.shutdown_background();
         result
     });
+
     let Err(error) = result else {
         return ExitCode::SUCCESS;
     };
+    // A closed pipe, as in `files trash BUCKET | head`, needs no message.
     if error
         .downcast_ref::<io::Error>()
-        .is_none_or(|it| it.kind() != io::ErrorKind::BrokenPipe)
+        .is_none_or(|error| error.kind() != io::ErrorKind::BrokenPipe)
     {
         eprintln!("error: {error:#}");
     }
     ExitCode::FAILURE
 }
 
-/// It is drawn only on a terminal.
+/// A progress bar with the label `what`. It is drawn only on a terminal.
 fn progress(what: &'static str, total: u64) -> indicatif::ProgressBar {
     let style = indicatif::ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len} {elapsed}");
     let bar = indicatif::ProgressBar::new(total)

@@ -1,4 +1,6 @@
-//! A small S3 client with signature version 4, for the commands, the benchmark and the tests.
+//! A small S3 client with AWS Signature Version 4, for the commands, the benchmark and the tests.
+//!
+//! A request is given as a *line* such as `GET /bucket?prefix=a`, whose target is already encoded.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,6 +29,7 @@ pub(crate) const REGION: &str = "us-east-1";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// A TCP or TLS stream.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Socket for T {}
 
@@ -34,21 +37,24 @@ pub fn hex(bytes: &[u8]) -> String {
     hex_simd::encode_to_string(bytes, hex_simd::AsciiCase::Lower)
 }
 
+/// The SHA-256 of `bytes`, in hex.
 pub fn sha256(bytes: &[u8]) -> String {
     hex(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
+/// Percent-encodes a path, but keeps its slashes.
 pub fn encode_path(text: &str) -> String {
     urlencoding::encode(text).replace("%2F", "/")
 }
 
-/// As `2026-01-31T23:59:59Z`.
+/// Formats a time in whole seconds, as `2026-01-31T23:59:59Z`.
 pub(crate) fn iso_time(time: SystemTime) -> Result<String> {
     let mut text = Vec::new();
     Timestamp::from(time).format(TimestampFormat::DateTime, &mut text)?;
     Ok(format!("{:.19}Z", String::from_utf8(text)?))
 }
 
+/// An S3 access key.
 #[derive(Clone)]
 pub struct Key {
     pub id: String,
@@ -65,7 +71,7 @@ impl Key {
         })
     }
 
-    /// The signature of version 4 of a text, in a scope such as `20260131/us-east-1/s3/aws4_request`.
+    /// The version 4 signature of `text`, in a scope such as `20260131/us-east-1/s3/aws4_request`.
     pub fn signature(&self, scope: &str, text: &str) -> String {
         let mac = |key: Vec<u8>, text: &str| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes())
@@ -73,6 +79,7 @@ impl Key {
                 .to_vec()
         };
         let secret = format!("AWS4{}", self.secret).into();
+        // The signing key is derived from the secret by one HMAC for each part of the scope.
         hex(&mac(scope.split('/').fold(secret, mac), text))
     }
 
@@ -87,16 +94,19 @@ impl Key {
             .split_once(' ')
             .context("a request has a method and a target")?;
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
+
+        // Build the canonical request. Its parameters and headers are sorted by name.
         let pairs: BTreeMap<_, _> = query
             .split_terminator('&')
-            .map(|it| it.split_once('=').unwrap_or((it, "")))
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
             .collect();
         let query = pairs
             .iter()
             .map(|(name, value)| format!("{name}={value}"))
             .collect::<Vec<_>>()
             .join("&");
-        let (time, payload) = (headers.get("x-amz-date"))
+        let (time, payload) = headers
+            .get("x-amz-date")
             .zip(headers.get("x-amz-content-sha256"))
             .context("a signature covers a date and the body's hash")?;
         let lines: String = headers
@@ -105,7 +115,9 @@ impl Key {
             .collect();
         let names = headers.keys().cloned().collect::<Vec<_>>().join(";");
         let request = [method, path, &query, &lines, &names, payload].join("\n");
-        let (request, id) = (sha256(request.as_bytes()), &self.id);
+
+        let request = sha256(request.as_bytes());
+        let id = &self.id;
         let scope = format!("{time:.8}/{region}/s3/aws4_request");
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{request}");
         let signature = self.signature(&scope, &text);
@@ -114,7 +126,7 @@ impl Key {
         ))
     }
 
-    /// Lines for a shell.
+    /// The shell commands that put this key into the environment.
     pub fn exports(&self) -> String {
         format!(
             "export AWS_ACCESS_KEY_ID={}\nexport AWS_SECRET_ACCESS_KEY={}",
@@ -123,22 +135,25 @@ impl Key {
     }
 }
 
+/// An HTTP/1.1 client for one endpoint, which signs its requests and reuses its connections.
 pub struct Client {
     host: String,
     port: u16,
     tls: Option<TlsConnector>,
     key: Key,
-    /// Idle, or still delivering a body.
+    /// The open connections. Each is idle, or still delivering the body of a response.
     connections: Mutex<Vec<SendRequest<Full<Bytes>>>>,
 }
 
 impl Client {
+    /// A client that connects on first use. For `https`, `authority` is the file of the CA
+    /// certificate.
     pub fn new(endpoint: &str, key: Key, authority: Option<&Path>) -> Result<Self> {
         let wrong = || format!("{endpoint:?} is not http://HOST:PORT or https://HOST:PORT");
         let uri = endpoint
             .parse::<Uri>()
             .ok()
-            .filter(|it| it.path() == "/")
+            .filter(|uri| uri.path() == "/")
             .with_context(wrong)?;
         let (tls, port) = match uri.scheme_str() {
             Some("http") => (None, 80),
@@ -151,10 +166,9 @@ impl Client {
             }
             _ => bail!(wrong()),
         };
-        let (host, port) = (
-            uri.host().with_context(wrong)?.to_owned(),
-            uri.port_u16().unwrap_or(port),
-        );
+
+        let host = uri.host().with_context(wrong)?.to_owned();
+        let port = uri.port_u16().unwrap_or(port);
         Ok(Self {
             host,
             port,
@@ -165,6 +179,7 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<SendRequest<Full<Bytes>>> {
+        // A URL has an IPv6 address in brackets.
         let host = self.host.trim_matches(['[', ']']);
         let stream = TcpStream::connect((host, self.port)).await?;
         stream.set_nodelay(true)?;
@@ -177,7 +192,8 @@ impl Client {
         Ok(sender)
     }
 
-    /// All headers of a request such as `GET /bucket?prefix=a`, whose target is already encoded.
+    /// All headers of a request: the given ones, and those that sign it. The given ones may
+    /// override the host and the body's hash.
     pub fn sign(
         &self,
         line: &str,
@@ -187,17 +203,21 @@ impl Client {
         let time = iso_time(SystemTime::now())?.replace(['-', ':'], "");
         let mut headers: BTreeMap<_, _> = headers
             .iter()
-            .map(|it| (it.0.to_owned(), it.1.to_owned()))
+            .map(|&(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
-        (headers.entry("host".into())).or_insert_with(|| format!("{}:{}", self.host, self.port));
+        headers
+            .entry("host".into())
+            .or_insert_with(|| format!("{}:{}", self.host, self.port));
         headers.insert("x-amz-date".into(), time);
-        (headers.entry("x-amz-content-sha256".into())).or_insert_with(|| sha256(body));
+        headers
+            .entry("x-amz-content-sha256".into())
+            .or_insert_with(|| sha256(body));
         let authorization = self.key.authorization(line, &headers, REGION)?;
         headers.insert("authorization".into(), authorization);
         Ok(headers)
     }
 
-    /// Sends a request once, and returns any response.
+    /// Sends a request once, and returns the response, whatever its status.
     pub async fn send(
         &self,
         line: &str,
@@ -212,14 +232,16 @@ impl Client {
         for (name, value) in self.sign(line, headers, &body)? {
             request = request.header(name, value);
         }
+
         let idle = {
             let mut connections = lock(&self.connections);
-            connections.retain(|it| !it.is_closed());
+            connections.retain(|sender| !sender.is_closed());
             connections
                 .iter()
                 .position(SendRequest::is_ready)
-                .map(|it| connections.swap_remove(it))
+                .map(|index| connections.swap_remove(index))
         };
+
         let exchange = async {
             let mut sender = match idle {
                 Some(sender) => sender,
@@ -230,6 +252,7 @@ impl Client {
                 sender.send_request(request.body(Full::new(body))?),
             )
             .await??;
+            // The connection becomes ready again once the caller has read the body.
             lock(&self.connections).push(sender);
             anyhow::Ok(response)
         };
@@ -241,7 +264,8 @@ impl Client {
         })
     }
 
-    /// The body of a success, as a stream. Any other response is an error with its code and message.
+    /// Sends a request, and returns the body of a successful response as a stream. Any other
+    /// response is an error with its S3 code and message.
     pub async fn open(
         &self,
         line: &str,
@@ -252,6 +276,7 @@ impl Client {
         if head.status.is_success() {
             return Ok(body);
         }
+
         let xml = body.collect().await?.to_bytes();
         let xml = String::from_utf8_lossy(&xml);
         let code = elements(&xml, "Code")
@@ -261,28 +286,24 @@ impl Client {
             code != "SignatureDoesNotMatch",
             "the secret key is wrong ({code})"
         );
-        bail!(
-            "{} ({code})",
-            elements(&xml, "Message")
-                .next()
-                .unwrap_or("the server has refused".into())
-        )
+        let message = elements(&xml, "Message")
+            .next()
+            .unwrap_or("the server has refused".into());
+        bail!("{message} ({code})")
     }
 
+    /// Like [`open`](Self::open), but collects the whole body.
     pub async fn call(
         &self,
         line: &str,
         headers: &[(&str, &str)],
         body: impl Into<Bytes>,
     ) -> Result<Bytes> {
-        Ok(self
-            .open(line, headers, body.into())
-            .await?
-            .collect()
-            .await?
-            .to_bytes())
+        let response = self.open(line, headers, body.into()).await?;
+        Ok(response.collect().await?.to_bytes())
     }
 
+    /// Sends an administrative request, and parses its answer from JSON.
     pub async fn order<T: DeserializeOwned>(&self, order: &Order) -> Result<T> {
         let answer = self.call("POST /", &[], serde_json::to_vec(order)?).await?;
         serde_json::from_slice(&answer)
@@ -290,8 +311,10 @@ impl Client {
     }
 }
 
-/// The texts of the elements with this name, which have neither attributes nor children.
+/// The unescaped texts of the XML elements with this name, which must have neither attributes nor
+/// children.
 pub fn elements(xml: &str, name: &str) -> impl Iterator<Item = String> {
+    // `&amp;` comes last, so that no text is unescaped twice.
     let entities = [
         ("&lt;", "<"),
         ("&gt;", ">"),
@@ -301,10 +324,12 @@ pub fn elements(xml: &str, name: &str) -> impl Iterator<Item = String> {
     ];
     let texts = xml
         .split('<')
-        .filter_map(move |it| it.strip_prefix(name)?.strip_prefix('>'));
+        .filter_map(move |tag| tag.strip_prefix(name)?.strip_prefix('>'));
     texts.map(move |text| {
         entities
             .iter()
-            .fold(text.to_owned(), |text, it| text.replace(it.0, it.1))
+            .fold(text.to_owned(), |text, &(entity, plain)| {
+                text.replace(entity, plain)
+            })
     })
 }

@@ -16,14 +16,16 @@ use crate::chunk::ServerId;
 use crate::client::{Client, Key};
 use crate::{Order, Status};
 
-/// Only a wait that would never end takes this long.
+/// How long `Cluster::until` retries. Only a wait that would never end takes this long.
 const WAIT_MAX: Duration = Duration::from_secs(180);
 
+/// One server of a local cluster.
 pub struct Server {
     pub directory: PathBuf,
     pub listen: SocketAddr,
     pub metrics: SocketAddr,
     pub client: Client,
+    /// `None` before the server is started, and after it is killed.
     pub process: Option<Child>,
 }
 
@@ -31,28 +33,35 @@ impl Server {
     pub fn chunk_files(&self) -> Result<Vec<PathBuf>> {
         let mut files = Vec::new();
         for folder in fs::read_dir(self.directory.join("chunks"))? {
-            files.extend(fs::read_dir(folder?.path())?.flatten().map(|it| it.path()));
+            files.extend(
+                fs::read_dir(folder?.path())?
+                    .flatten()
+                    .map(|entry| entry.path()),
+            );
         }
         Ok(files)
     }
 
+    /// The server's standard error from all its runs.
     pub fn log(&self) -> String {
         fs::read_to_string(self.directory.with_extension("log")).unwrap_or_default()
     }
 }
 
+/// Servers whose directories and logs are in one temporary folder.
 pub struct Cluster {
     pub servers: BTreeMap<ServerId, Server>,
     pub key: Key,
     pub root: TempDir,
-    /// Runs the next command, or the next server that starts.
+    /// The executable for the next command, and for the next server that starts.
     pub program: PathBuf,
-    /// For `serve`.
+    /// Extra flags for every `files serve`.
     flags: String,
 }
 
 impl Cluster {
-    /// Three servers hold the names, and the rest only chunks. There are three zones.
+    /// Starts servers in three zones, and waits until they have settled. The first three hold the
+    /// metadata, and the rest only chunks.
     pub async fn start(program: &Path, servers: u64, flags: &str) -> Result<Self> {
         let mut cluster = Self {
             servers: BTreeMap::new(),
@@ -65,24 +74,21 @@ impl Cluster {
             flags: flags.to_owned(),
         };
         for id in 1..=servers {
-            cluster
-                .add(
-                    id,
-                    id % 3,
-                    if id <= 3 {
-                        Role::Names
-                    } else {
-                        Role::ChunksOnly
-                    },
-                )
-                .await?;
+            let role = if id <= 3 {
+                Role::Names
+            } else {
+                Role::ChunksOnly
+            };
+            cluster.add(id, id % 3, role).await?;
         }
         cluster.settle().await?;
         Ok(cluster)
     }
 
     pub fn running(&self) -> impl Iterator<Item = &Server> {
-        self.servers.values().filter(|it| it.process.is_some())
+        self.servers
+            .values()
+            .filter(|server| server.process.is_some())
     }
 
     /// Runs a command in the cluster's folder, at the first running server, and returns its output.
@@ -99,14 +105,17 @@ impl Cluster {
             "AWS_ENDPOINT_URL",
             self.running()
                 .next()
-                .map_or(String::new(), |it| format!("http://{}", it.listen)),
+                .map_or(String::new(), |server| format!("http://{}", server.listen)),
         );
+
         let output = command.output().await?;
-        let [said, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
-        ensure!(output.status.success(), "files {line}: {said}{errors}");
-        Ok(said.into_owned())
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "files {line}: {stdout}{stderr}");
+        Ok(stdout.into_owned())
     }
 
+    /// Prepares a server's directory and starts it. The first server bootstraps the cluster.
     pub async fn add(&mut self, id: ServerId, zone: u64, role: Role) -> Result<()> {
         let role = match role {
             Role::Names => format!("--raft {}", free_address()?),
@@ -116,11 +125,13 @@ impl Cluster {
             "--dir {id} --id {id} --zone zone-{zone} --peer {} {role}",
             free_address()?
         );
+
         if self.servers.is_empty() {
+            // `init` prints the key's id and secret as two lines of the form `export NAME=value`.
             let exports = self.run(&format!("init {flags}")).await?;
             let mut values = exports
                 .lines()
-                .filter_map(|it| Some(it.split_once('=')?.1.to_owned()));
+                .filter_map(|line| Some(line.split_once('=')?.1.to_owned()));
             (self.key.id, self.key.secret) = values
                 .next()
                 .zip(values.next())
@@ -129,7 +140,9 @@ impl Cluster {
             self.until(async || self.run(&format!("join {flags}")).await)
                 .await?;
         }
-        let (directory, listen) = (self.root.path().join(id.to_string()), free_address()?);
+
+        let directory = self.root.path().join(id.to_string());
+        let listen = free_address()?;
         let client = Client::new(&format!("http://{listen}"), self.key.clone(), None)?;
         self.servers.insert(
             id,
@@ -148,6 +161,7 @@ impl Cluster {
         self.serve_with(id, "")
     }
 
+    /// Starts the process of a prepared server with extra flags. It does not wait for the server.
     pub fn serve_with(&mut self, id: ServerId, flags: &str) -> Result<()> {
         let server = self.servers.get_mut(&id).context("no such server")?;
         let log = fs::File::options()
@@ -168,11 +182,15 @@ impl Cluster {
     }
 
     pub async fn kill(&mut self, id: ServerId) -> Result<()> {
-        let process = self.servers.get_mut(&id).and_then(|it| it.process.take());
+        let process = self
+            .servers
+            .get_mut(&id)
+            .and_then(|server| server.process.take());
         Ok(process.context("the server does not run")?.kill().await?)
     }
 
-    /// Repeats an attempt until it succeeds.
+    /// Repeats an attempt until it succeeds. After `WAIT_MAX`, returns its error with all servers'
+    /// logs.
     pub async fn until<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
         let began = Instant::now();
         loop {
@@ -182,7 +200,7 @@ impl Cluster {
                     let logs = self
                         .servers
                         .iter()
-                        .map(|(id, it)| format!("server {id}:\n{}", it.log()));
+                        .map(|(id, server)| format!("server {id}:\n{}", server.log()));
                     return Err(error.context(logs.collect::<String>()));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
@@ -196,12 +214,16 @@ impl Cluster {
             .await
     }
 
-    /// Waits until the running servers are the ones that answer, and no chunk needs a repair.
+    /// Waits until the running servers are the ones that answer, those with a Raft address are
+    /// voters, and no drain, repair or scrub is pending.
     pub async fn settle(&self) -> Result<Status> {
         self.until(async || {
             let status = self.status().await?;
             for (id, server) in &status.servers {
-                let runs = self.servers.get(id).is_some_and(|it| it.process.is_some());
+                let runs = self
+                    .servers
+                    .get(id)
+                    .is_some_and(|local| local.process.is_some());
                 let has_role = server.profile.raft.is_some() == status.voters.contains(id);
                 ensure!(
                     server.answers() == runs && has_role && !server.is_draining,
@@ -213,7 +235,7 @@ impl Cluster {
                 "{status:?}"
             );
             for server in self.running() {
-                // This also brings its view up to date.
+                // This request also refreshes the server's cached view.
                 server
                     .client
                     .order::<serde_json::Value>(&Order::Keys)
@@ -225,6 +247,7 @@ impl Cluster {
     }
 }
 
+/// Whether a server holds the metadata as well as chunks.
 #[derive(Clone, Copy)]
 pub enum Role {
     Names,
@@ -238,7 +261,7 @@ pub fn damage(path: &Path, from_end: usize) -> Result<()> {
         .iter_mut()
         .nth_back(from_end)
         .context("the file is too short")? ^= 0xff;
-    // In place, because a server may be reading it.
+    // Overwrite the file without truncating it, because a server may be reading it.
     Ok(fs::File::options()
         .write(true)
         .open(path)?

@@ -1,4 +1,8 @@
-//! The S3 API. `s3s` checks signatures and reads and writes XML; all else is here.
+//! The S3 API.
+//!
+//! The crate `s3s` checks signatures, and reads and writes XML; everything else is here. A request
+//! enters at `gate`, passes through `s3s` and the checks in `access`, and reaches the function that
+//! the table below names for its operation.
 
 mod access;
 mod attributes;
@@ -31,6 +35,7 @@ pub(crate) use hosts::Absences;
 
 type Reply<T> = S3Result<S3Response<T>>;
 
+/// The server, as the implementer of the traits through which `s3s` calls it.
 #[derive(Clone)]
 struct Api(Arc<Node>);
 
@@ -117,7 +122,7 @@ impl From<Error> for S3Error {
     }
 }
 
-/// In whole seconds, so that lists, headers and conditions agree.
+/// A time truncated to whole seconds, so that listings, headers and conditions agree.
 fn timestamp(millis: u64) -> Option<Timestamp> {
     Some((UNIX_EPOCH + Duration::from_secs(millis / 1000)).into())
 }

@@ -43,26 +43,25 @@ pub(super) struct Bench {
 }
 
 impl Bench {
-    /// Windows into one random buffer, so that no two have a block in common. Their hashes are
-    /// computed before the clock starts.
+    /// The body and SHA-256 of each request, computed before the clock starts. The bodies are
+    /// windows at different offsets into one random buffer, so no two have a block in common.
     fn bodies(&self) -> Result<Vec<(Bytes, String)>> {
-        let (len, count) = (
-            if self.kind == Kind::Put {
-                self.bytes as usize
-            } else {
-                0
-            },
-            self.count as usize,
-        );
+        let len = if self.kind == Kind::Put {
+            self.bytes as usize
+        } else {
+            0
+        };
+        let count = self.count as usize;
         let mut random = vec![0; len + count];
         getrandom::fill(&mut random).map_err(anyhow::Error::msg)?;
         let random = Bytes::from(random);
-        let windows = (0..count).map(|it| random.slice(it..).slice(..len));
-        Ok(windows.map(|it| (it.clone(), sha256(&it))).collect())
+        let windows = (0..count).map(|offset| random.slice(offset..).slice(..len));
+        Ok(windows.map(|body| (body.clone(), sha256(&body))).collect())
     }
 
     pub(super) async fn run(self, client: &Client) -> Result<()> {
-        let (bucket, prefix) = (encode_path(&self.bucket), encode_path(&self.prefix));
+        let bucket = encode_path(&self.bucket);
+        let prefix = encode_path(&self.prefix);
         if self.kind == Kind::Put
             && client
                 .call(&format!("HEAD /{bucket}"), &[], "")
@@ -71,7 +70,10 @@ impl Bench {
         {
             client.call(&format!("PUT /{bucket}"), &[], "").await?;
         }
-        let (bodies, bar) = (self.bodies()?, progress("requests", self.count.into()));
+
+        let bodies = self.bodies()?;
+        let bar = progress("requests", self.count.into());
+        // Sends one request, and returns its latency and the bytes of both bodies.
         let request = async |(number, (body, hash)): (usize, (Bytes, String))| {
             let line = match self.kind {
                 Kind::Put => format!("PUT /{bucket}/{prefix}{number:07}"),
@@ -81,7 +83,8 @@ impl Bench {
                     urlencoding::encode(&self.prefix)
                 ),
             };
-            let (began, mut len) = (Instant::now(), body.len());
+            let began = Instant::now();
+            let mut len = body.len();
             let mut body = client
                 .open(&line, &[("x-amz-content-sha256", &hash)], body)
                 .await?;
@@ -95,6 +98,7 @@ impl Bench {
             bar.inc(1);
             Ok((began.elapsed(), len))
         };
+
         let began = Instant::now();
         let requests = stream::iter(bodies).enumerate().map(request);
         let mut done: Vec<_> = requests
@@ -103,13 +107,14 @@ impl Bench {
             .await?;
         let seconds = began.elapsed().as_secs_f64();
         bar.finish_and_clear();
+
+        // Sorted by latency, for the percentiles.
         done.sort();
         let millis = |percent: usize| done[done.len() * percent / 100].0.as_secs_f64() * 1e3;
-        let (rate, megabytes) = (
-            done.len() as f64 / seconds,
-            done.iter().map(|it| it.1 as f64 / 1e6).sum::<f64>() / seconds,
-        );
-        let (median, slow) = (millis(50), millis(99));
+        let rate = done.len() as f64 / seconds;
+        let megabytes = done.iter().map(|(_, len)| *len as f64 / 1e6).sum::<f64>() / seconds;
+        let median = millis(50);
+        let slow = millis(99);
         say!(
             r#"{{"per_second": {rate:.1}, "mb_per_second": {megabytes:.1}, "median_ms": {median:.3}, "p99_ms": {slow:.3}}}"#
         );

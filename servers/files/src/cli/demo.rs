@@ -1,4 +1,5 @@
-//! `files demo`: three failures in a local cluster, and no byte lost.
+//! `files demo`: stores a folder in a local cluster, kills the leader, empties its disk, damages a
+//! copy elsewhere, and shows that no byte is lost.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,13 +10,13 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use indicatif::HumanBytes;
 use server_kit::process::unless_interrupted;
 
-use super::operate::{check, follow, show};
+use super::operate::{check, show, wait_with_progress};
 use super::progress;
 use crate::Status;
 use crate::client::encode_path;
 use crate::local::{Cluster, Role, damage};
 
-/// The demo keeps what it stores in memory, to compare it.
+/// The demo keeps all stored data in memory, to compare it later.
 const BYTES_MAX: u64 = 256 << 20;
 const FILES_MAX: usize = 10_000;
 
@@ -29,28 +30,33 @@ pub(super) struct Demo {
     keep: bool,
 }
 
-/// The path in a URL, and the contents.
+/// An object's path in a URL, and its contents.
 type File = (String, Bytes);
 
+/// Reads all files below `root`, except hidden ones and those in build caches.
 fn load(root: &Path) -> Result<Vec<File>> {
-    let (mut files, mut folders, mut size) = (Vec::new(), vec![root.to_owned()], 0);
+    let mut files = Vec::new();
+    let mut folders = vec![root.to_owned()];
+    let mut size = 0;
     while let Some(folder) = folders.pop() {
         for entry in
             fs::read_dir(&folder).with_context(|| format!("cannot read the folder {folder:?}"))?
         {
             let entry = entry?;
-            let (path, about) = (entry.path(), entry.metadata()?);
+            let path = entry.path();
+            let metadata = entry.metadata()?;
             if entry.file_name().as_encoded_bytes().starts_with(b".") {
                 continue;
             }
-            if about.is_dir()
+
+            if metadata.is_dir()
                 && !path.join("CACHEDIR.TAG").exists()
                 && !path.ends_with("target")
                 && !path.ends_with("node_modules")
             {
                 folders.push(path);
-            } else if about.is_file() {
-                size += about.len();
+            } else if metadata.is_file() {
+                size += metadata.len();
                 ensure!(
                     size <= BYTES_MAX && files.len() < FILES_MAX,
                     "the demo stores at most 256 MiB in 10,000 files; name a smaller folder"
@@ -58,7 +64,7 @@ fn load(root: &Path) -> Result<Vec<File>> {
                 let key = path
                     .strip_prefix(root)?
                     .to_str()
-                    .filter(|it| s3s::path::check_key(it));
+                    .filter(|key| s3s::path::check_key(key));
                 let key = key.with_context(|| {
                     format!("{path:?} is no key, which is up to 1,024 bytes of UTF-8")
                 })?;
@@ -67,6 +73,7 @@ fn load(root: &Path) -> Result<Vec<File>> {
             }
         }
     }
+
     ensure!(
         size > 0,
         "{root:?} has nothing to store; name another folder"
@@ -74,6 +81,7 @@ fn load(root: &Path) -> Result<Vec<File>> {
     Ok(files)
 }
 
+/// Runs `work` on all files, 16 at a time, with a progress bar labelled `what`.
 async fn for_each(
     what: &'static str,
     files: &[File],
@@ -81,13 +89,14 @@ async fn for_each(
 ) -> Result<()> {
     let bar = progress(what, files.len() as u64);
     stream::iter(files)
-        .map(|it| work(it))
+        .map(|file| work(file))
         .buffer_unordered(16)
         .inspect(|_| bar.inc(1))
         .try_collect()
         .await
 }
 
+/// Reads every object back, and fails if one differs from its file.
 async fn compare(cluster: &Cluster, files: &[File]) -> Result<()> {
     let client = &cluster.running().next().context("no server runs")?.client;
     let compare = async |(path, bytes): &File| {
@@ -110,9 +119,10 @@ async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
     say!("\n3. Killing the leader, server {leader}, and emptying its disk.");
     cluster.kill(leader).await?;
     fs::remove_dir_all(&cluster.servers[&leader].directory)?;
+
     let mut holders = cluster
         .running()
-        .filter_map(|it| it.chunk_files().ok()?.pop());
+        .filter_map(|server| server.chunk_files().ok()?.pop());
     let file = holders.next().context("no server has a chunk")?;
     drop(holders);
     say!(
@@ -128,24 +138,27 @@ async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
         .until(async || cluster.run(&format!("drain {leader}")).await)
         .await?;
     let client = &cluster.running().next().context("no server runs")?.client;
-    let (mut shown, has_bar) = (u64::MAX, !progress("", 0).is_hidden());
+    let mut shown = u64::MAX;
+    let has_bar = !progress("", 0).is_hidden();
     let left = |status: &Status| {
         let left = status.chunks.lacking();
+        // Without a terminal there is no progress bar, so print a line whenever the count halves.
         if !has_bar && left <= shown / 2 && left < shown {
             eprintln!("   {left} chunks lack a copy.");
             shown = left;
         }
         left
     };
-    follow(client, "chunks repaired", left).await?;
+    wait_with_progress(client, "chunks repaired", left).await?;
     cluster.settle().await?;
+
     say!("6. Every server reads all its copies, and bad ones are replaced.\n");
     check(client).await
 }
 
 impl Demo {
     pub(super) async fn run(self) -> Result<()> {
-        let cluster = unless_interrupted(self.play()).await?;
+        let cluster = unless_interrupted(self.run_steps()).await?;
         if self.keep {
             let server = cluster.running().next().context("no server runs")?;
             say!("\nThe bucket is `demo`. Ctrl-C stops the cluster and deletes its data.\n");
@@ -160,11 +173,13 @@ impl Demo {
         Ok(())
     }
 
-    async fn play(&self) -> Result<Cluster> {
+    /// Runs the numbered steps, and returns the cluster, which is still running.
+    async fn run_steps(&self) -> Result<Cluster> {
         let files = load(&self.folder)?;
         say!("1. Starting four servers in three zones.");
         let mut cluster = Cluster::start(&std::env::current_exe()?, 4, "").await?;
-        let size = HumanBytes(files.iter().map(|it| it.1.len() as u64).sum());
+
+        let size = HumanBytes(files.iter().map(|(_, bytes)| bytes.len() as u64).sum());
         say!("2. Storing {} files, {size}.\n", files.len());
         let put = async |(path, bytes): &File| {
             let put = async || {
@@ -175,9 +190,11 @@ impl Demo {
             };
             cluster.until(put).await.map(drop)
         };
+        // A PUT without a key creates the bucket.
         put(&("/demo".into(), Bytes::new())).await?;
         for_each("files stored", &files, put).await?;
         show(&cluster.settle().await?)?;
+
         break_and_repair(&mut cluster, &files).await?;
         say!("\n7. Reading everything again.");
         compare(&cluster, &files).await?;

@@ -1,5 +1,7 @@
-//! `files key`. An operator who has lost all keys leaves a new one in a server's directory, and
-//! that server adds it to the names.
+//! `files key`: adds, lists and removes access keys.
+//!
+//! An operator who has lost all keys leaves a new one as a file in a server's directory, and that
+//! server adds it to the metadata.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt as _, chown};
@@ -52,10 +54,12 @@ enum KeyAction {
     },
 }
 
+/// Parses a bucket name, or a prefix followed by `*`.
 fn pattern(text: &str) -> Result<String, &'static str> {
+    // A prefix is valid if it can be completed to a valid name, which has at least 3 characters.
     let example = text
         .strip_suffix('*')
-        .map_or(text.to_owned(), |it| format!("{it}aaa"));
+        .map_or(text.to_owned(), |prefix| format!("{prefix}aaa"));
     s3s::path::check_bucket_name(&example)
         .then(|| text.to_owned())
         .ok_or("give the name of a bucket, or its beginning and *")
@@ -87,9 +91,10 @@ impl Keys {
             KeyAction::List => {
                 let keys: Vec<(String, Rights)> = at.client()?.order(&Order::Keys).await?;
                 for (id, rights) in keys {
-                    match rights.is_admin {
-                        true => say!("{id}  administers"),
-                        false => say!("{id}  reads {:?}  writes {:?}", rights.reads, rights.writes),
+                    if rights.is_admin {
+                        say!("{id}  administers");
+                    } else {
+                        say!("{id}  reads {:?}  writes {:?}", rights.reads, rights.writes);
                     }
                 }
             }
@@ -99,7 +104,8 @@ impl Keys {
     }
 }
 
-/// Returns the new key and its file. This takes no lock, so the server may be running.
+/// Writes a new key into a server's directory, and returns the key and its file. This takes no
+/// lock, so the server may be running.
 pub(super) fn leave_key(dir: &Path, rights: Rights) -> Result<(Key, PathBuf)> {
     let unusable = || format!("cannot leave a key in {}", dir.display());
     ensure!(
@@ -107,20 +113,28 @@ pub(super) fn leave_key(dir: &Path, rights: Rights) -> Result<(Key, PathBuf)> {
         "{} is not the directory of a server",
         dir.display()
     );
+
     let key = Key::random()?;
-    let (name, secret) = (format!("{KEY_PREFIX}{}", key.id), key.secret.clone());
+    let name = format!("{KEY_PREFIX}{}", key.id);
+    let secret = key.secret.clone();
     let mut folder = Folder::unlocked(dir).private();
     directory::store(&mut folder, &name, &AccessKey { secret, rights }).with_context(unusable)?;
-    let (file, owner) = (dir.join(name), dir.join(SERVERS).metadata()?.uid());
-    // After `sudo`, the server could not read the file. Any other user may fail here.
+
+    let file = dir.join(name);
+    let owner = dir.join(SERVERS).metadata()?.uid();
+    // Under `sudo` the file would belong to root, and the server could not read it. For any other
+    // user this call may fail, which is ignored.
     let _ = chown(&file, Some(owner), None);
     Ok((key, file))
 }
 
+/// `key add --dir`: leaves a key in the directory, and waits for a running server to add it.
 async fn add_at(dir: &Path, rights: Rights) -> Result<()> {
     let (key, file) = leave_key(dir, rights)?;
     say!("{}", key.exports());
-    let is_running = Folder::open(dir).is_err_and(|it| it.kind() == ErrorKind::ResourceBusy);
+
+    // A running server holds the directory's lock, and removes the file once it has added the key.
+    let is_running = Folder::open(dir).is_err_and(|error| error.kind() == ErrorKind::ResourceBusy);
     let began = Instant::now();
     while is_running && file.exists() && began.elapsed() < WAIT_MAX {
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -1,4 +1,4 @@
-//! The commands that ask a running cluster.
+//! The commands that operate a running cluster. Each sends signed `Order`s to one server.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -31,10 +31,12 @@ pub(super) struct Show {
 impl Show {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let status: Status = client.order(&Order::Status).await?;
-        match self.json {
-            true => say!("{}", serde_json::to_string_pretty(&status)?),
-            false => show(&status)?,
+        if self.json {
+            say!("{}", serde_json::to_string_pretty(&status)?);
+        } else {
+            show(&status)?;
         }
+
         // While servers are awaited after a restore, the counts are not final.
         let has_losses = status.awaited.is_empty() && !status.unreadable.is_empty();
         ensure!(
@@ -45,6 +47,7 @@ impl Show {
     }
 }
 
+/// Prints a status for a person: totals, a table of the servers, and any warnings.
 pub(super) fn show(status: &Status) -> Result<()> {
     let Status {
         cluster,
@@ -58,6 +61,7 @@ pub(super) fn show(status: &Status) -> Result<()> {
     say!(
         "cluster {cluster}: buckets {buckets}, objects {objects}, uploads {uploads}, in the trash {trash}"
     );
+
     say!("server  health     names    zone          copies        size  address");
     for (id, server) in &status.servers {
         let role = match server.profile.raft {
@@ -66,15 +70,17 @@ pub(super) fn show(status: &Status) -> Result<()> {
             Some(_) if !server.is_draining => "joining",
             _ => "-",
         };
-        let (health, size) = (
-            server.health.to_string(),
-            HumanBytes(server.bytes).to_string(),
-        );
-        let (zone, peer, copies) = (&server.profile.zone, &server.profile.peer, server.copies);
+        let health = server.health.to_string();
+        let size = HumanBytes(server.bytes).to_string();
+        let zone = &server.profile.zone;
+        let peer = &server.profile.peer;
+        let copies = server.copies;
         let note = if server.is_draining { "  draining" } else { "" };
         say!("{id:>6}  {health:<9}  {role:<7}  {zone:<10}  {copies:>8}  {size:>10}  {peer}{note}");
     }
-    let ([none, one, two, three], pending) = (chunks.by_copies, chunks.pending);
+
+    let [none, one, two, three] = chunks.by_copies;
+    let pending = chunks.pending;
     say!(
         "chunks: {three} with three copies, {two} with two, {one} with one, {none} with none; {pending} to repair or move"
     );
@@ -83,10 +89,11 @@ pub(super) fn show(status: &Status) -> Result<()> {
     }
     show_disks(status)?;
     super::recover::show_losses(status)?;
+
     let holders = status
         .servers
         .values()
-        .filter(|it| it.profile.raft.is_some() && !it.is_draining);
+        .filter(|server| server.profile.raft.is_some() && !server.is_draining);
     if holders.count() < COPIES {
         say!(
             "Fewer than three servers hold the names, so one failure stops the cluster. Let more join."
@@ -101,14 +108,16 @@ pub(super) fn show(status: &Status) -> Result<()> {
 }
 
 fn show_disks(status: &Status) -> Result<()> {
-    let (trash, bad) = (HumanBytes(status.trash_bytes), status.bad_copies);
+    let trash = HumanBytes(status.trash_bytes);
+    let bad = status.bad_copies;
     say!("size of the trash: {trash}; bad copies ever found: {bad}");
     for (id, report) in &status.reports {
-        let space = report.space.map_or(String::new(), |it| {
-            let (free, total) = (HumanBytes(it.bytes.free), HumanBytes(it.bytes.total));
-            let inodes = it
+        let space = report.space.map_or(String::new(), |space| {
+            let free = HumanBytes(space.bytes.free);
+            let total = HumanBytes(space.bytes.total);
+            let inodes = space
                 .inodes
-                .map(|it| format!(", {} of {} inodes", it.free, it.total));
+                .map(|inodes| format!(", {} of {} inodes", inodes.free, inodes.total));
             format!("free {free} of {total}{}; ", inodes.unwrap_or_default())
         });
         let age = HumanDuration(Duration::from_secs(report.scrub_age_seconds));
@@ -122,9 +131,9 @@ fn show_disks(status: &Status) -> Result<()> {
     Ok(())
 }
 
-/// Shows the progress until `left` says zero. A status is dear in a large cluster, and is asked
-/// for less often there.
-pub(super) async fn follow(
+/// Polls the status, with a progress bar labelled `what`, until `left` returns zero. Returns the
+/// last status.
+pub(super) async fn wait_with_progress(
     client: &Client,
     what: &'static str,
     mut left: impl FnMut(&Status) -> u64,
@@ -134,45 +143,52 @@ pub(super) async fn follow(
         let began = Instant::now();
         let status = match client.order(&Order::Status).await {
             Ok(status) => status,
-            // An election may have come between.
+            // The request may have failed because of an election, so try once more.
             Err(_) => client.order(&Order::Status).await?,
         };
         let left = left(&status);
         if left == 0 {
             return Ok(status);
         }
+
         let total = bar.length().unwrap_or(0).max(left);
         bar.set_length(total);
         bar.set_position(total - left);
+        // A status is expensive in a large cluster, so the pause grows with the time that it took.
         sleep((4 * began.elapsed()).clamp(Duration::from_millis(200), Duration::from_secs(10)))
             .await;
     }
 }
 
+/// `files check`: orders a scrub, waits for it and for the repairs, and fails if copies are
+/// lacking.
 pub(super) async fn check(client: &Client) -> Result<()> {
     let before: Status = client.order(&Order::Status).await?;
     client.order::<()>(&Order::Scrub).await?;
     eprintln!("Waiting for the servers to read all copies, and for the repairs.");
-    follow(client, "servers that have read all copies", |it| {
-        it.scrubbing.len() as u64
+    wait_with_progress(client, "servers that have read all copies", |status| {
+        status.scrubbing.len() as u64
     })
     .await?;
-    let mut last = (0, Instant::now());
+
+    let mut last_left = 0;
+    let mut last_change = Instant::now();
     let left = |status: &Status| {
-        let left = status
-            .chunks
-            .pending
-            .min(status.chunks.lacking() - status.chunks.by_copies[0]);
-        if left != last.0 {
-            last = (left, Instant::now());
+        // Wait neither for chunks that are only being moved, nor for those without a good copy.
+        let repairable = status.chunks.lacking() - status.chunks.by_copies[0];
+        let left = status.chunks.pending.min(repairable);
+        if left != last_left {
+            last_left = left;
+            last_change = Instant::now();
         }
-        if last.1.elapsed() < STALL_TIME {
+        if last_change.elapsed() < STALL_TIME {
             left
         } else {
             0
         }
     };
-    let status = follow(client, "chunks repaired", left).await?;
+    let status = wait_with_progress(client, "chunks repaired", left).await?;
+
     show(&status)?;
     say!(
         "Bad copies found during this check: {}.",
@@ -195,13 +211,12 @@ pub(super) struct OkToStop {
 
 impl OkToStop {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
-        let (server, allows_outage) = (self.server, self.outage.allow_outage);
-        let answer = client
-            .order::<()>(&Order::OkToStop {
-                server,
-                allows_outage,
-            })
-            .await;
+        let server = self.server;
+        let order = Order::OkToStop {
+            server,
+            allows_outage: self.outage.allow_outage,
+        };
+        let answer = client.order::<()>(&order).await;
         answer.with_context(|| format!("leave server {server} running"))?;
         say!("Server {server} may be stopped.");
         Ok(())
@@ -229,12 +244,14 @@ impl Drain {
         client.order::<()>(&Order::Drain(id)).await?;
         say!("Server {id} is removed once three other servers have each of its chunks.");
         if self.wait {
-            show(
-                &follow(client, "copies moved", |it| {
-                    it.servers.get(&id).map_or(0, |it| it.copies.max(1))
-                })
-                .await?,
-            )?;
+            // An empty server counts as one copy, so that the wait lasts until it is removed.
+            let left = |status: &Status| {
+                status
+                    .servers
+                    .get(&id)
+                    .map_or(0, |server| server.copies.max(1))
+            };
+            show(&wait_with_progress(client, "copies moved", left).await?)?;
         }
         Ok(())
     }
@@ -258,16 +275,16 @@ pub(super) struct Trash {
 impl Trash {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let prefix = self.prefix.unwrap_or_default();
-        let mut next = Some(Order::Trash(
-            Name {
-                bucket: self.bucket.clone(),
-                key: prefix.clone(),
-            },
-            0,
-        ));
+        let first = Name {
+            bucket: self.bucket.clone(),
+            key: prefix.clone(),
+        };
+        let mut next = Some(Order::Trash(first, 0));
+
         say!("     entry  written                      bytes  key");
         while let Some(order) = next.take() {
             for (name, entry, object) in client.order::<Vec<(Name, u64, Summary)>>(&order).await? {
+                // The trash is sorted by name, so the first mismatch ends the listing.
                 if name.bucket != self.bucket || !name.key.starts_with(&prefix) {
                     return Ok(());
                 }
@@ -305,15 +322,12 @@ impl Undelete {
         } else {
             Condition::absent()
         };
+        let name = Name {
+            bucket: self.bucket,
+            key: self.key,
+        };
         client
-            .order(&Order::Undelete(
-                Name {
-                    bucket: self.bucket,
-                    key: self.key,
-                },
-                self.entry,
-                condition,
-            ))
+            .order(&Order::Undelete(name, self.entry, condition))
             .await
     }
 }
@@ -351,9 +365,11 @@ impl Backup {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let mut folder = Folder::unlocked(self.file.parent().unwrap_or(Path::new("")));
         let unwritable = || format!("cannot write {}", self.file.display());
+
+        // A mistyped name must not destroy a file, so replace only a backup or an empty file.
         let old = File::open(&self.file)
             .ok()
-            .filter(|it| it.metadata().is_ok_and(|it| it.len() > 0));
+            .filter(|file| file.metadata().is_ok_and(|metadata| metadata.len() > 0));
         let is_backup = |mut file: File| {
             let mut head = [0; 16];
             file.read_exact(&mut head).is_ok() && head == *b"node-io snapshot"
@@ -363,6 +379,8 @@ impl Backup {
             "{} exists and is no backup; choose another name",
             self.file.display()
         );
+
+        // The old backup stays in place until the new one is complete and synced.
         let mut file = tempfile::NamedTempFile::new_in(folder.path()).with_context(unwritable)?;
         let mut body = client
             .open("POST /", &[], serde_json::to_vec(&Order::Backup)?.into())
@@ -378,6 +396,7 @@ impl Backup {
             .metadata()?
             .len();
         folder.sync_names()?;
+
         say!(
             "Saved {} of names and keys to {}.",
             HumanBytes(size),

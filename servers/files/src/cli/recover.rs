@@ -1,8 +1,11 @@
-//! The commands that replace the names of a stopped server: `recover` and `restore`, and `resume`.
+//! Disaster recovery: `recover` and `restore` replace the metadata of a stopped server, `resume`
+//! lets a server run again that a recovery has stopped, and `lost` lists the objects that are gone.
 //!
-//! The invariants: new names are made in a folder of their own and renamed last, so a refusal
-//! changes nothing. Old names are set aside, and never deleted. No names are made while a server of
-//! the cluster answers, or from those of another cluster.
+//! The invariants:
+//!
+//! 1. New metadata is built in a folder of its own and renamed last, so a refusal changes nothing.
+//! 2. Old metadata is set aside, and never deleted.
+//! 3. No metadata is built while a server of the cluster answers, or from that of another cluster.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +22,7 @@ use tracing::instrument::WithSubscriber as _;
 use tracing::subscriber::NoSubscriber;
 
 use super::keys::leave_key;
-use super::setup::{TIMEOUT, alone};
+use super::setup::{TIMEOUT, single_member_raft};
 use crate::chunk::{FileId, ShiftId};
 use crate::client::Client;
 use crate::names::{Command, Name, Names, Profile, Recovery, Rights};
@@ -58,6 +61,7 @@ impl Recover {
             own.raft.as_ref() != Some(&own.peer),
             "--raft needs another port than the one for chunks"
         );
+
         let new = prepare(&directory, self.from.as_deref()).await?;
         if self.dry_run {
             eprintln!(
@@ -65,10 +69,13 @@ impl Recover {
             );
             return Ok(());
         }
+
         if let Some(note) = install(&mut directory, new)? {
             eprintln!("{note}");
         }
         directory::store(&mut directory.folder, SERVERS, &directory.contacts)?;
+
+        // The recovered metadata may be too old to have a key that the operator still holds.
         let rights = Rights {
             is_admin: true,
             ..Rights::default()
@@ -98,7 +105,8 @@ impl Restore {
         let mut directory = Directory::open(&self.dir)?;
         let new = match &self.from {
             Some(backup) => prepare(&directory, Some(backup)).await?,
-            None => scratch(&directory)?,
+            // With `--follow`, an empty folder makes the server fetch the others' metadata.
+            None => scratch_folder(&directory)?,
         };
         if let Some(note) = install(&mut directory, new)? {
             say!("{note}");
@@ -129,7 +137,7 @@ impl Resume {
     }
 }
 
-/// The part of a status that is about chunks without a copy.
+/// Prints the part of a status that is about chunks without a copy.
 pub(super) fn show_losses(status: &Status) -> Result<()> {
     if !status.awaited.is_empty() {
         say!(
@@ -151,31 +159,37 @@ pub(super) fn show_losses(status: &Status) -> Result<()> {
     Ok(())
 }
 
+/// `files lost`: prints all objects that cannot be read, page by page.
 pub(super) async fn lost(client: &Client) -> Result<()> {
-    let (mut next, mut count) = (Some(Name::default()), 0);
+    let mut next = Some(Name::default());
+    let mut count = 0;
     while let Some(after) = next.take() {
         for name in client.order::<Vec<Name>>(&Order::Lost(after)).await? {
             say!("{} {:?}", name.bucket, name.key);
-            (next, count) = (Some(name), count + 1);
+            next = Some(name);
+            count += 1;
         }
     }
     eprintln!("Objects with a part of which no server has a good copy: {count}.");
     Ok(())
 }
 
-fn scratch(directory: &Directory) -> Result<TempDir> {
+/// An empty temporary folder inside the server's directory, so that it can be renamed into place.
+fn scratch_folder(directory: &Directory) -> Result<TempDir> {
     let mut folder = tempfile::Builder::new();
     let folder = folder.prefix("restore-");
     Ok(folder.tempdir_in(directory.folder.path())?)
 }
 
-/// Puts new names in place, and says where the old ones are.
+/// Puts the new metadata in place. If there was old metadata, returns a message that says where it
+/// has been moved.
 fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
-    let (names, mut note) = (directory.folder.path().join(NAMES), None);
+    let names = directory.folder.path().join(NAMES);
+    let mut note = None;
     if names.exists() {
         let aside = (1..u32::MAX)
-            .map(|it| names.with_extension(format!("old-{it}")))
-            .find(|it| !it.exists());
+            .map(|number| names.with_extension(format!("old-{number}")))
+            .find(|path| !path.exists());
         let aside = aside.context("there are too many folders of old names")?;
         fs::rename(&names, &aside)?;
         note = Some(format!(
@@ -183,41 +197,52 @@ fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
             describe(&aside).unwrap_or_else(|| aside.display().to_string())
         ));
     }
+
     fs::rename(new.keep(), names)?;
     directory.folder.sync_names()?;
     Ok(note)
 }
 
+/// The path of a metadata folder with the term and index of its last entry, if it can be read.
 fn describe(names: &Path) -> Option<String> {
     let last = inspect(names).ok()?.last;
-    let (path, term, index) = (names.display(), last.term, last.index);
+    let path = names.display();
+    let term = last.term;
+    let index = last.index;
     Some(format!("{path} (term {term}, index {index})"))
 }
 
-/// A line for each folder of names that was set aside and can be read.
-fn earlier_names(directory: &Directory) -> String {
+/// Advice with a line for each readable metadata folder that was set aside. Empty if there is none.
+fn set_aside_advice(directory: &Directory) -> String {
     let entries = fs::read_dir(directory.folder.path()).into_iter().flatten();
-    let is_old = |it: &fs::DirEntry| it.file_name().to_string_lossy().starts_with("names.old-");
+    let is_old = |entry: &fs::DirEntry| {
+        entry
+            .file_name()
+            .to_string_lossy()
+            .starts_with("names.old-")
+    };
     let old = entries.flatten().filter(is_old);
-    let mut old = Vec::from_iter(old.filter_map(|it| describe(&it.path())));
+    let mut old = Vec::from_iter(old.filter_map(|entry| describe(&entry.path())));
     old.sort();
     if !old.is_empty() {
-        let cure =
+        let advice =
             "\nTo bring earlier names back, move `names` away and rename one of these to it:";
-        old.insert(0, cure.into());
+        old.insert(0, advice.into());
     }
     old.join("\n  ")
 }
 
-/// Makes the names of a Raft group whose only member is this server.
+/// Builds, in a temporary folder, the metadata of a Raft group whose only member is this server. It
+/// starts from `backup`, or else from a copy of the server's own metadata.
 async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir> {
-    let (own, old) = (&directory.contacts.own, directory.folder.path().join(NAMES));
+    let own = &directory.contacts.own;
+    let old = directory.folder.path().join(NAMES);
     ensure!(
         backup.is_some() || old.exists(),
         "server {} has no folder `names`; recover at a server that has one, or give a backup with \
          --from{}",
         own.id,
-        earlier_names(directory)
+        set_aside_advice(directory)
     );
     ensure!(
         own.raft.is_some(),
@@ -225,38 +250,44 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
         own.id
     );
     ensure_stopped(directory, &directory.contacts.all).await?;
-    let new = scratch(directory)?;
-    let builder = alone(own, new.path())?.0;
+
+    let new = scratch_folder(directory)?;
+    let builder = single_member_raft(own, new.path())?.0;
     let raft = match backup {
         Some(backup) => {
             ensure!(backup.is_file(), "{} is no file", backup.display());
-            let cure = "A backup is binary: copy it again, or take another";
+            let advice = "A backup is binary: copy it again, or take another";
             let restored = builder.restore(backup, Names::default());
-            restored.map_err(|error| explain(&error, cure))?
+            restored.map_err(|error| explain(&error, advice))?
         }
         None => {
-            let cure = "Recover at another server, or give a backup with --from";
-            let cure = format!("{cure}{}", earlier_names(directory));
-            let survivor = copy_names(&old, new.path()).map_err(|error| explain(&error, &cure))?;
-            let (term, index) = (survivor.last.term, survivor.last.index);
+            let advice = "Recover at another server, or give a backup with --from";
+            let advice = format!("{advice}{}", set_aside_advice(directory));
+            let survivor =
+                copy_names(&old, new.path()).map_err(|error| explain(&error, &advice))?;
+            let term = survivor.last.term;
+            let index = survivor.last.index;
             eprintln!(
                 "The names of server {} end at term {term}, index {index}.",
                 own.id
             );
             let recovered = builder.recover(survivor.group, Names::default());
-            recovered.map_err(|error| explain(&error, &cure))?
+            recovered.map_err(|error| explain(&error, &advice))?
         }
     };
+
+    // The node is shut down even if the metadata is refused. The refusal is reported first.
     let raft = raft.with_timeout(TIMEOUT);
-    let result = take_over(directory, &raft).await;
+    let result = check_and_recover(directory, &raft).await;
     let stopped = raft.shutdown().await;
     let (index, is_restored) = result?;
     stopped?;
+
     if backup.is_some() {
         eprintln!("The backup ends at index {index}.");
         if let Some(own) = inspect(&old)
             .ok()
-            .filter(|it| it.last.index.value() > index)
+            .filter(|survivor| survivor.last.index.value() > index)
         {
             eprintln!(
                 "warning: it is older than this server's own names, which end at index {}. \
@@ -269,19 +300,21 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
         eprintln!(
             "warning: these names come from a recovery, which has raised their term. A survivor \
              with a lower term may have newer objects.{}",
-            earlier_names(directory)
+            set_aside_advice(directory)
         );
     }
     Ok(new)
 }
 
-/// The driver's cure is an empty directory, which would lose the chunks here.
-fn explain(error: &std::io::Error, cure: &str) -> anyhow::Error {
+/// Replaces the advice in an error of `raft-driver`, which follows a semicolon. The driver
+/// recommends an empty directory, which would lose the chunks here.
+fn explain(error: &std::io::Error, advice: &str) -> anyhow::Error {
     let why = error.to_string();
     let cause = why.split(';').next().unwrap_or_default();
-    anyhow!("{cause}; nothing was changed. {cure}")
+    anyhow!("{cause}; nothing was changed. {advice}")
 }
 
+/// Copies a metadata folder durably, and inspects the copy.
 fn copy_names(from: &Path, to: &Path) -> std::io::Result<Survivor> {
     for name in Folder::unlocked(from).names()? {
         fs::copy(from.join(&name), to.join(&name))?;
@@ -291,13 +324,19 @@ fn copy_names(from: &Path, to: &Path) -> std::io::Result<Survivor> {
     inspect(to)
 }
 
-/// Checks the names, and tells them that they were recovered. Returns the index that they had, and
-/// whether they came from a recovery that is not finished.
-async fn take_over(directory: &Directory, raft: &Handle<Names>) -> Result<(u64, bool)> {
-    let (names, contacts) = (raft.read(Names::clone).await?, &directory.contacts);
-    let saved = names.view.servers.values().map(|it| it.profile.clone());
+/// Checks that the metadata belongs to this cluster, and commits `Command::Recovered`. Returns the
+/// log index that it had, and whether it came from a recovery that is not finished.
+async fn check_and_recover(directory: &Directory, raft: &Handle<Names>) -> Result<(u64, bool)> {
+    let names = raft.read(Names::clone).await?;
+    let contacts = &directory.contacts;
+    let saved = names
+        .view
+        .servers
+        .values()
+        .map(|server| server.profile.clone());
     let mut saved: Vec<_> = saved.collect();
-    let (seen, has_chunk) = survey(directory, &names).await?;
+    let (seen, has_chunk) = scan_disk(directory, &names).await?;
+
     match names.cluster {
         Some(cluster) => ensure!(
             cluster == directory.cluster,
@@ -305,42 +344,49 @@ async fn take_over(directory: &Directory, raft: &Handle<Names>) -> Result<(u64, 
              nothing was changed",
             directory.cluster
         ),
+        // Without a cluster id, a shared chunk or server shows that the cluster is the same.
         None => ensure!(
-            has_chunk || saved.iter().any(|it| contacts.knows(it)),
+            has_chunk || saved.iter().any(|profile| contacts.knows(profile)),
             "these names know none of this cluster's servers, and none of this server's chunks; \
              are they of another cluster? If not, recover at another server"
         ),
     }
-    // This server may have been off while others joined or moved.
-    saved.retain(|it| !contacts.all.contains(it));
+
+    // This server may have been off while others joined or moved, so also check the addresses that
+    // only the metadata knows.
+    saved.retain(|profile| !contacts.all.contains(profile));
     ensure_stopped(directory, &saved).await?;
 
-    // From this entry on, an earlier release refuses the log instead of misreading it.
+    // Wait until the log has recorded the current version. From that entry on, an earlier release
+    // refuses the log instead of misreading it.
     let mut status = raft.status();
     while status.common_version < Names::VERSION {
         status = raft.changed(&status).await?;
     }
+
     let recovery = Recovery {
         cluster: directory.cluster,
         own: contacts.own.clone(),
         others: contacts.all.clone(),
         seen,
-        // No cluster opens 2^32 shifts, so this is above those on the other disks too. The random
-        // part keeps two recoveries from the same names apart.
+        // No cluster opens 2^32 write sessions, so the new ids are above those on the other disks
+        // too. The random part keeps two recoveries from the same metadata apart.
         gap: (1 << 32) + (node_io::random()? >> 16),
     };
     raft.execute(&Command::Recovered(recovery)).await??;
     Ok((names.view.index, names.view.is_restored))
 }
 
-/// The highest shift on this disk, and whether a file there is an intact chunk of these names.
-/// That tells whose they are if they were saved by a release that stored no cluster id.
-async fn survey(directory: &Directory, names: &Names) -> Result<(ShiftId, bool)> {
+/// Returns the highest write session among this disk's files, and whether one of them is an intact
+/// chunk of this metadata. Such a chunk identifies metadata from a release that stored no cluster
+/// id.
+async fn scan_disk(directory: &Directory, names: &Names) -> Result<(ShiftId, bool)> {
     let disk = Disk::open(directory.folder.path(), directory.cluster)?;
-    let (mut seen, mut has_chunk) = (0, false);
+    let mut seen = 0;
+    let mut has_chunk = false;
     for folder in 0..FOLDERS {
         let files = disk.list(folder).await?;
-        seen = files.iter().fold(seen, |seen, it| it.1.max(seen));
+        seen = files.iter().fold(seen, |seen, file| file.1.max(seen));
         let listed = |&FileId(id, shift): &FileId| Some(names.chunks.get(&id)?.file(id, shift));
         if let Some(file) = files.iter().find_map(listed).filter(|_| !has_chunk) {
             has_chunk = disk.verify(file).await.is_ok();
@@ -349,19 +395,26 @@ async fn survey(directory: &Directory, names: &Names) -> Result<(ShiftId, bool)>
     Ok((seen, has_chunk))
 }
 
-/// Fails if one of these servers is running: new names would be a second Raft group beside its
-/// own. That holds for a server without names too, because it may have been recovered since.
+/// Fails if one of these servers is running: new metadata would be a second Raft group beside its
+/// own. This includes servers that held no metadata, because they may have been recovered since.
 ///
-/// It dials as a node of another cluster. That changes nothing at a server, whose refusal names its
-/// cluster. One that speaks TLS or hangs does not say whose it is, and counts as running.
+/// Each server is dialled under the identity of another cluster. That changes nothing at the
+/// server, and its refusal names its cluster. A server that speaks TLS or hangs does not reveal its
+/// cluster, and counts as running.
 async fn ensure_stopped(directory: &Directory, servers: &[Profile]) -> Result<()> {
-    let stranger = Identity {
+    let foreign_identity = Identity {
         cluster: Some(ClusterId::new(!directory.cluster)),
         ..directory.identity.clone()
     };
     let settings = peer::Settings::new(&directory.contacts.own.peer);
-    let peers = Peers::new(stranger, settings, History::default(), node_io::random()?)?;
+    let peers = Peers::new(
+        foreign_identity,
+        settings,
+        History::default(),
+        node_io::random()?,
+    )?;
     let cluster = ClusterId::new(directory.cluster).to_string();
+
     let ask = async |server: &Profile| {
         let mut dialer = Dialer::new(&peers, None);
         // The refusal is expected, so it is not logged.

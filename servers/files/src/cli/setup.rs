@@ -15,6 +15,7 @@ use crate::server::options::address;
 use crate::server::space::size_gib;
 use crate::wire::take;
 
+/// The timeout of calls to the temporary Raft node that `init` and a recovery run.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Args)]
@@ -62,12 +63,13 @@ impl FirstServer {
     }
 }
 
-/// The id stands between delimiters in each signature, and a short secret could be guessed from one.
+/// The admin key from the environment. Its id must be alphanumeric, because it stands between
+/// delimiters in each signature. Its secret must be long, or it could be guessed from a signature.
 fn chosen_key() -> Result<Key> {
     let key = super::key_from_environment()
         .context("--key-from-env needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
     ensure!(
-        key.id.len() <= 128 && key.id.bytes().all(|it| it.is_ascii_alphanumeric()),
+        key.id.len() <= 128 && key.id.bytes().all(|byte| byte.is_ascii_alphanumeric()),
         "AWS_ACCESS_KEY_ID has to be at most 128 ASCII letters and digits"
     );
     ensure!(
@@ -78,22 +80,24 @@ fn chosen_key() -> Result<Key> {
 }
 
 fn zone(text: &str) -> Result<String, &'static str> {
-    let is_plain = (1..=64).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic());
-    is_plain
-        .then(|| text.to_owned())
-        .ok_or("a zone has 1 to 64 ASCII characters, without blanks")
+    let is_plain =
+        (1..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_plain {
+        Ok(text.to_owned())
+    } else {
+        Err("a zone has 1 to 64 ASCII characters, without blanks")
+    }
 }
 
-/// A Raft node that is the only member, and that no other server can reach.
-pub(super) fn alone(own: &Profile, path: &Path) -> Result<(Builder, String)> {
+/// A builder for a Raft node that is the only member, and the address that it announces. It listens
+/// on a random loopback port instead, so that no other server can reach it.
+pub(super) fn single_member_raft(own: &Profile, path: &Path) -> Result<(Builder, String)> {
     let address = own
         .raft
         .clone()
         .context("this needs a server that holds the names, with --raft")?;
-    Ok((
-        directory::raft(own.id, path, &address, Settings::new()).listen("127.0.0.1:0"),
-        address,
-    ))
+    let builder = directory::raft(own.id, path, &address, Settings::new()).listen("127.0.0.1:0");
+    Ok((builder, address))
 }
 
 impl NewServer {
@@ -112,13 +116,17 @@ impl NewServer {
         })
     }
 
+    /// Bootstraps a cluster whose metadata has this server and one admin key.
     async fn init(self, key: &Key) -> Result<()> {
-        let (folder, own) = (Directory::claim(&self.dir)?, self.profile()?);
-        let (builder, address) = alone(&own, &self.dir.join(NAMES))?;
+        let folder = Directory::claim(&self.dir)?;
+        let own = self.profile()?;
+        let (builder, address) = single_member_raft(&own, &self.dir.join(NAMES))?;
         let raft = builder
             .bootstrap(&[(own.id, address)], Names::default())?
             .with_timeout(TIMEOUT);
         raft.execute(&Command::Join(own.clone())).await??;
+
+        // Adding a key is a change, and every change needs a write session.
         let shift = take!(Answer::Id, raft.execute(&Command::Open(own.id)).await??);
         let rights = Rights {
             is_admin: true,
@@ -139,18 +147,19 @@ impl NewServer {
         })
         .await??;
         raft.shutdown().await?;
-        Directory::create(
-            folder,
-            node_io::random()?,
-            &Contacts {
-                all: vec![own.clone()],
-                own,
-            },
-        )
+
+        let cluster = node_io::random()?;
+        let contacts = Contacts {
+            all: vec![own.clone()],
+            own,
+        };
+        Directory::create(folder, cluster, &contacts)
     }
 
+    /// Registers this server with a running cluster, and prepares its directory.
     pub(super) async fn join(self, client: &Client) -> Result<()> {
-        let (folder, own) = (Directory::claim(&self.dir)?, self.profile()?);
+        let folder = Directory::claim(&self.dir)?;
+        let own = self.profile()?;
         let (cluster, all) = client.order(&Order::Join(own.clone())).await?;
         Directory::create(folder, cluster, &Contacts { own, all })?;
         say!(

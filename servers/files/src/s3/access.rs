@@ -1,7 +1,9 @@
-//! Which requests are accepted: those that a key with the right to their bucket has signed.
+//! Authentication and authorization: a request must be signed by a key with rights to its bucket.
 //!
-//! Every `x-amz-` header that has an effect is signed, as a header or as a query parameter. A
+//! Every `x-amz-` header that has an effect must be signed, as a header or as a query parameter. A
 //! removed key works until the server's view is refreshed, which takes two seconds at most.
+//!
+//! Administrative requests, `POST /`, are routed here too, and need an admin key.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +23,7 @@ use crate::server::{Node, admin};
 
 const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
 
+/// The rights of the key that has signed a request, according to the cached view.
 pub(super) fn rights(node: &Node, credentials: Option<&Credentials>) -> S3Result<Rights> {
     let credentials =
         credentials.ok_or_else(|| s3_error!(AccessDenied, "every request must be signed"))?;
@@ -29,7 +32,7 @@ pub(super) fn rights(node: &Node, credentials: Option<&Credentials>) -> S3Result
         .view()
         .keys
         .get(&credentials.access_key)
-        .map(|it| it.rights.clone());
+        .map(|key| key.rights.clone());
     rights.ok_or_else(unknown_key)
 }
 
@@ -40,6 +43,7 @@ fn unknown_key() -> S3Error {
     )
 }
 
+/// Marks the request's connection as authenticated, so that new connections do not displace it.
 fn keep_connection(extensions: &Extensions) {
     if let Some(signed) = extensions.get::<Signed>() {
         signed.0.notify_one();
@@ -49,17 +53,17 @@ fn keep_connection(extensions: &Extensions) {
 #[async_trait::async_trait]
 impl S3Auth for Api {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
-        let view = match self.0.recent_view().filter(|it| it.keys.contains_key(id)) {
+        // A key that the cached view lacks may have just been added.
+        let view = match self
+            .0
+            .recent_view()
+            .filter(|view| view.keys.contains_key(id))
+        {
             Some(view) => view,
             None => self.0.refresh().await?,
         };
-        Ok(view
-            .keys
-            .get(id)
-            .ok_or_else(unknown_key)?
-            .secret
-            .as_str()
-            .into())
+        let key = view.keys.get(id).ok_or_else(unknown_key)?;
+        Ok(key.secret.as_str().into())
     }
 }
 
@@ -68,9 +72,12 @@ impl S3Access for Api {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result {
         let rights = rights(&self.0, request.credentials())?;
         keep_connection(request.extensions_mut());
-        let (headers, query) = (request.headers(), parameters(request.uri()));
+
+        let headers = request.headers();
+        let query = parameters(request.uri());
         check_signature(headers, &query)?;
         hosts::check(&self.0, request, &rights).await?;
+
         if let Some(bucket) = request.s3_path().get_bucket_name() {
             let (is_allowed, verb) = match *request.method() {
                 Method::GET | Method::HEAD => (rights.can_read(bucket), "read"),
@@ -87,34 +94,43 @@ impl S3Access for Api {
     }
 }
 
-/// What S3 demands of a signature, and `s3s` does not. With an unsigned `x-amz-copy-source`, a
-/// presigned upload could read any object.
+/// Makes the checks of a signature that S3 requires and `s3s` omits. For example, with an unsigned
+/// `x-amz-copy-source`, a presigned upload could read any object.
 fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
     // `s3s` leaves a value that is not UTF-8 out of the signature.
-    let is_binary = |it: &HeaderValue| str::from_utf8(it.as_bytes()).is_err();
-    let mut amazon = headers
+    let is_binary = |value: &HeaderValue| str::from_utf8(value.as_bytes()).is_err();
+    let mut amz_headers = headers
         .iter()
-        .filter(|it| it.0.as_str().starts_with("x-amz-"));
-    if let Some((name, _)) = amazon.find(|it| is_binary(it.1)) {
+        .filter(|(name, _)| name.as_str().starts_with("x-amz-"));
+    if let Some((name, _)) = amz_headers.find(|(_, value)| is_binary(value)) {
         return Err(s3_error!(InvalidArgument, "the header {name} is not UTF-8"));
     }
-    let parameter = |name| query.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
+
+    // Find the kind of signature, and the list of the headers that it covers.
+    let parameter = |name| {
+        query
+            .iter()
+            .find(|pair| pair.0 == name)
+            .map(|pair| pair.1.as_str())
+    };
     let signed = match (
         text(headers, "authorization"),
         parameter("X-Amz-Signature"),
         parameter("Signature"),
     ) {
-        // Version 2 signs every `x-amz-` header, but `s3s` leaves out a repeated `?tagging`.
+        // A presigned URL of version 2. It signs every `x-amz-` header, but `s3s` leaves a repeated
+        // parameter such as `?tagging` out of the signature.
         (None, None, Some(_)) => {
             let mut names = BTreeSet::new();
-            return match query.iter().find(|it| !names.insert(&it.0)) {
+            return match query.iter().find(|pair| !names.insert(&pair.0)) {
                 Some((name, _)) => Err(s3_error!(InvalidArgument, "{name:?} is repeated")),
                 None => Ok(()),
             };
         }
+        // A presigned URL of version 4.
         (None, Some(_), None) => {
-            let seconds = parameter("X-Amz-Expires").and_then(|it| it.parse::<u64>().ok());
-            if seconds.is_none_or(|it| it > PRESIGNED_SECONDS_MAX) {
+            let seconds = parameter("X-Amz-Expires").and_then(|value| value.parse::<u64>().ok());
+            if seconds.is_none_or(|seconds| seconds > PRESIGNED_SECONDS_MAX) {
                 return Err(s3_error!(
                     AccessDenied,
                     "a presigned URL lasts at most 7 days"
@@ -122,13 +138,14 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             }
             parameter("X-Amz-SignedHeaders")
         }
-        // `s3s` accepts any word as the algorithm, even one that looks like a field.
+        // A header of version 4. `s3s` accepts any word as the algorithm, even one that looks like
+        // a field.
         (Some(header), None, None)
             if header.split_ascii_whitespace().next() == Some("AWS4-HMAC-SHA256") =>
         {
             field(header, "SignedHeaders=")
         }
-        // `s3s` does not check the date of version 2, so it could be replayed for ever.
+        // `s3s` does not check the date in a header of version 2, so it could be replayed for ever.
         (Some(_), None, None) => {
             return Err(unsupported(
                 "a signature in a header, other than AWS4-HMAC-SHA256",
@@ -141,19 +158,22 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             ));
         }
     };
+
+    // Headers that were given as query parameters are signed with the query.
     let in_query = query_headers(query);
-    let in_query = in_query.iter().map(|it| it.0.as_str());
+    let in_query = in_query.iter().map(|(name, _)| name.as_str());
     let signed: BTreeSet<_> = in_query.chain(signed.unwrap_or("").split(';')).collect();
     let mut names = headers
         .keys()
-        .map(|it| it.as_str())
-        .filter(|it| *it != "x-amz-content-sha256");
-    match names.find(|it| it.starts_with("x-amz-") && !signed.contains(it)) {
+        .map(|name| name.as_str())
+        .filter(|name| *name != "x-amz-content-sha256");
+    match names.find(|name| name.starts_with("x-amz-") && !signed.contains(name)) {
         Some(name) => Err(s3_error!(AccessDenied, "the header {name} is not signed")),
         None => Ok(()),
     }
 }
 
+/// The administrative requests of the command line: `POST /` with an `Order` in JSON.
 #[async_trait::async_trait]
 impl S3Route for Api {
     fn is_match(&self, method: &Method, uri: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
@@ -169,8 +189,9 @@ impl S3Route for Api {
         }
         check_signature(&request.headers, &[])?;
         keep_connection(&request.extensions);
+
         let order = request.input.store_all_limited(64 << 10).await;
-        let order = order.and_then(|it| Ok(serde_json::from_slice(&it)?));
+        let order = order.and_then(|json| Ok(serde_json::from_slice(&json)?));
         let order = order
             .map_err(|error| s3_error!(InvalidRequest, "this is no command of files: {error}"))?;
         Ok(S3Response::new(admin::answer(&self.0, order).await?))

@@ -1,6 +1,7 @@
-//! The attributes of an object, and the one ACL that there is: `private`.
+//! `GetObjectAttributes`, and the ACL operations.
 //!
-//! No ACL is stored, so a request for one that grants more is refused.
+//! No ACL is stored. Every bucket and object has the ACL `private`, and a request for one that
+//! grants more is refused.
 
 use s3s::dto::{self, ChecksumType};
 use s3s::{S3Request, S3Response, S3Result};
@@ -12,8 +13,11 @@ use super::{Reply, etag, name, timestamp, unsupported};
 use crate::names::Object;
 use crate::server::Node;
 
+/// A page of an object's parts: up to `limit` of those whose numbers are above `after`.
 fn parts(object: &Object, after: i32, limit: usize) -> dto::GetObjectAttributesParts {
-    let mut rest = (1..).zip(&object.parts).filter(|it| it.0 > after);
+    let mut rest = (1..)
+        .zip(&object.parts)
+        .filter(|(number, _)| *number > after);
     let parts = rest.by_ref().take(limit).map(|(number, (size, checksum))| {
         let mut part = dto::ObjectPart {
             part_number: Some(number),
@@ -27,7 +31,7 @@ fn parts(object: &Object, after: i32, limit: usize) -> dto::GetObjectAttributesP
     dto::GetObjectAttributesParts {
         is_truncated: Some(rest.next().is_some()),
         max_parts: Some(limit as i32),
-        next_part_number_marker: parts.last().and_then(|it| it.part_number),
+        next_part_number_marker: parts.last().and_then(|part| part.part_number),
         part_number_marker: Some(after),
         parts: Some(parts),
         total_parts_count: Some(object.parts.len() as i32),
@@ -39,16 +43,18 @@ pub(super) async fn get_object_attributes(
     request: S3Request<dto::GetObjectAttributesInput>,
 ) -> Reply<dto::GetObjectAttributesOutput> {
     let input = request.input;
-    let (object, limit) = (find(node, name!(input)).await?.0, limit(input.max_parts)?);
+    let object = find(node, name!(input)).await?.0;
+    let limit = limit(input.max_parts)?;
     let content = &object.content;
     let mut output = dto::GetObjectAttributesOutput {
         last_modified: timestamp(content.modified),
         ..Default::default()
     };
+
     for attribute in input
         .object_attributes
         .iter()
-        .flat_map(|it| it.as_str().split(','))
+        .flat_map(|list| list.as_str().split(','))
     {
         match (attribute.trim(), &content.checksum) {
             ("ETag", _) => output.e_tag = etag(&content.etag),
@@ -65,6 +71,7 @@ pub(super) async fn get_object_attributes(
                 fill(fields!(shown), Some(checksum));
                 shown.checksum_type = Some(ChecksumType::from_static(checksum.scope().name()));
             }
+            // The object has no such attribute, so it is left out.
             ("ObjectParts" | "Checksum", _) => {}
             (other, _) => return Err(unsupported(format_args!("the attribute {other:?}"))),
         }
@@ -72,6 +79,7 @@ pub(super) async fn get_object_attributes(
     Ok(S3Response::new(output))
 }
 
+/// The grants of the ACL `private`: full control for the owner.
 fn grants() -> Option<Vec<dto::Grant>> {
     let dto::Owner { display_name, id } = owner()?;
     let type_ = dto::Type::from_static("CanonicalUser");
@@ -88,11 +96,13 @@ fn grants() -> Option<Vec<dto::Grant>> {
     }])
 }
 
-/// Another `x-amz-acl` does not get this far.
+/// Refuses an ACL in a request's body unless it equals `private`. An `x-amz-acl` header that grants
+/// more has been refused earlier.
 fn check_private(policy: Option<&dto::AccessControlPolicy>) -> S3Result {
-    match policy.is_none_or(|it| it.grants == grants() && it.owner == owner()) {
-        true => Ok(()),
-        false => Err(unsupported("an ACL other than private")),
+    if policy.is_none_or(|policy| policy.grants == grants() && policy.owner == owner()) {
+        Ok(())
+    } else {
+        Err(unsupported("an ACL other than private"))
     }
 }
 

@@ -1,10 +1,13 @@
-//! Streams bodies into chunks and out of them, within the server's buffers.
+//! Streams request bodies into chunks, and chunks into response bodies, within the server's fixed
+//! pools of buffer memory.
 //!
-//! - A write yields its chunks only after the whole body has arrived and matched its checksums.
-//!   Until they are listed its lease keeps them from garbage collection, however slow it is.
-//! - A request waits for a buffer only while the chunk that it fills has none, so none deadlock.
-//! - A slow client keeps no buffer for which a fast one waits. It stores what has arrived as a
-//!   short chunk, and then uses buffers that are spare, or those for slow clients.
+//! - A write returns its chunks only after the whole body has arrived and matched its checksums.
+//!   Until they are listed, its lease protects them from garbage collection, however slow it is.
+//! - A request waits for a buffer only while the chunk that it is filling has none, so requests
+//!   cannot deadlock.
+//! - A slow client does not keep a buffer for which a fast one waits. The bytes that have arrived
+//!   are stored as a short chunk, and the request goes on with spare buffers, or with those of the
+//!   pool for slow clients.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,35 +34,42 @@ use crate::{Result, lock};
 const PUT_BYTES_MAX: u64 = 5 << 30;
 /// Writes up to this size have buffers of their own, and do not wait behind large ones.
 pub(super) const SMALL_BYTES: u64 = 256 << 10;
-/// So much of a chunk arrives before it needs a buffer.
+/// This many bytes of a chunk are received before it takes a buffer from a pool.
 const FIRST_BYTES: usize = 64 << 10;
-/// A client is slow if it needs this long for those. Its pace is then judged at this interval.
+/// A client is slow if it needs this long for `FIRST_BYTES`. Its pace is then checked at least this
+/// often.
 const PACE_TIME: Duration = Duration::from_millis(250);
 /// A client is also slow if at its pace it would not fill its buffer in this time.
 const FILL_TIME: Duration = Duration::from_secs(2);
 /// How many chunks of a request may be cut short because others wait for their buffers.
 const CUTS_MAX: u32 = 4;
-/// The same in the buffers for slow clients. It bounds the chunks that one command lists.
+/// The same limit in the pool for slow clients. It bounds the number of chunks that one command
+/// lists.
 const SLOW_CUTS_MAX: u32 = 256;
-/// A buffer for slow clients has this size, or an eighth of all chunks before it.
+/// A buffer for slow clients has this size, or an eighth of the bytes so far if that is more.
 const SLOW_BYTES_MIN: usize = 512 << 10;
-/// With less free than this, reads go block by block, so that slow clients hold little.
+/// With fewer free bytes than this in their pool, reads go block by block, so that slow clients
+/// hold little memory.
 const SCARCE_BYTES: usize = 32 << 20;
 
-/// The bytes that are to be written.
+/// The bytes that are to be written, from a request's body or from another object.
 pub(super) struct Source {
     pieces: BoxStream<'static, S3Result<Bytes>>,
-    /// What is left of the last piece.
+    /// The unused bytes of the last piece.
     rest: Bytes,
+    /// The stated total length, if there is one.
     pub(super) len: Option<u64>,
+    /// The number of bytes that have been returned as chunks.
     taken: u64,
     /// How much of a chunk is read without a buffer.
     first_bytes: usize,
+    /// The number of chunks that were cut short.
     cuts: u32,
 }
 
-/// The error types of `s3s` for bodies are private. A test provokes this text.
-fn explain(error: StdError) -> S3Error {
+/// Converts an error of a body stream. The error types of `s3s` are private, so this matches on
+/// their text, which a test provokes.
+fn body_error(error: StdError) -> S3Error {
     match error.to_string() {
         why if why.contains("Sha256Mismatch") => bad_request(
             "XAmzContentSHA256Mismatch",
@@ -70,17 +80,24 @@ fn explain(error: StdError) -> S3Error {
 }
 
 impl Source {
+    /// The body that a client sends.
     pub(super) fn sent<T>(body: Option<StreamingBlob>, request: &S3Request<T>) -> S3Result<Self> {
         let intake = Intake::of(request)?;
         intake.stream();
-        // `s3s` provides for trailers exactly if it has verified the head of an `aws-chunked` body.
+        // `s3s` sets `trailing_headers` exactly if it has verified the head of an `aws-chunked`
+        // body.
         let pieces = match request.trailing_headers {
             Some(_) => chunked::decode(request, intake)?,
-            None => stream::iter(body).flatten().map_err(explain).fuse().boxed(),
+            None => stream::iter(body)
+                .flatten()
+                .map_err(body_error)
+                .fuse()
+                .boxed(),
         };
+        // The `content-length` of an `aws-chunked` body includes the framing, so it comes second.
         let len = ["x-amz-decoded-content-length", "content-length"]
             .iter()
-            .find_map(|it| text(&request.headers, it)?.parse().ok());
+            .find_map(|name| text(&request.headers, name)?.parse().ok());
         Ok(Self {
             pieces,
             rest: Bytes::new(),
@@ -91,13 +108,14 @@ impl Source {
         })
     }
 
-    /// It reads only while the writer has a buffer, so it takes none of those for reads.
+    /// The bytes of an existing object. They are read only while the writer holds a buffer, so they
+    /// need none from the pool for reads.
     pub(super) fn copied(node: &Arc<Node>, reader: Reader, len: u64) -> Self {
         let pieces = stream::try_unfold((Arc::clone(node), reader), |(node, mut reader)| async {
             Ok(reader
                 .next(&node.agent)
                 .await?
-                .map(|it| (it, (node, reader))))
+                .map(|bytes| (bytes, (node, reader))))
         });
         Self {
             pieces: pieces.fuse().boxed(),
@@ -109,6 +127,7 @@ impl Source {
         }
     }
 
+    /// Waits until `rest` has bytes. Returns `false` if the body has ended.
     async fn has_more(&mut self) -> S3Result<bool> {
         while self.rest.is_empty() {
             match self.pieces.try_next().await? {
@@ -119,6 +138,8 @@ impl Source {
         Ok(true)
     }
 
+    /// Receives the next chunk, or returns `None` at the end of the body. A chunk that has taken a
+    /// buffer from a pool holds it until the chunk is dropped.
     async fn next_chunk(&mut self, node: &Node) -> S3Result<Option<Bytes>> {
         let too_large = || {
             s3_error!(
@@ -131,34 +152,48 @@ impl Source {
         if left > PUT_BYTES_MAX {
             return Err(too_large());
         }
-        let whole = left.min(CHUNK_BYTES_MAX as u64) as usize;
-        let (first, began) = (whole.min(self.first_bytes), Instant::now());
-        let (mut data, mut permit, mut is_open) = (Vec::with_capacity(first), None, true);
-        while is_open && data.len() < first {
-            is_open = self.pour(&mut data, first).await?;
+
+        // Receive the first bytes without a buffer. The time that they take shows the client's
+        // pace.
+        let full_len = left.min(CHUNK_BYTES_MAX as u64) as usize;
+        let first_len = full_len.min(self.first_bytes);
+        let began = Instant::now();
+        let mut data = Vec::with_capacity(first_len);
+        let mut permit = None;
+        let mut is_open = true;
+        while is_open && data.len() < first_len {
+            is_open = self.append_piece(&mut data, first_len).await?;
         }
-        if is_open && first < whole {
+
+        if is_open && first_len < full_len {
             let pool = match left {
                 ..=SMALL_BYTES => &node.buffers.small_writes,
                 _ => &node.buffers.large_writes,
             };
             let is_fast = self.cuts == 0 && began.elapsed() < PACE_TIME;
-            let is_spare = self.cuts < CUTS_MAX && pool.free_bytes() >= 3 * whole;
-            let least = SLOW_BYTES_MIN.max((self.taken / 8) as usize);
-            let (pool, room) = match is_fast || is_spare {
-                true => (pool, whole),
-                false => (&node.buffers.slow_writes, whole.min(least)),
+            let is_spare = self.cuts < CUTS_MAX && pool.free_bytes() >= 3 * full_len;
+            let slow_len = SLOW_BYTES_MIN.max((self.taken / 8) as usize);
+            let (pool, room) = if is_fast || is_spare {
+                (pool, full_len)
+            } else {
+                (&node.buffers.slow_writes, full_len.min(slow_len))
             };
-            let taken = permit.insert(pool.take(room).await);
+
+            let reserved = permit.insert(pool.take(room).await);
             let shared = (self.cuts < SLOW_CUTS_MAX).then_some(pool);
             is_open = self.fill(&mut data, room, shared).await?;
+
+            // Give the unused part of the buffer back to the pool.
             data.shrink_to_fit();
-            drop(taken.split(taken.num_permits() - data.len()));
+            drop(reserved.split(reserved.num_permits() - data.len()));
         }
+
         self.taken += data.len() as u64;
-        if whole == 0 && self.has_more().await? {
+        // The body goes on beyond its stated length, or beyond the limit.
+        if full_len == 0 && self.has_more().await? {
             return Err(self.len.map_or_else(too_large, |_| wrong_length()));
         }
+        // The body has ended before its stated length.
         if !is_open && self.len.is_some() {
             return Err(wrong_length());
         }
@@ -168,14 +203,16 @@ impl Source {
         }))
     }
 
-    /// Adds the next piece, up to a length of `room`. False means that the body has ended.
-    async fn pour(&mut self, data: &mut Vec<u8>, room: usize) -> S3Result<bool> {
+    /// Appends bytes of the next piece to `data`, up to a total length of `room`. Returns `false`
+    /// if the body has ended.
+    async fn append_piece(&mut self, data: &mut Vec<u8>, room: usize) -> S3Result<bool> {
         let has_more = self.has_more().await?;
         data.extend_from_slice(&self.rest.split_to(self.rest.len().min(room - data.len())));
         Ok(has_more)
     }
 
-    /// Pours until the buffer is full, or the client is slow and others wait at the `shared` pool.
+    /// Fills `data` up to `room`, but stops early if the client is slow and other requests wait for
+    /// the `shared` pool. Returns `false` if the body has ended.
     async fn fill(
         &mut self,
         data: &mut Vec<u8>,
@@ -185,15 +222,18 @@ impl Source {
         data.reserve_exact(room - data.len());
         let began = Instant::now();
         while data.len() < room {
-            if !timeout(PACE_TIME, self.pour(data, room))
+            // A timeout is no error. It only lets the pace of a silent client be checked.
+            let is_open = timeout(PACE_TIME, self.append_piece(data, room))
                 .await
-                .unwrap_or(Ok(true))?
-            {
+                .unwrap_or(Ok(true))?;
+            if !is_open {
                 return Ok(false);
             }
-            let (time, share) = (began.elapsed(), data.len() as f64 / room as f64);
+
+            let time = began.elapsed();
+            let share = data.len() as f64 / room as f64;
             let is_slow = time >= PACE_TIME && time > FILL_TIME.mul_f64(share);
-            if is_slow && !data.is_empty() && shared.is_some_and(|it| it.free_bytes() == 0) {
+            if is_slow && !data.is_empty() && shared.is_some_and(|pool| pool.free_bytes() == 0) {
                 self.cuts += 1;
                 break;
             }
@@ -202,21 +242,26 @@ impl Source {
     }
 }
 
-/// Stores all chunks, and compares the checksums. While one is hashed and stored, the next arrives.
+/// Stores all chunks of `source`, and compares the claimed checksums. While one chunk is hashed and
+/// stored, the next is received. The caller must list the chunks under the returned lease.
 pub(super) async fn write(
     node: &Node,
     mut source: Source,
     claims: &Claims,
 ) -> S3Result<(Lease, Written)> {
     let lease = node.agent.lease().await?;
-    let (mut hashes, mut chunks) = (Hashes::new(claims.algorithm), Vec::new());
+    let mut hashes = Hashes::new(claims.algorithm);
+    let mut chunks = Vec::new();
+
     let mut next = source.next_chunk(node).await?;
     while let Some(data) = next {
         let store = node.agent.store(&lease, data.clone());
         let hash = async move {
-            match data.len() <= BLOCK_BYTES {
-                true => hashes.with(&data),
-                false => blocking(move || hashes.with(&data)).await,
+            // Hashing more than a block here would stall the other requests.
+            if data.len() <= BLOCK_BYTES {
+                hashes.with(&data)
+            } else {
+                blocking(move || hashes.with(&data)).await
             }
         };
         let both = async {
@@ -226,24 +271,27 @@ pub(super) async fn write(
         };
         (hashes, next) = try_join(both, source.next_chunk(node)).await?;
     }
+
     let found = hashes.finish();
     claims.check(&found)?;
+
     let mut counters = lock(&node.counters);
     counters.written_bytes += source.taken;
     counters.degraded_writes += chunks
         .iter()
-        .filter(|it| it.1.copies.len() < COPIES)
+        .filter(|(_, chunk)| chunk.copies.len() < COPIES)
         .count() as u64;
-    Ok((
-        lease,
-        Written {
-            chunks,
-            etag: found.0,
-            checksum: found.1,
-        },
-    ))
+
+    let (etag, checksum) = found;
+    let written = Written {
+        chunks,
+        etag,
+        checksum,
+    };
+    Ok((lease, written))
 }
 
+/// Reads the next step of `reader`, and charges its bytes to the pool for reads.
 async fn next_segment(node: &Node, reader: &mut Reader) -> Result<Bytes> {
     let pool = &node.buffers.reads;
     reader.step_bytes = if pool.free_bytes() < SCARCE_BYTES {
@@ -259,12 +307,16 @@ async fn next_segment(node: &Node, reader: &mut Reader) -> Result<Bytes> {
     Ok(charged(bytes, permit))
 }
 
-/// A failure at the first bytes is an error response. A later one cuts the connection.
+/// Streams an object as the body of a response. A failure at the first segment becomes an error
+/// response. A later one can only cut the connection.
 pub(super) async fn read(node: &Arc<Node>, mut reader: Reader) -> Result<StreamingBlob> {
     let first = next_segment(node, &mut reader).await?;
-    let (node, (sender, mut segments)) = (Arc::clone(node), mpsc::channel(1));
+
+    let node = Arc::clone(node);
+    let (sender, mut segments) = mpsc::channel(1);
     if reader.next_bytes() > 0 {
         tokio::spawn(async move {
+            // Reserving the slot first keeps the task at most one segment ahead of the connection.
             while reader.next_bytes() > 0
                 && let Ok(slot) = sender.reserve().await
             {

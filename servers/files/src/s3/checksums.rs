@@ -41,14 +41,16 @@ pub(super) use fields;
 
 type Fields<'a> = [(Algorithm, &'a mut Option<String>); 5];
 
+/// Sets the field of the checksum's algorithm, and clears the others.
 pub(super) fn fill(fields: Fields<'_>, checksum: Option<&Checksum>) {
     for (algorithm, field) in fields {
         *field = checksum
-            .filter(|it| it.0 == algorithm)
-            .map(|it| it.1.clone());
+            .filter(|checksum| checksum.0 == algorithm)
+            .map(|checksum| checksum.1.clone());
     }
 }
 
+/// Takes the checksums out of the fields that are set.
 pub(super) fn stated(fields: Fields<'_>) -> impl Iterator<Item = Checksum> {
     fields
         .into_iter()
@@ -70,6 +72,8 @@ impl Algorithm {
         format!("x-amz-checksum-{}", self.name())
     }
 
+    /// The CRC algorithm, or `None` for a hash. Only CRCs of parts can be combined into a checksum
+    /// of the whole object.
     pub(super) fn crc(self) -> Option<CrcAlgorithm> {
         match self {
             Self::Crc32 => Some(CrcAlgorithm::Crc32IsoHdlc),
@@ -90,6 +94,7 @@ impl Scope {
 }
 
 impl Checksum {
+    /// The scope, as the suffix `-N` of a composite checksum shows it.
     pub(super) fn scope(&self) -> Scope {
         if self.1.contains('-') {
             Scope::Composite
@@ -98,6 +103,7 @@ impl Checksum {
         }
     }
 
+    /// Adds this checksum and its type to the headers of a response.
     pub(super) fn show(&self, headers: &mut HeaderMap, scope: Scope) -> S3Result {
         set(headers, &self.0.header(), &self.1)?;
         set(headers, "x-amz-checksum-type", scope.name())
@@ -106,9 +112,10 @@ impl Checksum {
 
 fn by_name(name: &str) -> Option<Algorithm> {
     ALL.into_iter()
-        .find(|it| it.name().eq_ignore_ascii_case(name))
+        .find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
 }
 
+/// The algorithm that a header name such as `x-amz-checksum-crc32` refers to.
 pub(super) fn by_header(header: &str) -> Option<Algorithm> {
     by_name(
         header
@@ -119,29 +126,36 @@ pub(super) fn by_header(header: &str) -> Option<Algorithm> {
 
 /// The XML of a request, after comparing its checksums.
 pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
-    let (claims, document) = (Claims::of(request)?, Intake::document(request)?);
+    let claims = Claims::of(request)?;
+    let document = Intake::document(request)?;
     claims.check(&Hashes::new(claims.algorithm).with(&document).finish())?;
     Ok(document)
 }
 
-/// What a request says of its body.
+/// The checksums that a request states for its body.
 pub(super) struct Claims {
     pub(super) algorithm: Option<Algorithm>,
+    /// `Content-MD5`, converted to hex like an ETag.
     md5: Option<String>,
+    /// The checksum in an `x-amz-checksum-*` header.
     value: Option<String>,
+    /// The body, if a trailer was announced. The trailer can be read only after the body has ended.
     trailers: Option<Intake>,
 }
 
 impl Claims {
+    /// Reads the claims from a request's headers, and refuses contradictory or malformed ones.
     pub(super) fn of<T>(request: &S3Request<T>) -> S3Result<Self> {
         let headers = &request.headers;
+
+        // Several headers can name the algorithm, and all of them must agree.
         let mut named: Vec<_> = headers
             .keys()
-            .filter_map(|it| by_header(it.as_str()))
+            .filter_map(|name| by_header(name.as_str()))
             .collect();
         let value = named
             .first()
-            .and_then(|it| text(headers, &it.header()))
+            .and_then(|algorithm| text(headers, &algorithm.header()))
             .map(str::to_owned);
         for header in [
             "x-amz-checksum-algorithm",
@@ -149,11 +163,10 @@ impl Claims {
             "x-amz-trailer",
         ] {
             if let Some(name) = text(headers, header) {
-                named.push(
-                    by_name(name)
-                        .or(by_header(name))
-                        .ok_or_else(|| unsupported(format_args!("the checksum {name:?}")))?,
-                );
+                let algorithm = by_name(name)
+                    .or(by_header(name))
+                    .ok_or_else(|| unsupported(format_args!("the checksum {name:?}")))?;
+                named.push(algorithm);
             }
         }
         named.dedup();
@@ -163,8 +176,10 @@ impl Claims {
                 "a request has one kind of x-amz-checksum"
             ));
         }
+
         let has_trailer = headers.contains_key("x-amz-trailer");
-        // `s3s` would pass the framing on as data.
+        // These headers announce an `aws-chunked` body. If `s3s` has not recognized it as one, it
+        // would pass the framing on as data.
         if request.trailing_headers.is_none()
             && (has_trailer || headers.contains_key("x-amz-decoded-content-length"))
         {
@@ -173,7 +188,8 @@ impl Claims {
                 "an aws-chunked body needs x-amz-content-sha256: STREAMING-..."
             ));
         }
-        let md5 = text(headers, "content-md5").map(|it| match BASE64.decode_to_vec(it) {
+
+        let md5 = text(headers, "content-md5").map(|encoded| match BASE64.decode_to_vec(encoded) {
             Ok(digest) if digest.len() == 16 => Ok(hex(&digest)),
             _ => Err(s3_error!(
                 InvalidDigest,
@@ -189,7 +205,7 @@ impl Claims {
         })
     }
 
-    /// For bytes that are copied, and not sent.
+    /// No claims, for bytes that are copied from another object. `algorithm` is still computed.
     pub(super) fn none(algorithm: Option<Algorithm>) -> Self {
         Self {
             algorithm,
@@ -199,9 +215,9 @@ impl Claims {
         }
     }
 
-    /// Call it after the end of the body.
+    /// Compares the claims with the result of `Hashes::finish`. Call it after the end of the body.
     pub(super) fn check(&self, (etag, checksum): &(String, Option<Checksum>)) -> S3Result {
-        if self.md5.as_ref().is_some_and(|it| it != etag) {
+        if self.md5.as_ref().is_some_and(|md5| md5 != etag) {
             return Err(s3_error!(
                 BadDigest,
                 "the body does not have this Content-MD5"
@@ -210,23 +226,35 @@ impl Claims {
         let Some(Checksum(algorithm, found)) = checksum else {
             return Ok(());
         };
-        let trailer = (self.trailers.as_ref()).map(|it| it.trailer(&algorithm.header()));
-        match trailer.iter().chain(&self.value).all(|it| it == found) {
-            true => Ok(()),
-            false => Err(s3_error!(
+        let trailer = self
+            .trailers
+            .as_ref()
+            .map(|intake| intake.trailer(&algorithm.header()));
+        if trailer
+            .iter()
+            .chain(&self.value)
+            .all(|claimed| claimed == found)
+        {
+            Ok(())
+        } else {
+            Err(s3_error!(
                 BadDigest,
                 "the body does not have this {}",
                 algorithm.name()
-            )),
+            ))
         }
     }
 }
 
-pub(super) struct Hashes(Md5, ChecksumHasher);
+/// The running hashes of a body: MD5 for the ETag, and at most one other checksum.
+pub(super) struct Hashes {
+    md5: Md5,
+    others: ChecksumHasher,
+}
 
 impl Hashes {
     pub(super) fn new(algorithm: Option<Algorithm>) -> Box<Self> {
-        let is = |it| algorithm == Some(it);
+        let is = |candidate| algorithm == Some(candidate);
         let others = ChecksumHasher {
             crc32: is(Algorithm::Crc32).then(Default::default),
             crc32c: is(Algorithm::Crc32c).then(Default::default),
@@ -234,36 +262,49 @@ impl Hashes {
             sha1: is(Algorithm::Sha1).then(Default::default),
             sha256: is(Algorithm::Sha256).then(Default::default),
         };
-        Box::new(Self(Md5::new(), others))
+        Box::new(Self {
+            md5: Md5::new(),
+            others,
+        })
     }
 
+    /// Adds `bytes`. It takes and returns the box, so that it can run on another thread.
     pub(super) fn with(mut self: Box<Self>, bytes: &[u8]) -> Box<Self> {
-        self.0.update(bytes);
-        self.1.update(bytes);
+        self.md5.update(bytes);
+        self.others.update(bytes);
         self
     }
 
     /// The ETag and the checksum.
     pub(super) fn finish(self) -> (String, Option<Checksum>) {
-        let mut others = self.1.finalize();
+        let mut others = self.others.finalize();
         let checksum = stated(fields!(others)).next();
-        (hex(&self.0.finalize()), checksum)
+        (hex(&self.md5.finalize()), checksum)
     }
 }
 
+/// The ETag of a multipart object, as in S3: the MD5 of its parts' MD5s, and their number.
 pub(super) fn etag_of_parts(etags: &[&str]) -> String {
     let digests = hex_simd::decode_to_vec(etags.concat()).unwrap_or_default();
     format!("{}-{}", hex(&Md5::checksum(&digests)), etags.len())
 }
 
-/// `None` if a part has no checksum of this kind.
+/// The checksum of an object, computed from those of its parts. `None` if a part has no checksum of
+/// this kind.
 pub(super) fn of_parts(parts: &[&Content], algorithm: Algorithm, scope: Scope) -> Option<Checksum> {
     let digest = |part: &&Content| {
         BASE64
-            .decode_to_vec(&part.checksum.as_ref().filter(|it| it.0 == algorithm)?.1)
+            .decode_to_vec(
+                &part
+                    .checksum
+                    .as_ref()
+                    .filter(|checksum| checksum.0 == algorithm)?
+                    .1,
+            )
             .ok()
     };
     let digests: Vec<Vec<u8>> = parts.iter().map(digest).collect::<Option<_>>()?;
+
     let value = match scope {
         Scope::Composite => {
             let Checksum(_, value) = Hashes::new(Some(algorithm))
@@ -273,13 +314,15 @@ pub(super) fn of_parts(parts: &[&Content], algorithm: Algorithm, scope: Scope) -
             format!("{value}-{}", parts.len())
         }
         Scope::FullObject => {
-            let (kind, mut whole) = (algorithm.crc()?, 0);
+            let kind = algorithm.crc()?;
+            let mut whole = 0;
             for (digest, part) in digests.iter().zip(parts) {
                 let crc = digest
                     .iter()
                     .fold(0, |crc, byte| crc << 8 | u64::from(*byte));
                 whole = crc_fast::checksum_combine(kind, whole, crc, part.size);
             }
+            // Keep as many low bytes as a CRC of this kind has.
             BASE64.encode_to_string(whole.to_be_bytes().rchunks(digests.first()?.len()).next()?)
         }
     };

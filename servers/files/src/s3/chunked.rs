@@ -26,7 +26,8 @@ fn malformed() -> S3Error {
     s3_error!(IncompleteBody, "the aws-chunked framing is malformed")
 }
 
-/// Each signature covers the one before it, and the first covers that of the head.
+/// Verifies the chain of a body's signatures. Each covers the one before it, and the first covers
+/// the signature of the request's head.
 struct Chain {
     key: Key,
     time: String,
@@ -49,24 +50,33 @@ impl Chain {
         })
     }
 
+    /// Verifies the next signature, `stated`, which signs `hashes`. `kind` is `PAYLOAD` or
+    /// `TRAILER`.
     fn check(&mut self, kind: &str, hashes: &str, stated: &str) -> S3Result {
-        let (time, scope, previous) = (&self.time, &self.scope, &self.previous);
+        let time = &self.time;
+        let scope = &self.scope;
+        let previous = &self.previous;
         let signed = format!("AWS4-HMAC-SHA256-{kind}\n{time}\n{scope}\n{previous}\n{hashes}");
         self.previous = self.key.signature(scope, &signed);
-        // The time that a comparison of hashes takes says nothing of the right signature.
-        match sha256(stated.as_bytes()) == sha256(self.previous.as_bytes()) {
-            true => Ok(()),
-            false => Err(s3_error!(SignatureDoesNotMatch)),
+
+        // Compare hashes, so that the time taken reveals nothing about the right signature.
+        if sha256(stated.as_bytes()) == sha256(self.previous.as_bytes()) {
+            Ok(())
+        } else {
+            Err(s3_error!(SignatureDoesNotMatch))
         }
     }
 }
 
+/// The state of decoding one body. A chunk is a line with its size in hex and perhaps a signature,
+/// then its data and a line end. A chunk of size zero is followed by the trailers.
 struct Decoder {
     intake: Intake,
-    /// What has arrived and is not decoded yet.
+    /// The bytes that have arrived and are not decoded yet.
     input: Bytes,
-    /// The bytes that the current chunk still lacks.
+    /// The number of data bytes that remain of the current chunk.
     left: u64,
+    /// `None` if the chunks are unsigned.
     chain: Option<Chain>,
     /// The hash of a signed chunk so far, and the signature that it states.
     pending: Option<(Context, String)>,
@@ -89,12 +99,13 @@ pub(super) fn decode<T>(
         pending: None,
     };
     let pieces = stream::try_unfold(decoder, |mut decoder| async {
-        Ok(decoder.next_piece().await?.map(|it| (it, decoder)))
+        Ok(decoder.next_piece().await?.map(|piece| (piece, decoder)))
     });
     Ok(pieces.fuse().boxed())
 }
 
 impl Decoder {
+    /// Waits until `input` has bytes. Returns `false` if the body has ended.
     async fn has_more(&mut self) -> S3Result<bool> {
         while self.input.is_empty() {
             match self.intake.next_piece().await? {
@@ -105,12 +116,13 @@ impl Decoder {
         Ok(true)
     }
 
-    /// Without its end, which some clients write as a bare line feed in the trailers.
+    /// Reads a line and strips its end, which some clients write as a bare line feed in the
+    /// trailers. At the end of the body, the line is empty.
     async fn line(&mut self) -> S3Result<String> {
         let mut line = Vec::new();
         while !line.ends_with(b"\n") && self.has_more().await? {
-            let end = self.input.iter().position(|it| *it == b'\n');
-            let len = end.map_or(self.input.len(), |it| it + 1);
+            let end = self.input.iter().position(|byte| *byte == b'\n');
+            let len = end.map_or(self.input.len(), |index| index + 1);
             if line.len() + len > LINE_BYTES_MAX {
                 return Err(malformed());
             }
@@ -120,7 +132,9 @@ impl Decoder {
         Ok(line.trim_end_matches(['\r', '\n']).to_owned())
     }
 
+    /// The next bytes of data, or `None` at the end of the body.
     async fn next_piece(&mut self) -> S3Result<Option<Bytes>> {
+        // Between two chunks, read the line that begins the next.
         if self.left == 0 {
             if !self.has_more().await? {
                 return Ok(None);
@@ -128,12 +142,16 @@ impl Decoder {
             let line = self.line().await?;
             let (size, stated) = line.split_once(";chunk-signature=").unwrap_or((&line, ""));
             self.left = u64::from_str_radix(size, 16).map_err(|_| malformed())?;
-            self.pending = (self.chain.as_ref()).map(|_| (Context::new(&SHA256), stated.into()));
+            self.pending = self
+                .chain
+                .as_ref()
+                .map(|_| (Context::new(&SHA256), stated.into()));
             if self.left == 0 {
                 self.check_chunk()?;
                 return self.read_trailers().await.map(|()| None);
             }
         }
+
         if !self.has_more().await? {
             return Err(malformed());
         }
@@ -143,6 +161,8 @@ impl Decoder {
         if let Some((hash, _)) = &mut self.pending {
             hash.update(&piece);
         }
+
+        // At the end of a chunk, consume its line end and verify its signature.
         if self.left == 0 {
             if !self.line().await?.is_empty() {
                 return Err(malformed());
@@ -152,6 +172,7 @@ impl Decoder {
         Ok(Some(piece))
     }
 
+    /// Verifies the signature of the chunk that has just ended, if chunks are signed.
     fn check_chunk(&mut self) -> S3Result {
         let Some((chain, (hash, stated))) = self.chain.as_mut().zip(self.pending.take()) else {
             return Ok(());
@@ -160,8 +181,12 @@ impl Decoder {
         chain.check("PAYLOAD", &hashes, &stated)
     }
 
+    /// Reads the rest of the body as trailers, verifies them if they are signed, and hands them to
+    /// `intake`.
     async fn read_trailers(&mut self) -> S3Result {
-        let (mut trailers, mut stated) = (HeaderMap::new(), String::new());
+        let mut trailers = HeaderMap::new();
+        let mut stated = String::new();
+        // Lines past the end of the body are empty, so the loop needs no other exit.
         for _ in 0..TRAILER_LINES_MAX {
             let line = self.line().await?;
             match line.split_once(':') {
@@ -174,11 +199,13 @@ impl Decoder {
         if self.has_more().await? {
             return Err(malformed());
         }
+
         if let Some(chain) = self.chain.as_mut().filter(|_| !trailers.is_empty()) {
-            let mut names: Vec<_> = trailers.keys().map(|it| it.as_str()).collect();
+            let mut names: Vec<_> = trailers.keys().map(|name| name.as_str()).collect();
             names.sort_unstable();
-            let lines = (names.iter())
-                .flat_map(|it| [it, ":", text(&trailers, it).unwrap_or_default(), "\n"]);
+            let lines = names
+                .iter()
+                .flat_map(|name| [name, ":", text(&trailers, name).unwrap_or_default(), "\n"]);
             chain.check(
                 "TRAILER",
                 &sha256(lines.collect::<String>().as_bytes()),

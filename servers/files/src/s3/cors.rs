@@ -1,8 +1,9 @@
 //! Cross-origin requests from browsers: a bucket's rules, preflights, and the headers of responses.
 //!
 //! A rule grants no right. It only lets a page send a request and read the response, and that
-//! request still needs a signature. A preflight has none, so its answer does not show whether a
-//! bucket exists. The rules are read for each request, so a change counts at once on all servers.
+//! request still needs a signature. A preflight has no signature, so its answer must not show
+//! whether a bucket exists. The rules are read for each request, so a change takes effect at once
+//! on all servers.
 
 use hyper::header::{HeaderName, HeaderValue, VARY};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
@@ -17,22 +18,24 @@ use crate::Error;
 use crate::names::Setting;
 use crate::server::Node;
 
-/// A preflight needs no signature, and each of its headers is compared with each pattern.
+/// Bounds the work of a preflight, which needs no signature, and each of whose headers is compared
+/// with each pattern.
 const REQUESTED_HEADERS_MAX: usize = 100;
 const RULES_MAX: usize = 100;
 const DOCUMENT_BYTES_MAX: usize = 64 << 10;
 const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 
+/// Validates a rule before it is stored.
 fn check(rule: &CORSRule) -> S3Result {
     let headers = rule.allowed_headers.iter().flatten();
     let mut patterns = rule.allowed_origins.iter().chain(headers);
     let mut exposed = rule.expose_headers.iter().flatten();
-    let is_method = |it: &String| METHODS.contains(&it.as_str());
+    let is_method = |method: &String| METHODS.contains(&method.as_str());
     let fault = if !rule.allowed_methods.iter().all(is_method) {
         "an AllowedMethod is GET, HEAD, PUT, POST or DELETE"
-    } else if patterns.any(|it| it.matches('*').count() > 1) {
+    } else if patterns.any(|pattern| pattern.matches('*').count() > 1) {
         "an AllowedOrigin or AllowedHeader has at most one *"
-    } else if exposed.any(|it| it.contains('*') || HeaderName::try_from(it).is_err()) {
+    } else if exposed.any(|name| name.contains('*') || HeaderName::try_from(name).is_err()) {
         "an ExposeHeader is the name of one header, without *"
     } else if rule.max_age_seconds.is_some_and(i32::is_negative) {
         "MaxAgeSeconds cannot be negative"
@@ -45,7 +48,7 @@ fn check(rule: &CORSRule) -> S3Result {
 fn parse(document: &str) -> S3Result<Vec<CORSRule>> {
     let parsed = dto::CORSConfiguration::deserialize(&mut Deserializer::new(document.as_bytes()));
     Ok(parsed
-        .map_err(|it| s3_error!(it, InternalError))?
+        .map_err(|error| s3_error!(error, InternalError))?
         .cors_rules)
 }
 
@@ -84,23 +87,28 @@ pub(super) async fn delete_bucket_cors(
     configure(node, request.input.bucket, Setting::Cors, None).await
 }
 
+/// Whether `text` matches a pattern with at most one `*`.
 fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
-        Some((head, tail)) => text.strip_prefix(head).is_some_and(|it| it.ends_with(tail)),
+        Some((head, tail)) => text
+            .strip_prefix(head)
+            .is_some_and(|rest| rest.ends_with(tail)),
         None => pattern == text,
     }
 }
 
-/// What a page does, or in a preflight, what it is about to do.
+/// A request from a web page, or in a preflight, the request that the page is about to send.
 pub(super) struct CrossOrigin {
     bucket: String,
     origin: String,
     method: String,
-    /// In lower case.
+    /// The header names that a preflight asks for, in lower case.
     headers: Vec<String>,
 }
 
 impl CrossOrigin {
+    /// `None` if the request has no origin, or is a preflight without a method or with too many
+    /// headers.
     pub(super) fn of<T>(request: &Request<T>, bucket: &str) -> Option<Self> {
         let header = |name| text(request.headers(), name);
         let (method, headers) = match *request.method() {
@@ -113,46 +121,53 @@ impl CrossOrigin {
         if headers.split(',').count() > REQUESTED_HEADERS_MAX {
             return None;
         }
-        let headers = headers.split(',').map(|it| it.trim().to_ascii_lowercase());
+
+        let headers = headers
+            .split(',')
+            .map(|name| name.trim().to_ascii_lowercase());
         Some(Self {
             origin: header("origin")?.to_owned(),
             bucket: bucket.to_owned(),
             method: method.to_owned(),
-            headers: headers.filter(|it| !it.is_empty()).collect(),
+            headers: headers.filter(|name| !name.is_empty()).collect(),
         })
     }
 
     fn is_allowed_by(&self, rule: &CORSRule) -> bool {
         let is_allowed = |header: &String| {
             let mut patterns = rule.allowed_headers.iter().flatten();
-            patterns.any(|it| matches(&it.to_ascii_lowercase(), header))
+            patterns.any(|pattern| matches(&pattern.to_ascii_lowercase(), header))
         };
         let mut origins = rule.allowed_origins.iter();
         rule.allowed_methods.contains(&self.method)
-            && origins.any(|it| matches(it, &self.origin))
+            && origins.any(|pattern| matches(pattern, &self.origin))
             && self.headers.iter().all(is_allowed)
     }
 
-    /// The headers that the first matching rule gives to the response.
+    /// The headers that the first matching rule gives to the response. Fails if no rule matches.
     async fn grant(&self, node: &Node) -> S3Result<HeaderMap> {
         let rules = match setting(node, &self.bucket, Setting::Cors).await {
+            // A missing bucket must look like one without rules.
             Ok(None) | Err(Error::NoSuchBucket) => Vec::new(),
             Ok(Some(document)) => parse(&document)?,
             Err(error) => return Err(error.into()),
         };
-        let Some(rule) = rules.into_iter().find(|it| self.is_allowed_by(it)) else {
+        let Some(rule) = rules.into_iter().find(|rule| self.is_allowed_by(rule)) else {
             let why = "no CORS rule of the bucket allows this origin, method and headers";
             let mut error = bad_request("AccessForbidden", why);
             error.set_status_code(StatusCode::FORBIDDEN);
             return Err(error);
         };
+
         // Browsers do not accept credentials together with `*`.
-        let (origin, credentials) = match rule.allowed_origins.iter().any(|it| it == "*") {
-            true => ("*", ""),
-            false => (self.origin.as_str(), "true"),
+        let (origin, credentials) = if rule.allowed_origins.iter().any(|pattern| pattern == "*") {
+            ("*", "")
+        } else {
+            (self.origin.as_str(), "true")
         };
         let exposed = rule.expose_headers.unwrap_or_default();
-        let seconds = rule.max_age_seconds.map(|it| it.to_string());
+        let seconds = rule.max_age_seconds.map(|age| age.to_string());
+
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("allow-origin", origin),
@@ -171,20 +186,27 @@ impl CrossOrigin {
 }
 
 /// Answers `OPTIONS`.
-pub(super) async fn preflight(node: &Node, asked: Option<CrossOrigin>) -> S3Result<Response<Body>> {
+pub(super) async fn preflight(
+    node: &Node,
+    cross_origin: Option<CrossOrigin>,
+) -> S3Result<Response<Body>> {
     let why = "OPTIONS needs the headers Origin and Access-Control-Request-Method";
-    let asked = asked.ok_or_else(|| bad_request("BadRequest", why))?;
+    let cross_origin = cross_origin.ok_or_else(|| bad_request("BadRequest", why))?;
     let mut response = Response::default();
-    *response.headers_mut() = asked.grant(node).await?;
+    *response.headers_mut() = cross_origin.grant(node).await?;
     Ok(response)
 }
 
 /// Lets the page read a response, which may be an error, if a rule allows that.
-pub(super) async fn expose(node: &Node, asked: Option<CrossOrigin>, headers: &mut HeaderMap) {
-    // Also without an origin, or a cache would give that response to a page (Fetch, "CORS
-    // protocol and HTTP caches").
+pub(super) async fn expose(
+    node: &Node,
+    cross_origin: Option<CrossOrigin>,
+    headers: &mut HeaderMap,
+) {
+    // This is needed even without an origin, or a cache would give that response to a page (Fetch,
+    // "CORS protocol and HTTP caches").
     headers.insert(VARY, HeaderValue::from_static("Origin"));
-    if let Some(asked) = asked {
-        headers.extend(asked.grant(node).await.unwrap_or_default());
+    if let Some(cross_origin) = cross_origin {
+        headers.extend(cross_origin.grant(node).await.unwrap_or_default());
     }
 }

@@ -1,7 +1,8 @@
-//! What surrounds `s3s`: the steps before it sees a request, and corrections of its responses.
+//! The HTTP entry point of the S3 API. It prepares each request for `s3s`, and corrects the
+//! responses.
 //!
-//! Only a preflight is answered without `s3s` and its check of the signature. A connection is used
-//! again only if the client and the server agree on where the next request and its response begin.
+//! Only a CORS preflight is answered without `s3s` and its check of the signature. A connection is
+//! reused only if the client and the server agree on where the next request and its response begin.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -26,31 +27,42 @@ use crate::lock;
 use crate::server::Node;
 use crate::server::buffers::charged;
 
-/// Tells a connection that it has sent a valid signature, so that newcomers no longer displace it.
+/// Notified when a connection has sent a valid signature, after which new connections no longer
+/// displace it.
 #[derive(Clone, Default)]
 pub(crate) struct Signed(pub(crate) Arc<Notify>);
 
 /// A timer that runs while a socket makes no progress.
-pub(crate) struct Stall(Duration, Option<Pin<Box<Sleep>>>);
+pub(crate) struct Stall {
+    timeout: Duration,
+    timer: Option<Pin<Box<Sleep>>>,
+}
 
 impl Stall {
     pub(crate) fn new(timeout: Duration) -> Self {
-        Self(timeout, None)
+        Self {
+            timeout,
+            timer: None,
+        }
     }
 
-    /// Passes a poll's result on, and gives `None` once it has been pending for too long.
+    /// Passes on the result of a poll, or returns `None` once it has been pending for the whole
+    /// timeout.
     pub(crate) fn watch<T>(&mut self, context: &mut Context<'_>, poll: Poll<T>) -> Poll<Option<T>> {
         if poll.is_ready() {
-            self.1 = None;
+            self.timer = None;
             return poll.map(Some);
         }
-        let timer = self.1.get_or_insert_with(|| Box::pin(sleep(self.0)));
+        let timer = self
+            .timer
+            .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
         ready!(timer.as_mut().poll(context));
-        self.1 = None;
+        self.timer = None;
         Poll::Ready(None)
     }
 }
 
+/// The S3 service of one server.
 #[derive(Clone)]
 pub(crate) struct Gate {
     node: Arc<Node>,
@@ -59,8 +71,10 @@ pub(crate) struct Gate {
 
 impl Gate {
     pub(crate) fn new(node: &Arc<Node>) -> Self {
-        let (api, mut config) = (Api(Arc::clone(node)), S3Config::default());
+        let api = Api(Arc::clone(node));
+        let mut config = S3Config::default();
         config.xml_max_body_size = XML_BYTES_MAX;
+
         let mut builder = S3ServiceBuilder::new(api.clone());
         builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
         builder.set_auth(api.clone());
@@ -73,19 +87,25 @@ impl Gate {
         }
     }
 
+    /// Answers one request. Every failure becomes an error response.
     pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
         let (head, body) = request.into_parts();
         let intake = Intake::new(&self.node, &head, body);
-        let (method, uri) = (head.method.clone(), head.uri.clone());
+        let method = head.method.clone();
+        let uri = head.uri.clone();
         let request = Request::from_parts(head, Body::http_body(intake.clone()));
-        // hyper sends no 100 for an empty body, and botocore then misreads its next response.
+        // hyper sends no `100 Continue` for an empty body, and botocore then misreads its next
+        // response.
         let lacks_continue = intake.has_ended() && request.headers().contains_key(EXPECT);
+
         let path = hosts::path(&self.node, request.headers(), &uri);
-        let bucket = path.as_ref().ok().and_then(|it| it.get_bucket_name());
-        let mut asked = CrossOrigin::of(&request, bucket.unwrap_or_default());
+        let bucket = path.as_ref().ok().and_then(|path| path.get_bucket_name());
+        let mut cross_origin = CrossOrigin::of(&request, bucket.unwrap_or_default());
         let response = match path {
             Err(error) => Err(error),
-            Ok(_) if method == Method::OPTIONS => cors::preflight(&self.node, asked.take()).await,
+            Ok(_) if method == Method::OPTIONS => {
+                cors::preflight(&self.node, cross_origin.take()).await
+            }
             Ok(_) => self.call(request, &intake).await,
         };
         let mut response = response
@@ -95,18 +115,21 @@ impl Gate {
                 *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
                 response
             });
-        cors::expose(&self.node, asked, response.headers_mut()).await;
+
+        cors::expose(&self.node, cross_origin, response.headers_mut()).await;
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
+        // An unread rest of the body must not be taken for the next request.
         if lacks_continue || !intake.has_ended() {
             response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
         }
+
         let status = response.status().as_u16();
-        let id = identify(&mut response);
-        // The query may have a signature.
+        let id = add_request_id(&mut response);
+        // Log only the path: the query may have a signature.
         tracing::debug!("request {id}: {method} {:?}: {status}", uri.path());
         *lock(&self.node.counters)
             .responses
@@ -115,12 +138,15 @@ impl Gate {
         response
     }
 
+    /// Passes a request through `s3s`, and corrects the XML of its response.
     async fn call(&self, request: Request<Body>, intake: &Intake) -> S3Result<Response<Body>> {
-        let (method, pool) = (request.method().clone(), &self.node.buffers.documents);
+        let method = request.method().clone();
+        let pool = &self.node.buffers.documents;
         if method == Method::POST {
             // `s3s` would read a whole form into memory before it looks for a signature.
-            let is_form = |it: &HeaderValue| {
-                it.as_bytes()
+            let is_form = |value: &HeaderValue| {
+                value
+                    .as_bytes()
                     .to_ascii_lowercase()
                     .starts_with(b"multipart/form-data")
             };
@@ -128,26 +154,31 @@ impl Gate {
                 return Err(unsupported("an upload from an HTML form"));
             }
         }
+
         let (mut head, body) = request.into_parts();
         rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
         let mut request = Request::from_parts(head, body);
         let wants_attributes = request.headers().contains_key("x-amz-object-attributes");
         request.extensions_mut().insert(intake.clone());
+
         let response = self.service.call(request).await;
+        // `s3s` would report a failure to read the body as an internal error.
         intake.take_failure()?;
         let mut response = response.map_err(|error| s3_error!(InternalError, "{error:?}"))?;
-        // The body of an object is a stream, and has no `bytes`.
+
+        // This skips stored XML objects: the body of an object is a stream, and has no `bytes`.
         if text(response.headers(), "content-type") == Some("application/xml")
-            && let Some(xml) = response.body().bytes().filter(|it| !it.is_empty())
+            && let Some(xml) = response.body().bytes().filter(|xml| !xml.is_empty())
         {
             let mut xml = escape_controls(xml);
-            // Only among the attributes does an ETag have no quotes.
+            // In the response to `GetObjectAttributes`, and only there, an ETag has no quotes.
             if wants_attributes {
                 xml = String::from_utf8_lossy(&xml)
                     .replace("<ETag>\"", "<ETag>")
                     .replace("\"</ETag>", "</ETag>")
                     .into();
             }
+            // Large XML counts against the pool until it has been sent.
             *response.body_mut() = match pool.try_take(xml.len().saturating_sub(FREE_BYTES)) {
                 Ok(permit) => charged(xml, permit).into(),
                 Err(busy) => return Err(busy.into()),
@@ -157,29 +188,24 @@ impl Gate {
     }
 }
 
-/// Gives a response the id by which its request is found in the log.
-fn identify(response: &mut Response<Body>) -> u64 {
+/// Gives a response the id by which its request is found in the log: in a header, and in the XML of
+/// an error.
+fn add_request_id(response: &mut Response<Body>) -> u64 {
     let id = node_io::random().unwrap_or(0);
     response.headers_mut().insert("x-amz-request-id", id.into());
-    if let Some(error) = response
-        .body()
-        .bytes()
-        .as_ref()
-        .and_then(|it| it.strip_suffix(b"</Error>"))
-    {
-        *response.body_mut() = [
-            error,
-            format!("<RequestId>{id}</RequestId></Error>").as_bytes(),
-        ]
-        .concat()
-        .into();
+
+    let body = response.body().bytes();
+    if let Some(error) = body.as_ref().and_then(|xml| xml.strip_suffix(b"</Error>")) {
+        let end = format!("<RequestId>{id}</RequestId></Error>");
+        *response.body_mut() = [error, end.as_bytes()].concat().into();
     }
     id
 }
 
-/// A parser would turn a key's carriage return into a line feed. Like S3, this writes references.
+/// Writes control characters as character references, as S3 does. Otherwise an XML parser would
+/// turn a carriage return in a key into a line feed.
 fn escape_controls(xml: Bytes) -> Bytes {
-    if xml.iter().all(|it| *it >= b' ') {
+    if xml.iter().all(|byte| *byte >= b' ') {
         return xml;
     }
     let mut escaped = Vec::with_capacity(xml.len());

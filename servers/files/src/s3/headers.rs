@@ -1,7 +1,7 @@
-//! The headers that an object keeps, and those that state conditions.
+//! The HTTP headers that are stored with an object, and those that state conditions.
 //!
-//! An object keeps only its metadata, content headers and tags. A value from a client reaches a
-//! response only through `set`, so it cannot add a header.
+//! An object keeps only its user metadata, content headers and tags. A value from a client reaches
+//! a response only through `set`, which validates it, so it cannot inject a header.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,8 +12,9 @@ use s3s::{S3Result, s3_error};
 use super::tags;
 use crate::names::{Condition, Content, Headers, TAGS};
 
-/// Begins the name of a header that `s3s` would refuse to parse.
+/// The prefix that `rewrite` adds to the name of a header that `s3s` would refuse to parse.
 pub(super) const HIDDEN: &str = "x-files-hidden-";
+/// The standard headers that are stored with an object.
 pub(super) const CONTENT: [&str; 6] = [
     "cache-control",
     "content-disposition",
@@ -22,38 +23,41 @@ pub(super) const CONTENT: [&str; 6] = [
     "content-type",
     "expires",
 ];
-/// For the user's metadata, and again for the content headers.
+/// The limit for the user's metadata, and separately for the content headers.
 const METADATA_BYTES_MAX: usize = 2048;
 
+/// The first value of a header. A value that is not UTF-8 reads as one replacement character.
 pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers
         .get(name)
-        .map(|it| str::from_utf8(it.as_bytes()).unwrap_or("\u{fffd}"))
+        .map(|value| str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
 }
 
-/// A header, also if it is hidden from `s3s`.
+/// Like `text`, but also finds a header that was hidden from `s3s`.
 fn either<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     text(headers, name).or_else(|| text(headers, &format!("{HIDDEN}{name}")))
 }
 
+/// The decoded query parameters of a URI.
 pub(super) fn parameters(uri: &Uri) -> Vec<(String, String)> {
     pairs(uri.query().unwrap_or_default())
 }
 
+/// Decodes a query string into names and values, in order.
 pub(super) fn pairs(query: &str) -> Vec<(String, String)> {
     let decode = |text: &str| {
-        String::from_utf8_lossy(&urlencoding::decode_binary(
-            text.replace('+', " ").as_bytes(),
-        ))
-        .into_owned()
+        let text = text.replace('+', " ");
+        let bytes = urlencoding::decode_binary(text.as_bytes());
+        String::from_utf8_lossy(&bytes).into_owned()
     };
-    let pairs = query.split('&').filter(|it| !it.is_empty());
-    let pairs = pairs.map(|it| it.split_once('=').unwrap_or((it, "")));
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs
         .map(|(name, value)| (decode(name), decode(value)))
         .collect()
 }
 
+/// Sets a header, or fails if its name or value is not valid in HTTP.
 pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> S3Result {
     match (
         HeaderName::try_from(name),
@@ -72,15 +76,18 @@ pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> S3Result 
 
 /// Those of a request's headers that are stored with its object.
 pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
-    let (mut kept, mut user_bytes, mut content_bytes) = (Headers::new(), 0, 0);
+    let mut kept = Headers::new();
+    let mut user_bytes = 0;
+    let mut content_bytes = 0;
     for name in headers.keys().map(HeaderName::as_str) {
         let value = text(headers, name).unwrap_or_default();
-        let name = (name.strip_prefix(HIDDEN)).unwrap_or(name);
+        let name = name.strip_prefix(HIDDEN).unwrap_or(name);
         match name.strip_prefix("x-amz-meta-") {
             Some(key) => user_bytes += key.len() + value.len(),
             None if CONTENT.contains(&name) => content_bytes += value.len(),
             None => continue,
         }
+
         if name != "content-encoding" {
             kept.push((name.to_owned(), value.to_owned()));
             continue;
@@ -88,19 +95,21 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
         // `aws-chunked` describes the request, and not the object.
         let codings: Vec<_> = value
             .split(',')
-            .filter(|it| it.trim() != "aws-chunked")
+            .filter(|coding| coding.trim() != "aws-chunked")
             .collect();
         if !codings.is_empty() {
             kept.push((name.to_owned(), codings.join(",").trim().to_owned()));
         }
     }
     kept.extend(tags::sent(headers)?);
-    match user_bytes.max(content_bytes) <= METADATA_BYTES_MAX {
-        true => Ok(kept),
-        false => Err(s3_error!(
+
+    if user_bytes.max(content_bytes) <= METADATA_BYTES_MAX {
+        Ok(kept)
+    } else {
+        Err(s3_error!(
             MetadataTooLarge,
             "metadata and content headers have at most 2 KiB each"
-        )),
+        ))
     }
 }
 
@@ -115,6 +124,8 @@ pub(super) fn of_object(content: &Content, kept: &Headers, uri: &Uri) -> S3Resul
     set(&mut headers, "content-type", "binary/octet-stream")?;
     set(&mut headers, "etag", &format!("\"{}\"", content.etag))?;
     set(&mut headers, "last-modified", &http_date(content.modified))?;
+
+    // The stored headers replace the defaults. Of the tags, only their number is shown.
     for (name, value) in kept {
         match name.as_str() {
             TAGS => set(
@@ -125,10 +136,12 @@ pub(super) fn of_object(content: &Content, kept: &Headers, uri: &Uri) -> S3Resul
             _ => set(&mut headers, name, value)?,
         }
     }
+
+    // A parameter such as `response-content-type` overrides the stored header.
     for (name, value) in parameters(uri) {
         if let Some(name) = name
             .strip_prefix("response-")
-            .filter(|it| CONTENT.contains(it))
+            .filter(|name| CONTENT.contains(name))
         {
             set(&mut headers, name, &value)?;
         }
@@ -136,7 +149,8 @@ pub(super) fn of_object(content: &Content, kept: &Headers, uri: &Uri) -> S3Resul
     Ok(headers)
 }
 
-/// `prefix` is empty, or `x-amz-copy-source-`.
+/// The ETag conditions of a request. `prefix` is empty, or `x-amz-copy-source-` for the source of a
+/// copy.
 pub(super) fn condition(headers: &HeaderMap, prefix: &str) -> Condition {
     let list = |name| text(headers, &format!("{prefix}{name}")).map(str::to_owned);
     Condition {
@@ -145,10 +159,11 @@ pub(super) fn condition(headers: &HeaderMap, prefix: &str) -> Condition {
     }
 }
 
-/// Evaluates the conditions of a read in the order of RFC 9110 §13.2.2. False means "not modified".
+/// Evaluates the conditions of a read in the order of RFC 9110 §13.2.2. Returns `false` for "not
+/// modified", and an error for a failed precondition.
 pub(super) fn is_wanted(headers: &HeaderMap, prefix: &str, content: &Content) -> S3Result<bool> {
     let is_modified = |name| {
-        // It reads all three formats of HTTP. Any other date is ignored (§13.1.3).
+        // This reads all three date formats of HTTP. Any other date is ignored (§13.1.3).
         let since = httpdate::parse_http_date(either(headers, &format!("{prefix}{name}"))?);
         Some(UNIX_EPOCH + Duration::from_secs(content.modified / 1000) > since.ok()?)
     };
@@ -156,21 +171,24 @@ pub(super) fn is_wanted(headers: &HeaderMap, prefix: &str, content: &Content) ->
         matches,
         none_matches,
     } = condition(headers, prefix);
+
+    // A date counts only if the corresponding ETag condition is absent.
     if matches.is_none() && is_modified("if-unmodified-since") == Some(true) {
         return Err(crate::Error::PreconditionFailed.into());
     }
-    Condition {
+    let if_match = Condition {
         matches,
         none_matches: None,
-    }
-    .check(Some(content))?;
-    Ok(match none_matches {
-        Some(_) => Condition {
+    };
+    if_match.check(Some(content))?;
+
+    if none_matches.is_some() {
+        let if_none_match = Condition {
             matches: None,
             none_matches,
-        }
-        .check(Some(content))
-        .is_ok(),
-        None => is_modified("if-modified-since") != Some(false),
-    })
+        };
+        Ok(if_none_match.check(Some(content)).is_ok())
+    } else {
+        Ok(is_modified("if-modified-since") != Some(false))
+    }
 }
