@@ -1,4 +1,4 @@
-//! Why a call failed, and what the caller can do about it.
+//! The crate's errors. Each variant says why a call failed, and how the caller can recover.
 
 use core::fmt;
 
@@ -16,7 +16,7 @@ pub enum ConfigError {
     Intervals,
     /// A message cannot hold the longest value. Lower `VALUE`, or use a link with fragmentation.
     MessagesTooShort {
-        /// The shortest `message_bytes_max` that works, including the seal if there is one.
+        /// The shortest `message_bytes_max` that works, including the overhead of a sealed link.
         bytes_min: usize,
     },
 }
@@ -86,7 +86,7 @@ pub enum WriteError {
     KeyOutOfRange,
     /// The value is longer than `VALUE`. Shorten it, or raise `VALUE`.
     TooLong,
-    /// A faulty peer has given this key the last timestamp there is. Use another key.
+    /// A faulty peer has given this key the greatest possible timestamp. Use another key.
     Exhausted,
     /// The [`Replica`](crate::Replica) waits for a record to be stored. Store it and write again.
     /// A [`Handle`](crate::Handle) waits instead.
@@ -134,18 +134,18 @@ pub enum Error<FlashError, LinkError> {
     Config(ConfigError),
     /// The buffer is too short. Give it [`buffer_bytes`](crate::buffer_bytes).
     BufferTooShort {
-        /// The length that it needs.
+        /// The minimum length of the buffer.
         bytes_min: usize,
     },
     /// Half of the range cannot hold all settings at their longest. Nothing was written.
     RangeTooSmall {
-        /// The length that it needs.
+        /// The minimum length of the range.
         bytes_min: usize,
     },
     /// The journal does not open. If it is damaged, erase the range: the peers refill it, except
     /// for writes that had reached none of them.
     Open(flashlog::OpenError<FlashError>),
-    /// The journal holds something else than this group's settings.
+    /// The journal holds something other than this group's settings.
     Restore(RestoreError),
     /// A write to flash failed. An error of the driver has lasted for about 32 retry intervals.
     /// Running again repeats the write.

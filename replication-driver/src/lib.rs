@@ -22,7 +22,8 @@
 //! over any [`links::Link`], without an allocator.
 //!
 //! Every device reads and writes at any time, also when it is alone. A write is durable before it
-//! is acknowledged, shown or sent. Of two concurrent writes to one key, all devices keep the same.
+//! is acknowledged, shown or sent. Of two concurrent writes to one key, all devices keep the same
+//! one.
 //!
 //! ```
 //! use replication_driver::{Handle, WriteError};

@@ -2,7 +2,7 @@
 //!
 //! Every key has its own slot, so a merge always fits and a removal needs no tombstone beyond that
 //! slot. The map holds nothing for each device, so any number of them can come and go. Its version
-//! vector is derived from the timestamps in the slots.
+//! vector, which has the greatest time of each writer, is derived from the timestamps in the slots.
 
 use clocks::hybrid::{Stamp, Time};
 use replication_core::crdt::{Crdt, LastWriter};
@@ -14,20 +14,24 @@ use crate::wire::{Cursor, Entry, Reader, Writer};
 /// The value of a setting: at most `VALUE` bytes.
 pub type Value<const VALUE: usize> = heapless::Vec<u8, VALUE, u8>;
 
-/// The content of a register without its padding, which would be a third of the map.
+/// The latest write to one key. It has the contents of a `LastWriter` register, without the padding
+/// that would take a third of the map.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Slot<const VALUE: usize> {
+    /// The Lamport time, little-endian. A `u64` would need alignment.
     time: [u8; 8],
     writer: u8,
+    /// `None` after a removal.
     value: Option<Value<VALUE>>,
 }
 
+/// The settings of one device, indexed by key.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Map<const KEYS: usize, const VALUE: usize> {
     slots: [Option<Slot<VALUE>>; KEYS],
-    /// For each key, the number of changes since the start, up to its last one. Flash wears out
-    /// long before these overflow.
+    /// For each key, the value that `revision` had after the key's last change.
     revisions: [u32; KEYS],
+    /// The number of changes since the device started. Flash wears out long before it overflows.
     revision: u32,
     /// The sum of the hashes of all entries.
     digest: u64,
@@ -60,7 +64,8 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
     /// The key whose last change is the first after `revision`, and that change's revision.
     pub(crate) fn changed_after(&self, revision: u32) -> Option<(u8, u32)> {
         let keys = (0..=u8::MAX).zip(self.revisions.iter().copied());
-        keys.filter(|it| it.1 > revision).min_by_key(|it| it.1)
+        keys.filter(|&(_, changed_at)| changed_at > revision)
+            .min_by_key(|&(_, changed_at)| changed_at)
     }
 
     fn entry(&self, key: u8) -> Option<Entry<'_>> {
@@ -73,12 +78,14 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
         })
     }
 
+    /// The latest write to each key, including removals, in the order of the keys.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
         let keys = (0..=u8::MAX).take(KEYS);
         keys.filter_map(|key| self.entry(key))
     }
 
-    /// Notes an oversized entry, so that a later write replaces it on the devices that hold it.
+    /// Remembers the time of an oversized entry. A later local write gets a greater time, and so
+    /// replaces that entry on the devices that hold it.
     pub(crate) fn skip(&mut self, entry: &Entry<'_>) {
         self.skipped = self.skipped.max(entry.time);
     }
@@ -87,23 +94,25 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
     pub(crate) fn next_time(&self, key: u8) -> Result<u64, WriteError> {
         let latest = self.entries().map(|entry| entry.time).max();
         let latest = latest.max(Some(self.skipped));
-        // A faulty peer that sends the last time there is blocks only that key.
-        let of_key = || self.entry(key).map_or(0, |entry| entry.time).checked_add(1);
-        let next = latest.unwrap_or(0).checked_add(1).or_else(of_key);
+
+        // If the greatest time is `u64::MAX`, only exceed this key's own time. A faulty peer that
+        // sends that time then blocks one key, not the whole map.
+        let next_for_key = || self.entry(key).map_or(0, |entry| entry.time).checked_add(1);
+        let next = latest.unwrap_or(0).checked_add(1).or_else(next_for_key);
         next.ok_or(WriteError::Exhausted)
     }
 
     /// Whether merging the entry would change the map.
     pub(crate) fn lacks(&self, entry: &Entry<'_>) -> Result<bool, Oversized> {
-        if usize::from(entry.key) >= KEYS || entry.value.is_some_and(|it| it.len() > VALUE) {
+        if usize::from(entry.key) >= KEYS || entry.value.is_some_and(|value| value.len() > VALUE) {
             return Err(Oversized);
         }
         Ok(register(self.entry(entry.key)).join(&register(Some(*entry))))
     }
 
-    /// Merges an entry. One that is oversized changes nothing.
+    /// Stores the entry if it wins against the key's current one, and is not oversized.
     pub(crate) fn merge(&mut self, entry: &Entry<'_>) {
-        let replaced = self.entry(entry.key).map_or(0, |old| hash(&old));
+        let replaced_hash = self.entry(entry.key).map_or(0, |old| hash(&old));
         let index = usize::from(entry.key);
         if let Ok(true) = self.lacks(entry)
             && let Ok(value) = entry.value.map(value_of).transpose()
@@ -117,7 +126,11 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
             });
             self.revision = self.revision.saturating_add(1);
             *revision = self.revision;
-            self.digest = self.digest.wrapping_sub(replaced).wrapping_add(hash(entry));
+            // The digest is a sum, so it can be updated without hashing the other entries.
+            self.digest = self
+                .digest
+                .wrapping_sub(replaced_hash)
+                .wrapping_add(hash(entry));
         }
     }
 
@@ -125,17 +138,19 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
     /// its entries.
     pub(crate) fn write_vector(&self, message: &mut Writer<'_>) {
         for entry in self.entries() {
+            // Each writer is listed once, with the time of its latest entry.
             let is_later =
-                |it: Entry<'_>| it.writer == entry.writer && it.cursor() > entry.cursor();
+                |other: Entry<'_>| other.writer == entry.writer && other.cursor() > entry.cursor();
             if !self.entries().any(is_later) {
                 message.version(entry.writer, entry.time);
             }
         }
     }
 
-    /// Writes the entries beyond `after` that `vector` lacks, and says whether all of them fit.
+    /// Writes the entries beyond `after` that `vector` lacks, and returns whether all of them fit.
     ///
-    /// The oldest go first, so that the receiver's vector stays true if it gets only some pieces.
+    /// The oldest go first. A receiver that gets only the first deltas then has no gap below the
+    /// times in its version vector.
     pub(crate) fn write_delta(
         &self,
         mut after: Cursor,
@@ -155,16 +170,19 @@ impl<const KEYS: usize, const VALUE: usize> Map<KEYS, VALUE> {
     }
 }
 
+/// A register that holds `entry`, so that `LastWriter` decides which of two entries wins.
 fn register(entry: Option<Entry<'_>>) -> LastWriter<Option<&[u8]>, u8> {
     let mut register = LastWriter::new();
     if let Some(entry) = entry {
-        let (time, id) = (Time::from_bits(entry.time), entry.writer);
+        let time = Time::from_bits(entry.time);
+        let id = entry.writer;
         // The first write is never stale.
         let _ = register.write(Stamp { time, id }, &entry.value);
     }
     register
 }
 
+/// Copies `bytes` into a `Value`, if they fit.
 pub(crate) fn value_of<const VALUE: usize>(bytes: &[u8]) -> Result<Value<VALUE>, Oversized> {
     let mut value = Value::new();
     for byte in bytes {
@@ -173,9 +191,10 @@ pub(crate) fn value_of<const VALUE: usize>(bytes: &[u8]) -> Result<Value<VALUE>,
     Ok(value)
 }
 
+/// The entry's contribution to the map's digest, as `WIRE.md` specifies it.
 fn hash(entry: &Entry<'_>) -> u64 {
     let value = entry.value.map_or(0, digest);
-    let names = u64::from_le_bytes([entry.key, entry.writer, 0, 0, 0, 0, 0, 0]);
-    let words = [names, entry.time, value].map(u64::to_le_bytes);
+    let key_and_writer = u64::from_le_bytes([entry.key, entry.writer, 0, 0, 0, 0, 0, 0]);
+    let words = [key_and_writer, entry.time, value].map(u64::to_le_bytes);
     digest(words.as_flattened())
 }

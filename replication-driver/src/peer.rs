@@ -1,8 +1,12 @@
-//! What a replica knows of one peer, and when it asks that peer for changes.
+//! A replica's state for one peer, which decides when to ask that peer for changes.
 //!
-//! A *pass* is a series of requests and deltas that ends with a last delta. Every wait that can
-//! repeat without progress doubles up to the idle interval, so neither a dead peer, nor a link that
-//! works in one direction, nor a peer that can never agree keeps the channel busy.
+//! The replica pulls. It sends a request, and the peer answers with a *delta*: one message of
+//! entries that the replica lacks. A *pass* is a series of such exchanges, which ends when the peer
+//! marks a delta as the last one.
+//!
+//! Every wait that can repeat without progress doubles up to the idle interval, so neither a dead
+//! peer, nor a link that works in one direction, nor a peer that can never agree keeps the channel
+//! busy.
 
 use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::NodeId;
@@ -22,11 +26,13 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// The time for the next attempt after `attempts` that have failed.
+    /// The time for the next attempt after `attempts` that have failed: exponential backoff from
+    /// the retry interval up to the idle interval, plus jitter. For zero attempts it is now.
     pub(crate) fn after(&mut self, attempts: u8) -> Instant {
         let Some(doublings) = attempts.checked_sub(1) else {
             return self.latest.now();
         };
+
         let factor = 1_u64.checked_shl(doublings.into()).unwrap_or(u64::MAX);
         let wait = self.retry.saturating_mul(factor).min(self.idle);
         let extra = self.jitter.below(wait.as_micros() / 4 + 1);
@@ -35,32 +41,36 @@ impl Schedule {
     }
 }
 
+/// The progress of a pass, which determines the next request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Pass {
-    /// The last entry that has arrived.
+    /// The position of the last entry that has arrived.
     pub(crate) after: Cursor,
-    /// Whether it asks for all entries, whatever the version vector says.
+    /// Whether the requests leave out the version vector, and so ask for all entries.
     pub(crate) is_full: bool,
 }
 
+/// The state of the sync with one other device.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
+    /// Whether the configuration lists the peer. Such a peer never loses its slot.
     is_configured: bool,
     /// When to send the next request.
     pub(crate) due: Instant,
-    /// The digest in its last message.
+    /// The digest in the peer's last message.
     pub(crate) digest: Option<u64>,
+    /// The pass in progress.
     pass: Option<Pass>,
-    /// The number of the current request. A repetition keeps it, so a slow answer still counts.
+    /// The number of the current request. A retry keeps it, so a slow answer still counts.
     pub(crate) serial: u8,
-    /// Requests to it since its last answer.
+    /// The number of requests sent to the peer since its last answer.
     unanswered: u8,
-    /// Requests from it since its last answer, during a pass.
+    /// The number of requests received from the peer, during a pass, since its last answer.
     reminders: u8,
-    /// Passes since either digest last changed.
+    /// The number of passes since the peer's digest or this replica's last changed.
     fruitless: u8,
-    /// Passes since the digests were last equal.
+    /// The number of passes since the two digests were last equal. It wraps around.
     passes: u8,
 }
 
@@ -80,6 +90,7 @@ impl Peer {
         }
     }
 
+    /// A device of the group that has made contact without being in the configuration.
     pub(crate) fn learned(id: NodeId, due: Instant) -> Self {
         Self {
             is_configured: false,
@@ -87,6 +98,7 @@ impl Peer {
         }
     }
 
+    /// Whether another device may take this peer's slot.
     pub(crate) fn is_replaceable(&self) -> bool {
         !self.is_configured && self.unanswered >= UNANSWERED_MAX
     }
@@ -96,10 +108,12 @@ impl Peer {
         self.unanswered <= 1
     }
 
-    /// Notes that a request is sent, and returns what it asks for.
+    /// Records that a request is sent, and sets its timeout. Returns the current pass, and starts
+    /// one if there is none.
     pub(crate) fn request(&mut self, schedule: &mut Schedule) -> Pass {
         self.unanswered = self.unanswered.saturating_add(1);
         self.due = schedule.after(self.unanswered);
+
         // The version vector hides a write when a device has lost its storage and uses a time
         // again. So ask for everything if passes change nothing, or never end in agreement.
         let is_full = self.fruitless % 4 == 2 || self.passes % 16 == 15;
@@ -119,22 +133,28 @@ impl Peer {
         self.pass.is_some() && self.serial == serial
     }
 
-    /// Notes the digest in a message.
+    /// Records the digest in a message from the peer. A new digest resets the backoff.
     pub(crate) fn observe(&mut self, digest: u64) {
         if self.digest.replace(digest) != Some(digest) {
-            (self.unanswered, self.reminders, self.fruitless) = (0, 0, 0);
+            self.unanswered = 0;
+            self.reminders = 0;
+            self.fruitless = 0;
         }
     }
 
-    /// Both have the same entries.
+    /// Records that the digests are equal, and backs off as far as possible: to the idle interval.
     pub(crate) fn agree(&mut self, schedule: &mut Schedule) {
         self.end_pass();
-        (self.fruitless, self.passes) = (0, 0);
+        self.fruitless = 0;
+        self.passes = 0;
         self.due = schedule.after(u8::MAX);
     }
 
-    /// It has sent a request with another digest, so it is alive and may have news.
+    /// Handles a request from the peer. The peer is alive, and may have new entries if its digest
+    /// differs, so the next request to it may be sent earlier.
     pub(crate) fn handle_request(&mut self, schedule: &mut Schedule) {
+        // Back off here too. If the link works in one direction only, the peer's requests keep
+        // arriving while this replica's get no answer.
         let attempts = if self.pass.is_some() {
             self.reminders = self.reminders.saturating_add(1);
             self.reminders
@@ -144,23 +164,25 @@ impl Peer {
         self.due = self.due.min(schedule.after(attempts));
     }
 
-    /// It has answered with a piece that ends at `after`, and has more.
-    pub(crate) fn handle_piece(&mut self, after: Cursor, schedule: &mut Schedule) {
+    /// Handles a delta that ends at `after` and is not the last. The next request is due at once.
+    pub(crate) fn handle_delta(&mut self, after: Cursor, schedule: &mut Schedule) {
+        // The pass continues. `end_pass` only advances the serial number and resets the counters.
         let pass = self.pass;
         self.end_pass();
         self.pass = pass.map(|pass| Pass { after, ..pass });
         self.due = schedule.after(0);
     }
 
-    /// It has answered with the last piece, and the digests differ.
-    pub(crate) fn handle_last_piece(&mut self, schedule: &mut Schedule) {
+    /// Handles the last delta of a pass. The pass counts as fruitless until a digest changes or the
+    /// two are found to be equal.
+    pub(crate) fn handle_last_delta(&mut self, schedule: &mut Schedule) {
         self.end_pass();
         self.fruitless = self.fruitless.saturating_add(1);
         self.passes = self.passes.wrapping_add(1);
         self.due = schedule.after(self.fruitless);
     }
 
-    /// This replica has changed, and the peer should hear of it by `due`.
+    /// Schedules a request by `due`, whose digest tells the peer that this replica has changed.
     pub(crate) fn announce(&mut self, due: Instant) {
         self.fruitless = 0;
         self.due = self.due.min(due);
@@ -168,8 +190,10 @@ impl Peer {
 
     fn end_pass(&mut self) {
         if self.pass.take().is_some() {
+            // A late answer to the old request must not be taken for an answer to the next one.
             self.serial = self.serial.wrapping_add(1);
         }
-        (self.unanswered, self.reminders) = (0, 0);
+        self.unanswered = 0;
+        self.reminders = 0;
     }
 }

@@ -1,23 +1,25 @@
 //! The sans-IO state machine of one device. [`Replica`] explains the protocol.
 
+mod exchange;
+
 use clocks::{Duration, Instant, Jitter, Latest, Reading};
 use quorum::NodeId;
 
-use crate::map::{Map, Oversized};
+use crate::map::Map;
 use crate::peer::{Peer, Schedule};
-use crate::wire::{self, Body, Cursor, Entry, Header, Kind, Reader, Writer};
+use crate::wire::{self, Body, Entry, Kind, Writer};
 use crate::wire::{ENTRY_OVERHEAD_BYTES_MAX, HEADER_BYTES, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::{Busy, Config, ConfigError, RestoreError, Value, WriteError};
 
-/// What a device knows about its group. The counters start at zero and saturate.
+/// A device's sync state and error counters. The counters start at zero and saturate.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct Status {
-    /// Whether it has fetched the changes of at least one peer since it started.
+    /// Whether the device has fetched the changes of at least one peer since it started.
     pub is_caught_up: bool,
-    /// The peers that it knows.
+    /// The number of known peers: those in the configuration, and others that have made contact.
     pub peers: usize,
     /// The peers that had the same settings in their last message, and have not fallen silent.
     pub peers_in_sync: usize,
@@ -64,15 +66,17 @@ pub struct Replica<const KEYS: usize, const VALUE: usize, const PEERS: usize> {
     group: u32,
     node: u8,
     message_bytes_max: usize,
-    /// Only entries that are durable.
+    /// Holds only entries that are durable.
     map: Map<KEYS, VALUE>,
     peers: [Option<Peer>; PEERS],
     schedule: Schedule,
     status: Status,
     pending: Option<Pending>,
+    /// The bytes of the pending record.
     record: [u8; MESSAGE_BYTES_MAX],
     /// The receiver and the length of the delta that waits in `message`.
     reply: Option<(NodeId, usize)>,
+    /// The outgoing message: a delta or a request.
     message: [u8; MESSAGE_BYTES_MAX],
 }
 
@@ -87,6 +91,7 @@ struct Pending {
     len: usize,
     /// The peer that sent its entries, unless it is a local write.
     source: Option<NodeId>,
+    /// Whether the entries are from the peer's last delta, so that storing them completes the pass.
     ends_pass: bool,
 }
 
@@ -103,7 +108,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         Ok(replica)
     }
 
-    /// With `configure`, this builds a replica in place.
+    /// A placeholder that `configure` completes. Together they build a replica in place.
     pub(crate) const fn unconfigured() -> Self {
         const { assert!(KEYS <= 256, "KEYS is at most 256") };
         const { assert!(VALUE <= VALUE_BYTES_MAX, "VALUE is at most 100") };
@@ -136,17 +141,21 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         }
     }
 
+    /// Validates `config`, and applies it to an unconfigured replica.
     pub(crate) fn configure(
         &mut self,
         config: &Config<'_>,
         now: Instant,
     ) -> Result<(), ConfigError> {
         self.node = u8::try_from(config.node.value()).map_err(|_| ConfigError::IdOutOfRange)?;
-        let (retry, idle) = (config.retry_interval, config.idle_interval);
+        let retry = config.retry_interval;
+        let idle = config.idle_interval;
         if retry == Duration::ZERO || retry > idle {
             return Err(ConfigError::Intervals);
         }
-        (self.group, self.message_bytes_max) = (config.group, MESSAGE_BYTES_MAX);
+
+        self.group = config.group;
+        self.message_bytes_max = MESSAGE_BYTES_MAX;
         self.limit_messages(config.message_bytes_max, 0)?;
         self.schedule = Schedule {
             latest: Latest::new(now),
@@ -154,7 +163,9 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
             idle,
             jitter: Jitter::new(config.node.value()),
         };
+
         for id in config.peers.iter().filter(|id| **id != config.node) {
+            // An id that is listed twice gets the same slot again.
             let mut slots = self.peers.iter_mut();
             let slot = slots.find(|slot| slot.is_none_or(|peer| peer.id == *id));
             *slot.ok_or(ConfigError::TooManyPeers)? = Some(Peer::configured(*id, now));
@@ -183,7 +194,11 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
     /// [`RestoreError`]; nothing changed. Do not go on without the record.
     pub fn restore(&mut self, record: &[u8]) -> Result<(), RestoreError> {
         let entries = wire::decode_record(record, self.group)?;
-        if entries.entries().any(|it| self.map.lacks(&it).is_err()) {
+        // Check all entries first, so that an error changes nothing.
+        if entries
+            .entries()
+            .any(|entry| self.map.lacks(&entry).is_err())
+        {
             return Err(RestoreError::Oversized);
         }
         entries.entries().for_each(|entry| self.map.merge(&entry));
@@ -201,13 +216,14 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         self.map.changed_after(revision)
     }
 
-    /// What it knows about its group.
+    /// The current sync state and error counters.
     pub fn status(&self) -> Status {
         let peers = || self.peers.iter().flatten();
         let is_in_sync = |peer: &&Peer| peer.digest == Some(self.map.digest());
         Status {
             peers: peers().count(),
-            peers_in_sync: (peers().filter(is_in_sync))
+            peers_in_sync: peers()
+                .filter(is_in_sync)
                 .filter(|peer| peer.is_answering())
                 .count(),
             ..self.status
@@ -232,6 +248,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         self.write(key, None)
     }
 
+    /// Makes a local write the pending record. A `value` of `None` is a removal.
     pub(crate) fn write(&mut self, key: u8, value: Option<&[u8]>) -> Result<(), WriteError> {
         if usize::from(key) >= KEYS {
             return Err(WriteError::KeyOutOfRange);
@@ -242,6 +259,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         if self.pending.is_some() {
             return Err(WriteError::Busy);
         }
+
         let entry = Entry {
             key,
             writer: self.node,
@@ -274,14 +292,18 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
             count(&mut self.status.foreign_messages);
             return Ok(());
         };
+        // A delta would overwrite the pending record.
         if header.kind != Kind::Request && self.pending.is_some() {
             return Err(Busy);
         }
+
         self.handle_timeout(now);
+        // `peer` is a copy, so that `self` can be borrowed meanwhile. It is written back below.
         let Some(mut peer) = self.admit(from) else {
             count(&mut self.status.refused_messages);
             return Ok(());
         };
+
         let agrees = header.digest == self.map.digest();
         match body {
             Body::Request { after, vector } => {
@@ -293,77 +315,20 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
                 peer.observe(header.digest);
                 self.handle_delta(&mut peer, header.kind, entries);
             }
-            // Its entries could leave a gap below the version vector.
+            // This delta does not answer the current request. Merging it could raise the version
+            // vector above entries that have not arrived.
             Body::Delta { .. } => return Ok(()),
         }
         if agrees {
             peer.agree(&mut self.schedule);
             self.status.is_caught_up = true;
         }
+
         let mut peers = self.peers.iter_mut().flatten();
-        if let Some(slot) = peers.find(|it| it.id == from) {
+        if let Some(slot) = peers.find(|known| known.id == from) {
             *slot = peer;
         }
         Ok(())
-    }
-
-    /// A copy of the peer with this id, which gets a slot if it is new and there is one to spare.
-    fn admit(&mut self, id: NodeId) -> Option<Peer> {
-        if let Some(peer) = self.peers.iter().flatten().find(|peer| peer.id == id) {
-            return Some(*peer);
-        }
-        if id.value() == u64::from(self.node) {
-            return None;
-        }
-        let slots = self.peers.iter_mut();
-        let spare = slots.filter(|slot| slot.is_none_or(|peer| peer.is_replaceable()));
-        let slot = spare.min_by_key(|slot| slot.is_some())?;
-        Some(*slot.insert(Peer::learned(id, self.schedule.latest.now())))
-    }
-
-    fn answer(&mut self, to: NodeId, request: Header, after: Cursor, vector: Reader<'_>) {
-        let digest = self.map.digest();
-        let mut message = Writer::message(&mut self.message, self.message_bytes_max);
-        let is_last = request.digest == digest || self.map.write_delta(after, vector, &mut message);
-        let kind = if is_last {
-            Kind::LastDelta
-        } else {
-            Kind::Delta
-        };
-        let header = Header {
-            kind,
-            digest,
-            ..request
-        };
-        self.reply = Some((to, message.finish(header)));
-    }
-
-    fn handle_delta(&mut self, peer: &mut Peer, kind: Kind, entries: Reader<'_>) {
-        // The entries fit, because a record's header is shorter than a message's.
-        let mut record = Writer::record(&mut self.record, self.group);
-        let (mut has_news, mut last) = (false, None);
-        for entry in entries.entries() {
-            match self.map.lacks(&entry) {
-                Ok(true) => has_news |= record.entry(&entry),
-                Ok(false) => {}
-                Err(Oversized) => {
-                    self.map.skip(&entry);
-                    count(&mut self.status.oversized_entries);
-                }
-            }
-            last = Some(entry.cursor());
-        }
-        let next = last.filter(|_| kind == Kind::Delta);
-        match next {
-            Some(after) => peer.handle_piece(after, &mut self.schedule),
-            None => peer.handle_last_piece(&mut self.schedule),
-        }
-        self.status.is_caught_up |= next.is_none() && !has_news;
-        self.pending = has_news.then_some(Pending {
-            len: record.len(),
-            source: Some(peer.id),
-            ends_pass: next.is_none(),
-        });
     }
 
     /// The record to append to the storage. It stays the same until it is stored, so after a
@@ -372,22 +337,25 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         self.record.get(..self.pending?.len)
     }
 
-    /// The record of [`poll_persist`](Self::poll_persist) is durable.
+    /// Reports that the record of [`poll_persist`](Self::poll_persist) is durable.
     pub fn handle_persisted(&mut self, now: Instant) {
         let Some(pending) = self.pending.take() else {
             return;
         };
         self.handle_timeout(now);
+
         let record = self.record.get(..pending.len).unwrap_or_default();
         if let Ok(entries) = wire::decode_record(record, self.group) {
             entries.entries().for_each(|entry| self.map.merge(&entry));
         }
         self.status.is_caught_up |= pending.ends_pass;
+
         for peer in self.peers.iter_mut().flatten() {
             if peer.digest == Some(self.map.digest()) {
                 peer.agree(&mut self.schedule);
             } else {
-                // Relaying waits, because the writer is probably telling the others itself.
+                // A local write is announced at once. A peer's write is relayed after one retry
+                // interval, because the writer is probably telling the others itself.
                 peer.announce(self.schedule.after(pending.source.is_some().into()));
             }
         }
@@ -404,9 +372,10 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         buffer.get(..len).filter(|_| is_whole)
     }
 
-    /// Notes the time. Call it whenever you wake, so that a wrong clock reading is corrected.
+    /// Records the time. Call it whenever you wake, so that a wrong clock reading is corrected.
     pub fn handle_timeout(&mut self, now: Instant) {
         if let Reading::Corrected { .. } = self.schedule.latest.observe(now) {
+            // The deadlines may come from a wrong reading, far in the future.
             for peer in self.peers.iter_mut().flatten() {
                 peer.due = now;
             }
@@ -418,6 +387,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         let peers = self.peers.iter().flatten();
         let active = peers.filter(|peer| !is_paused(self.pending, peer));
         let due = active.map(|peer| peer.due).min();
+        // If the clock seems wrong, checking it again comes first, because `due` depends on it.
         self.schedule.latest.poll_timeout().or(due)
     }
 
@@ -428,28 +398,8 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
         Some((to, self.message.get(..len)?))
     }
 
-    fn next_request(&mut self) -> Option<(NodeId, usize)> {
-        // At the end of time nothing is due, or the caller would poll for ever.
-        let now = Some(self.schedule.latest.now()).filter(|now| *now < Instant::MAX)?;
-        let mut peers = self.peers.iter_mut().flatten();
-        let peer = peers.find(|peer| peer.due <= now && !is_paused(self.pending, peer))?;
-        let pass = peer.request(&mut self.schedule);
-        let mut message = Writer::message(&mut self.message, self.message_bytes_max);
-        message.cursor(pass.after);
-        if !pass.is_full {
-            self.map.write_vector(&mut message);
-        }
-        let len = message.finish(Header {
-            kind: Kind::Request,
-            group: self.group,
-            digest: self.map.digest(),
-            serial: peer.serial,
-        });
-        Some((peer.id, len))
-    }
-
-    /// The link was sending from the last input until `now`. No answer could be received in that
-    /// time, so it does not count towards any timeout.
+    /// Reports that the link was sending from the last input until `now`. No answer could be
+    /// received in that time, so it does not count towards any timeout.
     pub(crate) fn handle_sent(&mut self, now: Instant) {
         let elapsed = now.saturating_since(self.schedule.latest.now());
         for peer in self.peers.iter_mut().flatten() {
@@ -465,7 +415,9 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
     /// The peers that keep their slots.
     pub(crate) fn lasting_peers(&self) -> impl Iterator<Item = NodeId> {
         let peers = self.peers.iter().flatten();
-        peers.filter(|it| !it.is_replaceable()).map(|it| it.id)
+        peers
+            .filter(|peer| !peer.is_replaceable())
+            .map(|peer| peer.id)
     }
 
     pub(crate) fn schedule(&self) -> &Schedule {
@@ -480,7 +432,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
     }
 }
 
-/// A peer is not asked for its next piece until the last one is stored.
+/// Whether the peer's previous delta is still being stored. Until then it gets no further request.
 fn is_paused(pending: Option<Pending>, peer: &Peer) -> bool {
     pending.is_some_and(|pending| pending.source == Some(peer.id))
 }

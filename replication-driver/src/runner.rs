@@ -37,7 +37,7 @@ where
     Net: Link,
     Time: Timer,
 {
-    /// Loads the settings from `range` of the flash, or starts empty if the range is blank.
+    /// Loads the settings from `range` of the flash, or starts empty if the range is erased.
     ///
     /// `buffer` has [`buffer_bytes`]`(KEYS, VALUE)` bytes. `range` is two or more whole pages, and
     /// half of it must hold that buffer and about 300 bytes more, or 600 with words of 32 bytes.
@@ -59,14 +59,16 @@ where
         if buffer.len() < bytes_min {
             return Err(Error::BufferTooShort { bytes_min });
         }
+
         *resources = const { Resources::new() };
         config.message_bytes_max = config.message_bytes_max.min(link.message_bytes_max());
         let replica = resources.replica.get_mut();
         let configured = replica.configure(&config, timer.now());
         configured.map_err(Error::Config)?;
 
-        // The range must not fill up later, when a peer's write can no longer be refused. Opening
-        // fixes the range, so this comes first.
+        // The range must not fill up later, when a peer's write can no longer be refused. So it has
+        // to hold a snapshot, the start number and one more record. The first opening fixes the
+        // range for good, so this check comes before it.
         let longest = [bytes_min, START_RECORD_BYTES, MESSAGE_BYTES_MAX];
         let free = longest.into_iter().map(stored_bytes::<Flash>).sum();
         let bytes_min = AsyncJournal::<Flash>::range_bytes_min(free);
@@ -74,14 +76,17 @@ where
             return Err(Error::RangeTooSmall { bytes_min });
         }
 
-        let (mut restored, mut start_number) = (Ok(()), 0);
-        let each = |record: &[u8]| match decode_start(record) {
+        // The callback cannot fail, so it keeps the first error in `restored`.
+        let mut restored = Ok(());
+        let mut start_number = 0;
+        let replay = |record: &[u8]| match decode_start(record) {
             Some(number) => start_number = number.max(start_number),
             None => restored = restored.and_then(|()| replica.restore(record)),
         };
-        let journal = AsyncJournal::open_range(flash, range, buffer, each).await;
+        let journal = AsyncJournal::open_range(flash, range, buffer, replay).await;
         let journal = journal.map_err(Error::Open)?;
         restored.map_err(Error::Restore)?;
+
         let worker = Worker {
             shared: resources,
             buffer,
@@ -98,7 +103,7 @@ where
         Handle::new(self.worker.shared)
     }
 
-    /// The link, to read its counters or to replace it with one that carries as long messages.
+    /// The link, to read its counters or to replace it with one that carries equally long messages.
     pub fn link(&mut self) -> &mut Net {
         &mut self.link
     }
@@ -120,8 +125,8 @@ where
     /// was erased or restored. The link must carry messages of `VALUE + 58` bytes.
     ///
     /// Each call first stores the next start number in the journal. If a peer remembers a later
-    /// one, as of an erased, restored or replaced device, the runner stores a higher number and
-    /// goes on.
+    /// one, because this device was erased, restored or replaced, the runner stores a higher number
+    /// and goes on.
     pub fn run_sealed(
         &mut self,
         key: &[u8; 32],
@@ -139,7 +144,7 @@ impl<Flash, Net, Time, const KEYS: usize, const VALUE: usize, const PEERS: usize
     }
 }
 
-/// What a record of this length takes of [`AsyncJournal::free`].
+/// The space that a record of this length takes, as [`AsyncJournal::free`] counts it.
 fn stored_bytes<Flash: NorFlash>(len: usize) -> usize {
     let word = Flash::WRITE_SIZE.max(8);
     len.next_multiple_of(word) + 3 * word

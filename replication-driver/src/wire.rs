@@ -10,11 +10,13 @@ pub const MESSAGE_BYTES_MAX: usize = 128;
 pub const VALUE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - HEADER_BYTES - ENTRY_OVERHEAD_BYTES_MAX;
 
 pub(crate) const HEADER_BYTES: usize = 15;
-/// The key, the writer, the longest time and the length.
+/// The bytes of an entry besides its value: the key, the writer, the longest time and the length.
 pub(crate) const ENTRY_OVERHEAD_BYTES_MAX: usize = 13;
 const RECORD_HEADER_BYTES: usize = 6;
 const VERSION: u8 = 1;
+/// The first byte of a record of settings.
 const RECORD_MARK: u8 = b'S';
+/// The first byte of the record of a start number.
 const START_MARK: u8 = b'N';
 pub(crate) const START_RECORD_BYTES: usize = 6;
 
@@ -66,10 +68,14 @@ impl Entry<'_> {
     }
 }
 
+/// The type of a message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
+    /// Asks for the entries that the sender lacks.
     Request = 0,
+    /// Answers a request with some of those entries. The sender has more.
     Delta = 1,
+    /// Answers a request with all remaining entries.
     LastDelta = 2,
 }
 
@@ -83,14 +89,15 @@ pub(crate) struct Header {
     pub(crate) serial: u8,
 }
 
-/// What follows the header.
+/// The part of a message after the header. A request asks for the entries beyond `after` that its
+/// version vector does not cover.
 #[derive(Clone, Copy)]
 pub(crate) enum Body<'a> {
     Request { after: Cursor, vector: Reader<'a> },
     Delta { entries: Reader<'a> },
 }
 
-/// Decodes a message, and checks all of it.
+/// Decodes a message. Returns `None` if any part of it is malformed.
 pub(crate) fn decode(message: &[u8]) -> Option<(Header, Body<'_>)> {
     let mut reader = Reader(message);
     let kind = match reader.array()? {
@@ -105,12 +112,14 @@ pub(crate) fn decode(message: &[u8]) -> Option<(Header, Body<'_>)> {
         digest: u64::from_le_bytes(reader.array()?),
         serial: reader.byte()?,
     };
+
     let body = if kind == Kind::Request {
-        let (key, time) = reader.pair()?;
-        let (after, vector) = (Cursor::new(time, key), reader.whole(Reader::pair)?);
+        let (key, time) = reader.byte_and_time()?;
+        let after = Cursor::new(time, key);
+        let vector = reader.validated(Reader::byte_and_time)?;
         Body::Request { after, vector }
     } else {
-        let entries = reader.whole(Reader::entry)?;
+        let entries = reader.validated(Reader::entry)?;
         Body::Delta { entries }
     };
     (message.len() <= MESSAGE_BYTES_MAX).then_some((header, body))
@@ -122,11 +131,10 @@ pub(crate) fn decode_record(record: &[u8], own_group: u32) -> Result<Reader<'_>,
     let Some([RECORD_MARK, VERSION, group @ ..]) = reader.array::<RECORD_HEADER_BYTES>() else {
         return Err(RestoreError::Unreadable);
     };
-    let entries = reader.whole(Reader::entry);
-    let (entries, group) = (
-        entries.ok_or(RestoreError::Unreadable)?,
-        u32::from_le_bytes(group),
-    );
+    let entries = reader
+        .validated(Reader::entry)
+        .ok_or(RestoreError::Unreadable)?;
+    let group = u32::from_le_bytes(group);
     if group != own_group {
         return Err(RestoreError::ForeignGroup { group });
     }
@@ -162,12 +170,14 @@ impl<'a> Reader<'a> {
         self.array().map(u8::from_le_bytes)
     }
 
-    /// A byte and a time in LEB128.
-    fn pair(&mut self) -> Option<(u8, u64)> {
-        let (first, mut time) = (self.byte()?, 0);
-        for group in 0..10 {
-            let byte = self.byte().filter(|byte| group < 9 || *byte <= 1)?;
-            time |= u64::from(byte & 0x7f).wrapping_shl(7 * group);
+    /// Reads one byte, which is a key or a writer, and then a time in LEB128.
+    fn byte_and_time(&mut self) -> Option<(u8, u64)> {
+        let first = self.byte()?;
+        let mut time = 0;
+        for position in 0..10 {
+            // Nine bytes hold 63 bits, so the tenth may have only its lowest bit set.
+            let byte = self.byte().filter(|byte| position < 9 || *byte <= 1)?;
+            time |= u64::from(byte & 0x7f).wrapping_shl(7 * position);
             if byte < 0x80 {
                 return Some((first, time));
             }
@@ -177,11 +187,14 @@ impl<'a> Reader<'a> {
 
     fn entry(&mut self) -> Option<Entry<'a>> {
         let key = self.byte()?;
-        let (writer, time) = self.pair().filter(|(_, time)| *time > 0)?;
+        let (writer, time) = self.byte_and_time().filter(|(_, time)| *time > 0)?;
+
+        // The next byte is 0 for a removal, and otherwise the value's length plus 1.
         let mut value = None;
         if let Some(len) = self.byte()?.checked_sub(1) {
             let (bytes, rest) = self.0.split_at_checked(len.into())?;
-            (value, self.0) = (Some(bytes), rest);
+            value = Some(bytes);
+            self.0 = rest;
         }
         Some(Entry {
             key,
@@ -191,8 +204,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// This reader, if its bytes are nothing but whole items.
-    fn whole<T>(self, item: impl Fn(&mut Self) -> Option<T>) -> Option<Self> {
+    /// Returns this reader unchanged, if `item` can parse its bytes with nothing left over.
+    fn validated<T>(self, item: impl Fn(&mut Self) -> Option<T>) -> Option<Self> {
         let mut rest = self;
         while !rest.0.is_empty() {
             item(&mut rest)?;
@@ -206,7 +219,7 @@ impl<'a> Reader<'a> {
 
     /// Whether this version vector includes the entry.
     pub(crate) fn covers(mut self, entry: &Entry<'_>) -> bool {
-        let mut versions = iter::from_fn(|| self.pair());
+        let mut versions = iter::from_fn(|| self.byte_and_time());
         versions.any(|(writer, time)| writer == entry.writer && time >= entry.time)
     }
 }
@@ -233,13 +246,14 @@ impl<'a> Writer<'a> {
         writer
     }
 
-    /// The bytes written so far.
+    /// The number of bytes written so far.
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 
     /// Writes the header of a message, and returns the message's length.
     pub(crate) fn finish(mut self, header: Header) -> usize {
+        // Rewind to the front, where `message` has left room for the header.
         let len = core::mem::take(&mut self.len);
         self.put(&[
             &[VERSION, header.kind as u8],
@@ -250,6 +264,7 @@ impl<'a> Writer<'a> {
         len
     }
 
+    /// Adds the cursor of a request, which is encoded like an element of a version vector.
     pub(crate) fn cursor(&mut self, cursor: Cursor) {
         self.version(cursor.key, u64::from_be_bytes(cursor.time));
     }
@@ -259,7 +274,7 @@ impl<'a> Writer<'a> {
         self.put(&[&[writer], leb128(time, &mut [0; 10])]);
     }
 
-    /// Adds an entry, and says whether it fits.
+    /// Adds an entry, and returns whether it fits.
     pub(crate) fn entry(&mut self, entry: &Entry<'_>) -> bool {
         let Ok(len) = u8::try_from(entry.value.map_or(0, |value| value.len() + 1)) else {
             return false;
@@ -272,24 +287,29 @@ impl<'a> Writer<'a> {
         ])
     }
 
+    /// Appends all `parts`, and returns whether they fit. If not, `len` does not advance.
     fn put(&mut self, parts: &[&[u8]]) -> bool {
         let mut len = self.len;
         for byte in parts.iter().copied().flatten() {
             let Some(slot) = self.buffer.get_mut(len) else {
                 return false;
             };
-            (*slot, len) = (*byte, len + 1);
+            *slot = *byte;
+            len += 1;
         }
         self.len = len;
         true
     }
 }
 
+/// Encodes `number` in unsigned LEB128, and returns the part of `bytes` that it takes.
 fn leb128(mut number: u64, bytes: &mut [u8; 10]) -> &[u8] {
     let mut len = 0;
     for byte in bytes.iter_mut() {
         let [low, ..] = number.to_le_bytes();
-        (number, len) = (number >> 7, len + 1);
+        number >>= 7;
+        len += 1;
+        // The top bit says that more bytes follow.
         *byte = if number == 0 { low } else { low | 0x80 };
         if number == 0 {
             break;

@@ -1,4 +1,7 @@
-//! What the application calls while a runner runs.
+//! The application's interface to a runner: reading, writing and watching the settings.
+//!
+//! Reads go straight to the shared replica. Writes reach the runner one at a time, through the
+//! `Slot` in `Resources`.
 
 use flashlog::Wear;
 
@@ -51,23 +54,28 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
         self.write(key, None).await
     }
 
+    /// Passes a write to the runner, and waits for its result. A `value` of `None` is a removal.
     async fn write(self, key: u8, value: Option<&[u8]>) -> Result<(), WriteError> {
         let shared = self.shared;
         let value = value.map(value_of).transpose();
         let value = value.map_err(|_| WriteError::TooLong)?;
+
+        // The slot holds one write at a time, so wait until it is free.
         let stopped = || shared.is_stopped.get().then_some(Err(WriteError::Stopped));
         let free = || matches!(*shared.slot.borrow(), Slot::Free).then_some(Ok(()));
         shared.until(|| stopped().or_else(free)).await?;
 
         shared.slot.replace(Slot::Requested(key, value));
-        let claim = Claim(shared);
+        let guard = SlotGuard(shared);
         shared.wake_runner();
         let done = || match *shared.slot.borrow() {
             Slot::Done(result) => Some(result),
             Slot::Free | Slot::Requested(..) | Slot::Writing | Slot::Abandoned => None,
         };
+        // A write that has completed reports its result, even if the runner has stopped since.
         let result = shared.until(|| done().or_else(stopped)).await;
-        drop(claim);
+        drop(guard);
+
         // Otherwise a task that writes in a loop would take the slot again before any other.
         yield_now().await;
         result
@@ -75,20 +83,23 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
 
     /// Watches the keys. It reports those that were written before this call too.
     pub fn changes(self) -> Changes<'a, KEYS, VALUE, PEERS> {
-        let (shared, revision) = (self.shared, 0);
-        Changes { shared, revision }
+        Changes {
+            shared: self.shared,
+            revision: 0,
+        }
     }
 
     /// Waits until this device has fetched the changes of one peer since it started. That peer
     /// may itself be behind, and without a peer this never returns, so add a timeout.
     ///
-    /// An earlier write of a new, erased or long absent device can lose against older values.
+    /// If a new, erased or long absent device writes before that, older values can win against its
+    /// write.
     pub async fn caught_up(self) {
         let is_caught_up = || self.status().is_caught_up.then_some(());
         self.shared.until(is_caught_up).await;
     }
 
-    /// What this device knows about its group.
+    /// The current sync state and error counters.
     pub fn status(self) -> Status {
         self.shared.replica.borrow().status()
     }
@@ -101,15 +112,16 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
 }
 
 /// Gives up the slot when a write ends or its future is dropped.
-struct Claim<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize>(
+struct SlotGuard<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize>(
     &'a Resources<KEYS, VALUE, PEERS>,
 );
 
 impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Drop
-    for Claim<'_, KEYS, VALUE, PEERS>
+    for SlotGuard<'_, KEYS, VALUE, PEERS>
 {
     fn drop(&mut self) {
-        // The end of the record that is being stored must not acknowledge the next write.
+        // If the record is still being stored, the slot stays occupied. Otherwise the completion of
+        // that record could be taken for that of the next write.
         if matches!(self.0.slot.replace(Slot::Free), Slot::Writing) {
             self.0.slot.replace(Slot::Abandoned);
         }
@@ -122,6 +134,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Drop
 #[derive(Clone)]
 pub struct Changes<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> {
     shared: &'a Resources<KEYS, VALUE, PEERS>,
+    /// The revision of the last change that was reported.
     revision: u32,
 }
 

@@ -13,16 +13,16 @@ use crate::{Replica, Value, WriteError};
 /// The number of tasks that can wait without waking each other.
 const WAITERS_MAX: usize = 8;
 
-/// The one local write that is in progress.
+/// The state of the one local write that can be in progress.
 pub(super) enum Slot<const VALUE: usize> {
     Free,
-    /// The runner has not seen it yet.
+    /// A handle has put a key and a value here, and the runner has not taken them yet.
     Requested(u8, Option<Value<VALUE>>),
-    /// It is the replica's pending record.
+    /// The write is the replica's pending record.
     Writing,
-    /// Its caller has not fetched the result yet.
+    /// The write has ended, and its caller has not fetched the result yet.
     Done(Result<(), WriteError>),
-    /// It is the replica's pending record, and its caller has gone.
+    /// The write is the replica's pending record, and its caller has dropped the future.
     Abandoned,
 }
 
@@ -34,7 +34,9 @@ pub struct Resources<const KEYS: usize, const VALUE: usize, const PEERS: usize> 
     pub(super) slot: RefCell<Slot<VALUE>>,
     pub(super) is_stopped: Cell<bool>,
     pub(super) wear: Cell<Option<Wear>>,
+    /// The runner's waker, for when a write is requested.
     runner: Cell<Option<Waker>>,
+    /// The wakers of the tasks that wait on a handle.
     waiters: [Cell<Option<Waker>>; WAITERS_MAX],
 }
 
@@ -58,7 +60,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
         }
     }
 
-    /// For the runner: whether a write is requested.
+    /// Ready if a write is requested. Otherwise it registers the runner's waker.
     pub(super) fn poll_write(&self, context: &Context<'_>) -> Poll<()> {
         if matches!(*self.slot.borrow(), Slot::Requested(..)) {
             return Poll::Ready(());
@@ -67,7 +69,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
         Poll::Pending
     }
 
-    /// Passes a requested write to the replica, which has no pending record.
+    /// Passes a requested write to the replica. The replica must have no pending record.
     pub(super) fn start_write(&self) {
         let started = match &*self.slot.borrow() {
             Slot::Requested(key, value) => self.replica.borrow_mut().write(*key, value.as_deref()),
@@ -81,17 +83,19 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
         }
     }
 
-    /// The pending record is stored, whether it was a local write or a peer's.
+    /// Reports that the pending record is stored, whether it was a local write or a peer's.
     pub(super) fn finish_write(&self) {
         let next = match self.slot.replace(Slot::Free) {
             Slot::Writing => Slot::Done(Ok(())),
             Slot::Abandoned => Slot::Free,
+            // The record was a peer's. A write that is only requested has not been stored.
             other @ (Slot::Free | Slot::Requested(..) | Slot::Done(_)) => other,
         };
         self.slot.replace(next);
         self.wake_handles();
     }
 
+    /// Tells the handles that the runner has stopped, so that their writes fail instead of waiting.
     pub(super) fn stop(&self) {
         self.is_stopped.set(true);
         self.wake_handles();
@@ -106,7 +110,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
         wakers.for_each(Waker::wake);
     }
 
-    /// For a handle: waits until `ready` returns something.
+    /// Waits until `ready` returns `Some`. It is checked again after each `wake_handles`.
     pub(super) fn until<T>(&self, mut ready: impl FnMut() -> Option<T>) -> impl Future<Output = T> {
         poll_fn(move |context| {
             let output = ready();
@@ -117,6 +121,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
         })
     }
 
+    /// Stores a waker in the first cell that is empty or already wakes the same task.
     fn register(&self, waker: &Waker) {
         for cell in &self.waiters {
             match cell.take() {
@@ -124,7 +129,9 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
                 _ => return cell.set(Some(waker.clone())),
             }
         }
-        // Those that still wait register again.
+
+        // All cells are taken. Waking their tasks frees them, and those that still wait register
+        // again.
         self.wake_handles();
         let [first, ..] = &self.waiters;
         first.set(Some(waker.clone()));

@@ -1,5 +1,9 @@
 //! Runs the worker over a sealed link, and recreates that link when it needs another start.
 //!
+//! A sealed link encrypts and authenticates its frames. A *start* is one incarnation of that link,
+//! and its number keeps the nonces of different starts apart. A peer that has seen the number or a
+//! later one *objects*, and the link then ends with `StartReused`.
+//!
 //! A start number is durable before anything is sealed under it. Unlike a Raft node, a device whose
 //! flash was erased or restored may go on at once, because its peers refill the map.
 
@@ -16,11 +20,13 @@ use super::worker::Worker;
 use crate::{Error, MESSAGE_BYTES_MAX, Replica};
 
 const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + OVERHEAD_BYTES;
-/// In idle intervals. Two running devices with one id end each other's starts sooner.
+/// A start that lasts this many idle intervals is stable. Two running devices with one id end each
+/// other's starts sooner.
 const STABLE_START: u64 = 2;
 /// The most objections of any kind between two stable starts.
 const OBJECTIONS_MAX: u8 = 64;
 
+/// Runs one start after another, until an error occurs that a new start cannot cure.
 pub(super) async fn run<
     Flash: NorFlash,
     Net: Link,
@@ -35,25 +41,31 @@ pub(super) async fn run<
     entropy: u64,
 ) -> Error<Flash::Error, Net::DriverError> {
     worker.shared.is_stopped.set(false);
-    let (mut random, mut start_min) = (Jitter::new(entropy), NonZeroU32::MIN);
-    let (mut restarts_left, mut renew_from) = (PEERS + 1, Instant::ZERO);
+    let mut random = Jitter::new(entropy);
+    let mut start_min = NonZeroU32::MIN;
+    // Only objections that point to a rival, a running device with this id, use up a restart.
+    let mut restarts_left = PEERS + 1;
+    // After this time, a link that has no room for another peer is recreated.
+    let mut renew_from = Instant::ZERO;
     let mut objections = 0;
     loop {
         let start = Start::next(worker.start_number, start_min, random.next_u64());
         let started_at = worker.timer.now();
         let Err(error) = run_start(worker, link, key, start, renew_from).await;
-        let (now, idle) = (
-            worker.timer.now(),
-            worker.shared.replica.borrow().schedule().idle,
-        );
+
+        let now = worker.timer.now();
+        let idle = worker.shared.replica.borrow().schedule().idle;
         if now.saturating_since(started_at) >= idle.saturating_mul(STABLE_START) {
-            // Twice as many as at first, so that it outlasts a device that is switched on later.
+            // Allow twice as many restarts as at first, so that this device outlasts a rival that
+            // is switched on later.
             restarts_left = 2 * (PEERS + 1);
             objections = 0;
         }
+
         match error {
-            // Each peer may remember another number, and recorded frames name more. A second
-            // running device with this id is allowed few: the two would wear out their flash.
+            // Many objections can be harmless: each peer may remember another number, and replayed
+            // frames name more. A rival may cause only a few restarts, because the two devices
+            // would restart in turns and wear out their flash.
             Error::Link(links::Error::StartReused { start_min: min })
                 if restarts_left > 0 && objections < OBJECTIONS_MAX =>
             {
@@ -65,17 +77,18 @@ pub(super) async fn run<
             // flash and handshakes, and does not help if all are still there, so it is rare.
             Error::Link(links::Error::TooManyPeers) => renew_from = now.saturating_add(idle),
             _ => {
-                let end = match worker.retry_or_stop(error) {
-                    Ok(end) => end,
+                let retry_at = match worker.retry_or_stop(error) {
+                    Ok(retry_at) => retry_at,
                     Err(error) => return error,
                 };
-                worker.timer.sleep_until(end).await;
+                worker.timer.sleep_until(retry_at).await;
             }
         }
     }
 }
 
-/// Stores the start's number, and serves until its link ends.
+/// Stores the start's number, and serves until its link ends. `start` is `None` if the numbers are
+/// used up.
 async fn run_start<
     Flash: NorFlash,
     Net: Link,
@@ -90,14 +103,17 @@ async fn run_start<
     start: Option<Start>,
     renew_from: Instant,
 ) -> Result<Infallible, Error<Flash::Error, Net::DriverError>> {
-    let (replica, bytes_max) = (&worker.shared.replica, link.message_bytes_max());
+    let replica = &worker.shared.replica;
+    let bytes_max = link.message_bytes_max();
     let limited = replica
         .borrow_mut()
         .limit_messages(bytes_max, OVERHEAD_BYTES);
     limited.map_err(Error::Config)?;
+
     let start = start.ok_or(Error::Link(links::Error::StartExhausted))?;
     let number = start.number().get();
     worker.store_start(number).await.map_err(Error::Flash)?;
+
     let mut sealed = seal(&replica.borrow(), link, key, start).map_err(Error::Link)?;
     worker.serve(&mut sealed, renew_from).await
 }
@@ -117,8 +133,9 @@ fn seal<'l, Net: Link, const KEYS: usize, const VALUE: usize, const PEERS: usize
     Ok(sealed)
 }
 
-/// A link to which the replica has limited its messages. So it carries all that is sealed for it,
-/// even if [`Sealed`]'s buffer is longer than its frames.
+/// A link that claims to carry `FRAME_BYTES_MAX`, the length of [`Sealed`]'s buffer, even if its
+/// frames are shorter. Every sealed message still fits, because `run_start` has limited the
+/// replica's messages to the real length.
 struct Limited<'l, Net>(&'l mut Net);
 
 impl<Net: Link> Link for Limited<'_, Net> {

@@ -20,10 +20,10 @@ const AT_ONCE: Duration = Duration::from_millis(1);
 /// After this many such failures in a row, the runner pauses.
 const FAILURES_MAX: u8 = 8;
 /// How often in a row a write is repeated after an error of the flash driver. The pauses double
-/// from a quarter of the retry interval, and add up to about 32 of them.
+/// from a quarter of the retry interval, and add up to about 32 retry intervals.
 const RETRIES_MAX: u8 = 7;
 
-/// All of a runner but its link.
+/// The state of a runner, except for its link.
 pub(super) struct Worker<'a, Flash, Time, const KEYS: usize, const VALUE: usize, const PEERS: usize>
 {
     pub(super) shared: &'a Resources<KEYS, VALUE, PEERS>,
@@ -33,13 +33,14 @@ pub(super) struct Worker<'a, Flash, Time, const KEYS: usize, const VALUE: usize,
     pub(super) timer: Time,
     /// The highest start number that may be stored, or zero.
     pub(super) start_number: u32,
-    /// The errors of the flash driver since the last write that has succeeded.
+    /// The number of errors of the flash driver since the last successful write.
     pub(super) retries: u8,
 }
 
 impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const PEERS: usize>
     Worker<'_, Flash, Time, KEYS, VALUE, PEERS>
 {
+    /// Serves on an unsealed link, and retries after errors of the flash driver.
     pub(super) async fn run<Net: Link>(
         &mut self,
         link: &mut Net,
@@ -47,16 +48,17 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         self.shared.is_stopped.set(false);
         loop {
             let Err(error) = self.serve(link, Instant::MAX).await;
-            let end = match self.retry_or_stop(error) {
-                Ok(end) => end,
+            let retry_at = match self.retry_or_stop(error) {
+                Ok(retry_at) => retry_at,
                 Err(error) => return error,
             };
-            self.timer.sleep_until(end).await;
+            self.timer.sleep_until(retry_at).await;
         }
     }
 
-    /// When to go on, if the flash driver may only be busy. Otherwise it tells the handles that the
-    /// runner has stopped, and returns the error.
+    /// Returns when to retry after an error of the flash driver, which may only be busy. After any
+    /// other error, or too many retries, it tells the handles that the runner has stopped, and
+    /// returns the error.
     pub(super) fn retry_or_stop<E>(
         &mut self,
         error: Error<Flash::Error, E>,
@@ -67,12 +69,15 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
             self.shared.stop();
             return Err(error);
         }
+
         let retry = self.shared.replica.borrow().schedule().retry;
         let pause = retry.saturating_div(4).saturating_mul(1 << self.retries);
         self.retries += 1;
         Ok(self.timer.now().saturating_add(pause))
     }
 
+    /// Stores, sends and receives until the flash or the link fails.
+    ///
     /// Each round takes at most one message and one local write, so neither starves the other.
     ///
     /// After `renew_from`, it also ends when the link has no room for another peer.
@@ -83,12 +88,15 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
     ) -> Result<Infallible, Error<Flash::Error, Net::DriverError>> {
         let mut failures = 0;
         loop {
+            // The replica accepts a local write only when no record is pending. One can be left
+            // from the last message, or from an earlier call that failed or was dropped.
             self.persist().await.map_err(Error::Flash)?;
             self.shared.start_write();
             self.persist().await.map_err(Error::Flash)?;
             self.transmit(link, renew_from).await.map_err(Error::Link)?;
             // A link or a flash that is always ready must not starve other tasks.
             yield_now().await;
+
             let soon = self.timer.now().saturating_add(AT_ONCE);
             let mut has_failed_at_once = false;
             match self.wait(link).await {
@@ -99,10 +107,12 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
                 }
                 None => {}
             }
+
             failures = if has_failed_at_once { failures + 1 } else { 0 };
             if failures == FAILURES_MAX {
                 self.pause().await;
-                // One error may have been waiting during the pause, and says nothing new.
+                // Pause again only after two more failures. The first may be an error that arrived
+                // during the pause, which does not show that the driver is still failing.
                 failures -= 2;
             }
         }
@@ -113,37 +123,45 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         &mut self,
         number: u32,
     ) -> Result<(), flashlog::Error<Flash::Error>> {
-        // First, because a write that fails or is cancelled may still be found.
+        // Set before the write, because a write that fails or is cancelled may still reach the
+        // flash, and its number must not be used again.
         self.start_number = number;
         match self.journal.append(&[&encode_start(number)]).await {
             Err(flashlog::Error::Full) => {}
             stored => return stored.map(|()| self.note_written()),
         }
+        // The journal is full. Compaction stores the new number too.
         self.compact().await
     }
 
+    /// Resets the retries and publishes the wear, after a successful write to flash.
     fn note_written(&mut self) {
         self.retries = 0;
         self.shared.wear.set(Some(self.journal.wear()));
     }
 
+    /// Passes the message at the front of `buffer` to the replica.
     fn handle_message(&mut self, from: NodeId, len: usize) {
-        let (now, message) = (self.timer.now(), self.buffer.get(..len));
+        let now = self.timer.now();
+        let message = self.buffer.get(..len);
         let mut replica = self.shared.replica.borrow_mut();
         let was_caught_up = replica.status().is_caught_up;
-        // It is not busy, because every round stores its records before it waits.
+        // This cannot return `Busy`, because every round stores its records before it waits.
         let _ = replica.handle_message(now, from, message.unwrap_or_default());
         let has_caught_up = replica.status().is_caught_up && !was_caught_up;
+
+        // A waker is the application's code, so no borrow may be held while it runs.
         drop(replica);
         if has_caught_up {
             self.shared.wake_handles();
         }
     }
 
-    /// Stores the pending record, if there is one.
+    /// Stores the pending record, if there is one. If the journal is full, it compacts it once.
     async fn persist(&mut self) -> Result<(), flashlog::Error<Flash::Error>> {
         let mut is_compacted = false;
         loop {
+            // Each attempt copies the record again, because `compact` overwrites the buffer.
             let len = match self.shared.replica.borrow().poll_persist() {
                 Some(record) => copy(record, self.buffer),
                 None => return Ok(()),
@@ -156,6 +174,7 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
             }
             self.compact().await?;
         }
+
         self.note_written();
         let now = self.timer.now();
         self.shared.replica.borrow_mut().handle_persisted(now);
@@ -174,6 +193,7 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         Ok(())
     }
 
+    /// Sends the replica's reply, and all requests that are due.
     async fn transmit<Net: Link>(
         &mut self,
         link: &mut Net,
@@ -191,20 +211,23 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
                 self.check_link(error, renew_from)?;
             }
         }
+
         let now = self.timer.now();
         self.shared.replica.borrow_mut().handle_sent(now);
         Ok(())
     }
 
-    /// An error that is not fatal costs one message, which the protocol repeats.
+    /// Counts an error of the link, and returns it if it is fatal or the link should be recreated.
+    /// Any other error costs one message, which the protocol repeats.
     fn check_link<E>(
         &self,
         error: links::Error<E>,
         renew_from: Instant,
     ) -> Result<(), links::Error<E>> {
         self.shared.replica.borrow_mut().count_link_error(&error);
-        let renews = matches!(error, links::Error::TooManyPeers) && self.timer.now() > renew_from;
-        if error.is_fatal() || renews {
+        let should_renew =
+            matches!(error, links::Error::TooManyPeers) && self.timer.now() > renew_from;
+        if error.is_fatal() || should_renew {
             Err(error)
         } else {
             Ok(())
@@ -223,7 +246,8 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         &mut self,
         link: &mut Net,
     ) -> Option<Result<(NodeId, usize), links::Error<Net::DriverError>>> {
-        let (shared, timer) = (self.shared, &mut self.timer);
+        let shared = self.shared;
+        let timer = &mut self.timer;
         let deadline = shared.replica.borrow().poll_timeout();
         let mut receive = pin!(link.receive(self.buffer));
         let mut sleep = pin!(deadline.map(|deadline| timer.sleep_until(deadline)));
