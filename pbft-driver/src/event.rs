@@ -32,7 +32,8 @@ pub enum Event {
     SnapshotDamaged(Checkpoint),
 }
 
-/// What the application has been told.
+/// The state that was last reported to the application. `poll` compares it with the replica's
+/// current state, and turns each difference into an event.
 #[derive(Clone, Debug)]
 pub(crate) struct Reporter {
     view: View,
@@ -46,6 +47,7 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
+    /// `damaged` is the checkpoint whose snapshot could not be loaded at the start, if any.
     pub(crate) fn new(damaged: Option<Checkpoint>) -> Self {
         Reporter {
             view: 0,
@@ -57,13 +59,15 @@ impl Reporter {
         }
     }
 
+    /// Records a diverged checkpoint as a fault, unless it or a later one was already recorded.
     pub(crate) fn note_diverged(&mut self, checkpoint: Option<Checkpoint>) {
-        if let Some(checkpoint) = checkpoint.filter(|it| it.sequence > self.diverged) {
+        if let Some(checkpoint) = checkpoint.filter(|found| found.sequence > self.diverged) {
             self.diverged = checkpoint.sequence;
             self.fault = Some(Event::Diverged(checkpoint));
         }
     }
 
+    /// The next event. Faults come first, then changes of the view, stalls and lag.
     pub(crate) fn poll<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>(
         &mut self,
         replica: &Replica<K, F, W, C, B>,
@@ -71,22 +75,30 @@ impl Reporter {
         if let Some(fault) = self.fault.take() {
             return Some(fault);
         }
-        let (view, is_established) = (replica.view(), replica.is_established());
+
+        let view = replica.view();
+        let is_established = replica.is_established();
         if (view, is_established) != (self.view, self.is_established) {
-            (self.view, self.is_established) = (view, is_established);
+            self.view = view;
+            self.is_established = is_established;
+            // A stall that ends in a view change is not reported as `Resumed`.
             self.is_stalled = false;
-            return Some(match is_established {
-                true => Event::ViewEstablished(view),
-                false => Event::ViewChangeStarted(view),
+            return Some(if is_established {
+                Event::ViewEstablished(view)
+            } else {
+                Event::ViewChangeStarted(view)
             });
         }
+
         if replica.is_suspecting() != self.is_stalled {
             self.is_stalled = !self.is_stalled;
-            return Some(match self.is_stalled {
-                true => Event::Stalled,
-                false => Event::Resumed,
+            return Some(if self.is_stalled {
+                Event::Stalled
+            } else {
+                Event::Resumed
             });
         }
+
         let lag = replica.lag();
         (lag.is_some() != self.is_lagging).then(|| {
             self.is_lagging = lag.is_some();

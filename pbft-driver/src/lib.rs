@@ -23,8 +23,8 @@
 //! snapshots and state transfer included.
 //!
 //! It is part of Quorate and runs a replica of [`pbft_core`]. You provide the transport, a
-//! [`Service`] and the [`Keys`]. The crate is `no_std`, never
-//! allocates, starts no threads and has no `unsafe` code.
+//! [`Service`] and the [`Keys`]. The crate is `no_std`, never allocates, starts no threads and has
+//! no `unsafe` code.
 //!
 //! This is the body of the event loop. The README has a complete program with four nodes.
 //!

@@ -37,10 +37,14 @@ pub struct Node<S, D, K, M, const F: usize, const W: usize, const C: usize, cons
     has_stopped: bool,
 }
 
+/// A snapshot write.
 #[derive(Clone, Copy, Debug)]
 enum Job {
+    /// Saves the node's own state.
     Save,
+    /// Stores a chunk of a snapshot that is being fetched from another member.
     Part,
+    /// Stores the last chunk, after which the snapshot of this checkpoint is loaded.
     LastPart(Checkpoint),
 }
 
@@ -104,10 +108,8 @@ where
 {
     /// The shortest buffer. It holds a record, or a part of a snapshot and its frame.
     pub const BUFFER_BYTES: usize = {
-        let (record, frames) = (
-            Replica::<K, F, W, C, B>::RECORD_BYTES,
-            2 * Self::FRAME_BYTES,
-        );
+        let record = Replica::<K, F, W, C, B>::RECORD_BYTES;
+        let frames = 2 * Self::FRAME_BYTES;
         if record > frames { record } else { frames }
     };
 
@@ -126,7 +128,7 @@ where
         out: &mut impl FnMut(Output<'_>),
     ) -> Result<(), Failure<D::Error>> {
         self.guarded(|node| match node.replica.handle_frame(now, frame) {
-            Ok(errand) => errand.map_or(Ok(()), |errand| node.run(now, errand, out)),
+            Ok(errand) => errand.map_or(Ok(()), |errand| node.run_errand(now, errand, out)),
             Err(refusal) => {
                 out(Output::Refused(refusal));
                 Ok(())
@@ -148,8 +150,9 @@ where
             // Execute before checking timers, so that a late call does not make the node suspect
             // the primary.
             node.work(now, out)?;
+
             let is_due = node.replica.poll_timeout().is_some_and(|at| at <= now);
-            // An early call lets the replica notice that the clock was corrected.
+            // Called even if no timer is due, so that the replica notices a corrected clock.
             node.replica.handle_timeout(now);
             if is_due {
                 node.work(now, out)?;
@@ -167,12 +170,12 @@ where
         self.disk.close().map_err(Failure::Disk)
     }
 
-    /// See [`Replica::suspect`].
+    /// Suspects the primary, and starts a view change. See [`Replica::suspect`].
     pub fn suspect(&mut self, now: Instant) {
         self.replica.suspect(now);
     }
 
-    /// See [`Replica::set_batching`].
+    /// Sets how requests are batched. See [`Replica::set_batching`].
     pub const fn set_batching(&mut self, batching: Batching) {
         self.replica.set_batching(batching);
     }
@@ -189,21 +192,22 @@ where
         self.replica.poll_timeout().filter(|_| !self.has_stopped)
     }
 
-    /// The replica.
+    /// The protocol's state machine, for inspecting its view and its progress.
     pub const fn replica(&self) -> &Replica<K, F, W, C, B> {
         &self.replica
     }
 
-    /// The service and the sessions.
+    /// The replicated state: the service and the clients' sessions.
     pub const fn state(&self) -> &Replicated<S, C, B> {
         &self.state.0
     }
 
-    /// The disk.
+    /// The storage backend that the node was started with.
     pub const fn disk(&mut self) -> &mut D {
         &mut self.disk
     }
 
+    /// Runs `call` unless the node has stopped, and stops the node if `call` fails.
     fn guarded(
         &mut self,
         call: impl FnOnce(&mut Self) -> Result<(), Failure<D::Error>>,
@@ -211,24 +215,29 @@ where
         if self.has_stopped {
             return Err(Failure::Stopped);
         }
+
         let result = call(self);
         self.has_stopped = result.is_err();
         self.reporter.note_diverged(self.replica.diverged());
         result
     }
 
+    /// Stores, sends and executes until none of these makes progress.
     fn work(
         &mut self,
         now: Instant,
         out: &mut impl FnMut(Output<'_>),
     ) -> Result<(), Failure<D::Error>> {
         loop {
-            let is_busy = self.persist(now)? | self.poll_job(now)?;
-            // Votes leave before the next step, which may be a slow save.
+            // `|` does not short-circuit, so both writes are polled.
+            let has_completed_write = self.persist(now)? | self.poll_job(now)?;
+
+            // Votes are sent before the next step, which may be a slow save.
             while let Some((to, frame)) = self.replica.poll_transmit(self.buffer.as_mut()) {
                 out(Output::Send(to, frame));
             }
-            if !(self.execute(now, out)? || is_busy) {
+
+            if !(self.execute(now, out)? || has_completed_write) {
                 return Ok(());
             }
         }
@@ -236,10 +245,11 @@ where
 
     /// Starts or completes a journal write, and returns whether one has completed.
     fn persist(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
-        let (stored, ticket, is_anew) = if let Some(ticket) = self.record.take() {
+        let (stored, ticket, is_rewrite) = if let Some(ticket) = self.record.take() {
             (self.disk.poll_append(), ticket, false)
         } else if let Some(write) = self.replica.poll_persist() {
             let record = write.encode(self.buffer.as_mut()).ok_or(Failure::Buffer)?;
+            // A full record replaces the journal, and names the snapshot that it builds on.
             let stable = write.stable().as_ref().map(name).unwrap_or_default();
             let rewrite = write.is_anew().then_some(&stable);
             (
@@ -250,10 +260,12 @@ where
         } else {
             return Ok(false);
         };
+
         match stored.map_err(Failure::Disk)? {
             Stored::Done(()) => self.replica.handle_persisted(now, ticket),
             Stored::Later => self.record = Some(ticket),
-            Stored::Full if is_anew => return Err(Failure::Full),
+            // Not even a rewritten journal fits, so retrying cannot help.
+            Stored::Full if is_rewrite => return Err(Failure::Full),
             // The next record is then a full one, which frees the journal.
             Stored::Full => self.replica.handle_persist_failed(ticket),
         }
@@ -269,9 +281,10 @@ where
         match self.replica.poll_committed() {
             None => return Ok(false),
             Some(Committed::Execute(sequence, request)) => {
+                // The null request and a duplicate are not executed, and get no reply here.
                 let client = request
-                    .filter(|it| self.state.0.execute(it))
-                    .map(|it| it.client);
+                    .filter(|request| self.state.0.execute(request))
+                    .map(|request| request.client);
                 out(Output::Executed(sequence, request));
                 if let Some(client) = client {
                     self.reply(client, out);
@@ -280,12 +293,13 @@ where
             Some(Committed::Checkpoint) => self.replica.checkpoint(&self.state.0),
             Some(Committed::Save(checkpoint)) => {
                 let stored = self.disk.save(&self.state, name(&checkpoint).last);
-                self.on_stored(now, Job::Save, stored.map(forget))?;
+                self.on_stored(now, Job::Save, stored.map(without_snapshot))?;
             }
         }
         Ok(true)
     }
 
+    /// Sends a client the reply that its session holds, if there is one.
     fn reply(&mut self, client: u16, out: &mut impl FnMut(Output<'_>)) {
         if let Some(frame) = self
             .replica
@@ -295,7 +309,9 @@ where
         }
     }
 
-    fn run(
+    /// Does the work that a frame requires outside the replica: it repeats a reply, or reads or
+    /// stores a chunk of a snapshot.
+    fn run_errand(
         &mut self,
         now: Instant,
         errand: Errand<'_>,
@@ -310,17 +326,20 @@ where
             } => {
                 let len =
                     Replica::<K, F, W, C, B>::part_len(&checkpoint, offset, Self::FRAME_BYTES);
+                // The chunk is read into the front of the buffer, and its frame is built behind it.
                 let (part, rest) = self
                     .buffer
                     .as_mut()
                     .split_at_mut_checked(len)
                     .ok_or(Failure::Buffer)?;
-                // The state in memory is good, and the peer asks another member.
-                let is_there = match self.disk.read(&name(&checkpoint), offset, part) {
+
+                // A damaged snapshot does not stop the node, because the state in memory is intact.
+                // The peer gets no answer, and asks another member.
+                let was_read = match self.disk.read(&name(&checkpoint), offset, part) {
                     Err(error) if self.disk.is_damage(&error) => false,
                     read => read.map_err(Failure::Disk)?,
                 };
-                if is_there && let Some(frame) = self.replica.part(to, offset, part, rest) {
+                if was_read && let Some(frame) = self.replica.part(to, offset, part, rest) {
                     out(Output::Send(Party::Member(to), frame));
                 }
             }
@@ -352,13 +371,14 @@ where
             return Ok(false);
         };
         let stored = match job {
-            Job::Save => self.disk.poll_save().map(forget),
+            Job::Save => self.disk.poll_save().map(without_snapshot),
             Job::Part | Job::LastPart(_) => self.disk.poll_keep(),
         };
         self.on_stored(now, job, stored)?;
         Ok(self.job.is_none())
     }
 
+    /// Handles the result of starting or polling a snapshot write.
     fn on_stored(
         &mut self,
         now: Instant,
@@ -371,6 +391,8 @@ where
             (Stored::Done(()), Job::Save) => self.replica.handle_saved(now),
             (Stored::Done(()), Job::Part) => self.replica.handle_stored(now),
             (Stored::Done(()), Job::LastPart(checkpoint)) => {
+                // The fetched snapshot is complete. `handle_loaded` checks the loaded state against
+                // the checkpoint.
                 self.state = load(&mut self.disk, &checkpoint, self.buffer.as_mut())?;
                 self.replica
                     .handle_loaded(now, &self.state.0)
@@ -381,7 +403,8 @@ where
     }
 }
 
-const fn forget(stored: Stored<Snapshot>) -> Stored {
+/// Drops the name of a saved snapshot, which the node can derive from the checkpoint.
+const fn without_snapshot(stored: Stored<Snapshot>) -> Stored {
     match stored {
         Stored::Done(_) => Stored::Done(()),
         Stored::Later => Stored::Later,

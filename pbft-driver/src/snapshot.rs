@@ -6,8 +6,8 @@ use raft_driver::{Disk, Entry, EntryId, Sink, Snapshot, Source, State};
 
 use crate::Failure;
 
-/// Adapts a node's state to the disks of `raft-driver`. They only save it; the node executes
-/// requests.
+/// Adapts a node's state to the disks of `raft-driver`. A disk only saves the state; the node
+/// itself executes the requests.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Saved<S, const C: usize, const B: usize>(pub Replicated<S, C, B>);
@@ -43,24 +43,32 @@ pub(crate) fn name(checkpoint: &Checkpoint) -> Snapshot {
     }
 }
 
-/// Reads a snapshot through the buffer.
+/// Loads the snapshot of `checkpoint`, reading it from the disk one buffer at a time.
 pub(crate) fn load<S: Service, D: Disk<Saved<S, C, B>>, const C: usize, const B: usize>(
     disk: &mut D,
     checkpoint: &Checkpoint,
     buffer: &mut [u8],
 ) -> Result<Saved<S, C, B>, Failure<D::Error>> {
-    let (name, mut failure) = (name(checkpoint), Failure::Restore(RestoreError::Snapshot));
-    let (mut offset, mut unread) = (0, 0..0);
+    let name = name(checkpoint);
+    // The callback below can only return `None`, so it leaves a disk error here. Any other failure
+    // means that the snapshot is missing or malformed.
+    let mut failure = Failure::Restore(RestoreError::Snapshot);
+    // The offset of the next read from the disk, and the part of `buffer` not yet consumed.
+    let mut offset = 0;
+    let mut unread = 0..0;
+
     let state = Replicated::load(&mut |into: &mut [u8]| {
         for byte in into {
             if unread.is_empty() {
                 let left = usize::try_from(name.size - offset).unwrap_or(usize::MAX);
                 unread = 0..left.min(buffer.len());
-                let chunk = buffer.get_mut(unread.clone()).filter(|it| !it.is_empty())?;
+                // An empty chunk means that the loader wants more bytes than the snapshot has.
+                let chunk = buffer
+                    .get_mut(unread.clone())
+                    .filter(|chunk| !chunk.is_empty())?;
                 let read = disk.read(&name, offset, chunk);
-                read.map_err(|error| failure = Failure::Disk(error))
-                    .ok()?
-                    .then_some(())?;
+                let exists = read.map_err(|error| failure = Failure::Disk(error)).ok()?;
+                exists.then_some(())?;
                 offset += chunk.len() as u64;
             }
             *byte = *buffer.get(unread.next()?)?;

@@ -58,6 +58,8 @@ where
         slot.as_mut().ok_or(Failure::Stopped)
     }
 
+    /// Puts an unopened node into `slot`.
+    ///
     /// Not inlined, so that a copy of the node takes stack space only during this call, if at all.
     #[inline(never)]
     fn vacant_in(
@@ -71,6 +73,7 @@ where
         slot.insert(Self::vacant(config, keys, disk, buffer, seed))
     }
 
+    /// A node that has not read its disk yet. It must not be used until `open` has succeeded.
     #[inline(always)]
     fn vacant(config: Config, keys: K, disk: D, buffer: M, seed: u64) -> Self {
         Node {
@@ -85,23 +88,34 @@ where
         }
     }
 
+    /// Replays the journal, loads the snapshot of the stable checkpoint, and starts the replica.
     #[inline(never)]
     fn open(&mut self, now: Instant) -> Result<(), Failure<D::Error>> {
-        let (disk, buffer) = (&mut self.disk, self.buffer.as_mut());
+        let disk = &mut self.disk;
+        let buffer = self.buffer.as_mut();
         if buffer.len() < Self::BUFFER_BYTES {
             return Err(Failure::Buffer);
         }
+
         let mut replay = self.replica.replay().map_err(Failure::Config)?;
         disk.open(&mut |record| replay.read(record))
             .map_err(Failure::Disk)?;
-        match replay.stable().map(|it| load(disk, &it, buffer)) {
+
+        match replay
+            .stable()
+            .map(|checkpoint| load(disk, &checkpoint, buffer))
+        {
             Some(Ok(state)) => self.state = state,
+            // There is no stable checkpoint, or its snapshot is missing or damaged. The state stays
+            // the default, and `finish_or_fetch` notices if a snapshot has to be fetched.
             None | Some(Err(Failure::Restore(_))) => {}
             Some(Err(Failure::Disk(error))) if disk.is_damage(&error) => {}
             Some(Err(failure)) => return Err(failure),
         }
         let finished = replay.finish_or_fetch(now, &mut self.state.0);
         finished.map_err(Failure::Restore)?;
+
+        // A replica can lag this early only because its snapshot could not be loaded.
         self.reporter = Reporter::new(self.replica.lag());
         Ok(())
     }
