@@ -18,12 +18,14 @@ use crate::node::{Node, Phase, Request};
 use crate::sizes::{COMMAND_BYTES, HASH};
 use crate::types::{Config, Event, Info, Timers, event_text, node_id};
 
+/// Runs the body of an API function, and returns 0 or its negative error code.
 fn code(body: impl FnOnce() -> Result<(), Error>) -> c_int {
     body().map_or_else(|error| error as c_int, |()| 0)
 }
 
+/// Refuses a null or misaligned pointer. By the header's rules, any other pointer is valid.
 fn checked<T>(pointer: *const T) -> Result<NonNull<T>, Error> {
-    let pointer = NonNull::new(pointer.cast_mut()).filter(|it| it.is_aligned());
+    let pointer = NonNull::new(pointer.cast_mut()).filter(|pointer| pointer.is_aligned());
     pointer.ok_or(Error::Argument)
 }
 
@@ -37,7 +39,7 @@ pub(crate) unsafe extern "C" fn quorate_preset(
     code(|| {
         let out = checked(out)?;
         let timers = Timers::preset(link, rate, boards.into()).ok_or(Error::Link)?;
-        // SAFETY: it is checked, and so valid for its type.
+        // SAFETY: `out` is checked, and so valid for its type.
         unsafe { out.write(timers) };
         Ok(())
     })
@@ -53,15 +55,19 @@ pub(crate) unsafe extern "C" fn quorate_init(
     code(|| {
         checked(node)?;
         let config = checked(config)?;
-        let is_whole = bytes >= size_of::<Node>() && config_bytes == size_of::<Config>();
-        // SAFETY: it is checked and has the length of our type, of which every bit pattern is valid.
-        if !is_whole || unsafe { config.as_ref() }.sizes != HASH {
+
+        // The program may have been compiled with other sizes than this library.
+        let sizes_fit = bytes >= size_of::<Node>() && config_bytes == size_of::<Config>();
+        // SAFETY: `config` is checked and has the length of our type, of which every bit pattern is
+        // valid.
+        if !sizes_fit || unsafe { config.as_ref() }.sizes != HASH {
             return Err(Error::Sizes);
         }
+
         // SAFETY: the memory is zeroed or was left by this library.
         match unsafe { Node::at(node, Phase::Outside) } {
-            // SAFETY: the memory is aligned, long enough and holds no node. The configuration has our
-            // layout and lies outside it, and the header binds its callbacks.
+            // SAFETY: the memory is aligned, long enough and holds no node. The configuration has
+            // our layout and lies outside it, and the header binds its callbacks.
             Err(Error::NoNode) => unsafe { Node::build(node, config.as_ref()) },
             Err(error) => Err(error),
             Ok(_) => Err(Error::Running),
@@ -80,8 +86,9 @@ pub(crate) unsafe extern "C" fn quorate_poll(
         let node = unsafe { Node::at(node, Phase::Outside) }?;
         let wake_us = checked(wake_us)?;
         let wake = node.poll(Instant::from_micros(now_us))?;
-        // SAFETY: it is checked, and so valid for its type.
+        // SAFETY: `wake_us` is checked, and so valid for its type.
         unsafe { wake_us.write(wake.as_micros()) };
+        // If the runner has stopped, in this poll or an earlier one, return its error.
         node.check_running().map(drop)
     })
 }
@@ -100,7 +107,7 @@ pub(crate) unsafe extern "C" fn quorate_receive(
         if len > PACKET_BYTES {
             return Err(Error::Argument);
         }
-        // SAFETY: it is checked, and so valid for its length.
+        // SAFETY: `frame` is checked, and so valid for its length.
         let frame = unsafe { core::slice::from_raw_parts(frame.as_ptr(), len) };
         node.host.deliver(node_id(from)?, frame)
     })
@@ -117,7 +124,7 @@ pub(crate) unsafe extern "C" fn quorate_execute(
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Outside) }?;
         let bytes = checked(command.cast::<u8>())?;
-        // SAFETY: it is checked, and so valid for its length.
+        // SAFETY: `bytes` is checked, and so valid for its length.
         let bytes = || unsafe { core::slice::from_raw_parts(bytes.as_ptr(), len) };
         let bytes = (len <= COMMAND_BYTES).then(bytes).ok_or(Error::TooLarge)?;
         node.start(token, Request::Execute(node.command(bytes)?))
@@ -164,7 +171,7 @@ pub(crate) unsafe extern "C" fn quorate_peek(
         let out = checked(out.cast::<u8>())?;
         let copied = node.handle.peek(|state| {
             let bytes = state.0.get(..len).ok_or(Error::Argument)?;
-            // SAFETY: it is checked, and so valid for its length, and it lies outside the node.
+            // SAFETY: `out` is checked, and so valid for its length, and it lies outside the node.
             unsafe { out.as_ptr().copy_from_nonoverlapping(bytes.as_ptr(), len) };
             Ok(())
         });
@@ -184,7 +191,7 @@ pub(crate) unsafe extern "C" fn quorate_status(
         if out_bytes != size_of::<Info>() {
             return Err(Error::Sizes);
         }
-        // SAFETY: it is checked, and so valid for its type.
+        // SAFETY: `out` is checked, and so valid for its type.
         unsafe { checked(out)?.write(Info::of(&node.handle)) };
         Ok(())
     })
@@ -202,7 +209,8 @@ pub(crate) unsafe extern "C" fn quorate_next_event(node: *mut Node, out: *mut Ev
     unsafe { take_event(node, out, Node::next_event) }
 }
 
-/// Returns the number of events that it has written, or an error.
+/// Writes the event that `next` returns to `out`. Returns 1, or 0 if there is no event, or an error
+/// code.
 unsafe fn take_event(
     node: *mut Node,
     out: *mut Event,
@@ -214,12 +222,13 @@ unsafe fn take_event(
         let node = unsafe { Node::at(node, Phase::Outside) }?;
         let out = checked(out)?;
         if let Some(event) = next(node) {
-            // SAFETY: it is checked, and so valid for its type.
+            // SAFETY: `out` is checked, and so valid for its type.
             unsafe { out.write(event) };
             count = 1;
         }
         Ok(())
     });
+    // At most one of the two is not zero.
     error + count
 }
 
@@ -253,7 +262,7 @@ pub(crate) unsafe extern "C" fn quorate_deinit(node: *mut Node) -> c_int {
     code(|| {
         // SAFETY: the memory is zeroed or was left by this library.
         unsafe { Node::at(node, Phase::Outside) }?;
-        // SAFETY: the line above has found it, and kept no reference.
+        // SAFETY: the line above has found the node, and kept no reference.
         unsafe { Node::destroy(node) };
         Ok(())
     })

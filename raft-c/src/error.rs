@@ -9,6 +9,7 @@ use raft_driver::runner::{self, CallError};
 
 use crate::sizes::STATE_VERSION;
 
+/// Defines `Error` and `text` from one list of names, codes and texts.
 macro_rules! errors {
     ($($name:ident = $code:literal, $text:literal;)*) => {
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,6 +103,7 @@ impl<E> From<runner::Error<OpenError<E>, ()>> for Error {
             Runner::Superseded => Self::Superseded,
             Runner::Link(links::Error::StartReused { .. }) => Self::DuplicateId,
             Runner::Node(Failure::Restore(RestoreError::ForeignRecord)) => Self::WrongId,
+            // Only a build with versions converts states. Otherwise this arm is compiled out.
             Runner::NoDowngrade | Runner::UnreadableState if const { STATE_VERSION != 0 } => {
                 Self::Conversion
             }

@@ -1,5 +1,5 @@
-//! The runner's flash, link, timer and waker, made of the C program's callbacks and of what it passes
-//! in between polls.
+//! The runner's flash, link, timer and waker. They are built from the C program's callbacks, and
+//! from the time and the frames that it passes in.
 //!
 //! Nothing here registers a waker: every poll polls every future, and the program polls after each
 //! frame and at the deadline.
@@ -28,8 +28,10 @@ pub(crate) const PACKET_BYTES: usize = if IS_FRAGMENTED {
 } else {
     FRAME_BYTES
 };
+/// The deadline while no timer runs.
 pub(crate) const NEVER: Instant = Instant::from_micros(u64::MAX);
 
+/// The C program's callbacks, none of which is null, and the context that each call gets.
 pub(crate) struct Callbacks {
     context: *mut c_void,
     read: types::Read,
@@ -40,7 +42,7 @@ pub(crate) struct Callbacks {
 }
 
 impl Callbacks {
-    /// `None` if one is null.
+    /// Copies the callbacks from the configuration. Returns `None` if one is null.
     ///
     /// # Safety
     ///
@@ -58,13 +60,16 @@ impl Callbacks {
     }
 }
 
+/// The node's view of the C program. The flash, the link and the timer share it by reference.
 pub(crate) struct Host {
     callbacks: Callbacks,
     flash_end: u32,
+    /// The time that was passed to the latest poll.
     pub(crate) now: Cell<Instant>,
     /// The earliest deadline that a future has waited for in this round.
     pub(crate) deadline: Cell<Instant>,
-    /// Atomic because a `Waker` must be `Sync`. Loads and stores are all that every CPU has.
+    /// Whether a future has asked to be polled again. It is atomic because a `Waker` must be
+    /// `Sync`. Only loads and stores are used, because some CPUs have no other atomic operations.
     pub(crate) is_woken: AtomicBool,
     /// The sender and the length of the frame in `inbox`.
     pub(crate) arrived: Cell<Option<(NodeId, usize)>>,
@@ -84,18 +89,23 @@ impl Host {
         }
     }
 
+    /// Copies a received frame to the inbox, which holds one frame until the next poll.
     pub(crate) fn deliver(&self, from: NodeId, frame: &[u8]) -> Result<(), Error> {
         if self.arrived.get().is_some() {
             return Err(Error::Busy);
         }
-        (self.inbox.iter().zip(frame)).for_each(|(to, from)| to.set(*from));
+        self.inbox
+            .iter()
+            .zip(frame)
+            .for_each(|(to, from)| to.set(*from));
         self.arrived.set(Some((from, frame.len())));
         Ok(())
     }
 
+    /// Reports the result of a call to the program's `done` callback.
     pub(crate) fn done(&self, token: u32, result: Result<u32, Error>) {
         let (code, answer) = result.map_or_else(|error| (error as c_int, 0), |answer| (0, answer));
-        // SAFETY: `Callbacks::of` requires it.
+        // SAFETY: `Callbacks::of` requires this call to be safe.
         unsafe { (self.callbacks.done)(self.callbacks.context, token, code, answer) }
     }
 
@@ -116,7 +126,7 @@ fn flash_result(code: c_int) -> Result<(), NorFlashErrorKind> {
     (code == 0).then_some(()).ok_or(NorFlashErrorKind::Other)
 }
 
-/// The flash and the timer. The runner owns each, so they are copies of one reference.
+/// Implements both the flash and the timer. The runner takes each by value, so it gets two copies.
 #[derive(Clone, Copy)]
 pub(crate) struct Port(pub(crate) &'static Host);
 
@@ -129,7 +139,8 @@ impl ReadNorFlash for Port {
 
     fn read(&mut self, at: u32, bytes: &mut [u8]) -> Result<(), NorFlashErrorKind> {
         let Callbacks { context, read, .. } = self.0.callbacks;
-        // SAFETY: `Callbacks::of` requires it, and the pointer and the length are those of a slice.
+        // SAFETY: `Callbacks::of` requires this call to be safe, and the pointer and the length are
+        // those of a slice.
         flash_result(unsafe { read(context, at, bytes.as_mut_ptr().cast(), bytes.len()) })
     }
 
@@ -144,13 +155,14 @@ impl NorFlash for Port {
 
     fn write(&mut self, at: u32, bytes: &[u8]) -> Result<(), NorFlashErrorKind> {
         let Callbacks { context, write, .. } = self.0.callbacks;
-        // SAFETY: `Callbacks::of` requires it, and the pointer and the length are those of a slice.
+        // SAFETY: `Callbacks::of` requires this call to be safe, and the pointer and the length are
+        // those of a slice.
         flash_result(unsafe { write(context, at, bytes.as_ptr().cast(), bytes.len()) })
     }
 
     fn erase(&mut self, from: u32, to: u32) -> Result<(), NorFlashErrorKind> {
         let Callbacks { context, erase, .. } = self.0.callbacks;
-        // SAFETY: `Callbacks::of` requires it.
+        // SAFETY: `Callbacks::of` requires this call to be safe.
         flash_result(unsafe { erase(context, from, to.saturating_sub(from) as usize) })
     }
 }
@@ -166,32 +178,37 @@ impl Timer for Port {
             if host.now.get() >= deadline {
                 return Poll::Ready(());
             }
+            // `quorate_poll` returns the earliest deadline, and the program polls again by then.
             host.deadline.set(host.deadline.get().min(deadline));
             Poll::Pending
         })
     }
 }
 
+// A build without fragments never uses the reassembler, so it gets the smallest one.
 const SLOT_BYTES: usize = CHECKSUM_BYTES + if IS_FRAGMENTED { FRAME_BYTES } else { 1 };
 const SLOTS: usize = if IS_FRAGMENTED { MEMBERS } else { 1 };
 pub(crate) type Reassembler = fragments::Reassembler<PACKET_BYTES, SLOT_BYTES, SLOTS>;
 
-/// The link. Below a frame's size it has the format of [`fragments::Fragmented`], which is not used
-/// because its constructor would put all slots on the stack.
+/// The link. If the MTU is below a frame's size, it sends fragments in the format of
+/// [`fragments::Fragmented`]. That type itself is not used, because its constructor would put all
+/// slots on the stack.
 pub(crate) struct Wire {
     pub(crate) host: &'static Host,
     pub(crate) reassembler: &'static mut Reassembler,
-    /// Of the latest message in fragments.
+    /// The number of the latest message that was sent in fragments.
     pub(crate) number: u8,
 }
 
 impl Wire {
     fn send_packet(&self, to: NodeId, packet: &[u8]) -> Result<(), links::Error<()>> {
-        let (Callbacks { context, send, .. }, to) = (&self.host.callbacks, short_id(Some(to)));
+        let Callbacks { context, send, .. } = &self.host.callbacks;
+        let to = short_id(Some(to));
         if to == NOBODY {
             return Err(links::Error::UnknownPeer);
         }
-        // SAFETY: `Callbacks::of` requires it, and the pointer and the length are those of a slice.
+        // SAFETY: `Callbacks::of` requires this call to be safe, and the pointer and the length are
+        // those of a slice.
         match unsafe { send(*context, to, packet.as_ptr().cast(), packet.len()) } {
             0 => Ok(()),
             _ => Err(links::Error::Driver(())),
@@ -210,11 +227,15 @@ impl Wire {
         Ok(())
     }
 
-    /// The runner's buffer holds a frame.
+    /// Takes the packet from the inbox. If it is or completes a message, that message is left in
+    /// `buffer`, and its sender and length are returned. The runner's buffer fits any frame.
     fn take(&mut self, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
         let (from, len) = self.host.arrived.take()?;
         let packet = buffer.get_mut(..len)?;
-        (packet.iter_mut().zip(&self.host.inbox)).for_each(|(to, from)| *to = from.get());
+        packet
+            .iter_mut()
+            .zip(&self.host.inbox)
+            .for_each(|(to, from)| *to = from.get());
         if !IS_FRAGMENTED {
             return Some((from, len));
         }
@@ -236,9 +257,10 @@ impl Link for Wire {
         message: &[u8],
     ) -> impl Future<Output = Result<(), links::Error<()>>> {
         poll_fn(move |_| {
-            Poll::Ready(match IS_FRAGMENTED {
-                true => self.send_fragments(to, message),
-                false => self.send_packet(to, message),
+            Poll::Ready(if IS_FRAGMENTED {
+                self.send_fragments(to, message)
+            } else {
+                self.send_packet(to, message)
             })
         })
     }

@@ -37,8 +37,8 @@ mod types;
 pub use state::{Command, Resources, State};
 pub use {raft_driver, serde};
 
-/// Every program needs one. The size report checks that only polling a finished future leads here,
-/// and this crate never does that.
+/// Every `no_std` program needs a panic handler. The size report checks that only polling a
+/// finished future leads here, and this crate never does that.
 #[cfg(all(feature = "standalone", target_os = "none"))]
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo<'_>) -> ! {

@@ -6,8 +6,8 @@
 //! end together. They own nothing outside it, unless `raft-driver` has its feature `std`.
 //!
 //! A callback may call the API while a future holds `&mut` references into the node. So every part
-//! that changes is in a cell, there is never a `&mut Node`, and [`Phase`] keeps such a call away from
-//! the futures.
+//! that changes is in a cell, there is never a `&mut Node`, and [`Phase`] keeps such a call away
+//! from the futures.
 
 use core::borrow::BorrowMut;
 use core::cell::{Cell, UnsafeCell};
@@ -31,9 +31,10 @@ use crate::state::SNAPSHOT_BYTES;
 use crate::types::{Config, EVENT_MAJORITY_LOST, EVENT_RANGE_TOO_SMALL, Event};
 use crate::{Command, Resources, State};
 
-/// The runner yields once for each message, so this bounds the time that a poll takes.
+/// The most rounds in one poll. The runner yields once for each message, so this bounds the time
+/// that a poll takes.
 const ROUNDS_MAX: usize = 64;
-/// As many as the runner has in flight.
+/// The number of calls that can be in flight, which is as many as the runner allows.
 const CALLS: usize = 2;
 /// It is odd, so the mark of an aligned node is never zero.
 const MAGIC: usize = 0x5175_6f71;
@@ -52,24 +53,31 @@ type OldKey = [[u8; 32]; KEY_ROTATION];
 type Runner<D = Flash, L = Wire> =
     runner::Runner<'static, State, D, L, Port, WINDOW_BYTES, SNAPSHOT_BYTES, FRAME_BYTES, MEMBERS>;
 
-/// How far inside the library the program is. A function names the last phase in which it works.
+/// Guards against re-entrant calls from callbacks. Each API function passes `Node::at` the greatest
+/// phase in which it may be called.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
+    /// No callback is running.
     Outside,
-    /// In `done`, while no future is being polled.
+    /// The callback `done` is running, and no future is being polled.
     Notifying,
+    /// Any other callback may be running, so no API function may use the node.
     Polling,
 }
 
+/// The lifecycle of the runner.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Unpolled,
+    /// `quorate_forget` was called, and the runner has yet to delete the log and the votes.
     Forgetting,
     Running,
-    /// With the bytes that the range needs, until an event has told them.
+    /// The runner has failed. If the range is too small, the number is the length that it needs,
+    /// until an event has reported that. Otherwise it is 0.
     Stopped(Error, usize),
 }
 
+/// The operation of an asynchronous call, whose result goes to the callback `done`.
 pub(crate) enum Request {
     Execute(Command),
     Read,
@@ -79,14 +87,15 @@ pub(crate) enum Request {
 
 #[repr(C)]
 pub(crate) struct Node {
-    /// Its address XOR [`MAGIC`], which a copy does not match. It comes first, so that nothing else
-    /// is read from memory that holds no node.
+    /// The node's address XOR [`MAGIC`], which a copy does not match. It comes first, so that
+    /// nothing else is read from memory that holds no node.
     mark: usize,
     phase: Cell<Phase>,
     stage: Cell<Stage>,
-    /// Whether an event has told of the present loss of the majority.
-    is_loss_told: Cell<bool>,
-    /// A call's room holds a future exactly while it has a token.
+    /// Whether an event has reported the current loss of the majority.
+    is_loss_reported: Cell<bool>,
+    /// The program's token for each call in flight. `calls[i]` holds a future exactly while
+    /// `tokens[i]` is set.
     tokens: [Cell<Option<u32>>; CALLS],
     pub(crate) handle: Handle<'static, State>,
     pub(crate) host: Host,
@@ -109,13 +118,15 @@ const fn future_bytes<A, B, F>(_: fn(A, B) -> F) -> usize {
 }
 
 impl<const BYTES: usize> Room<BYTES> {
+    /// A pointer to this memory, typed as the result of the given function.
     fn of<A, B, F>(&self, _: fn(A, B) -> F) -> *mut F {
         const { assert!(size_of::<F>() <= BYTES && align_of::<F>() <= 8) };
         self.0.get().cast()
     }
 }
 
-/// Not inlined, so that the frames of the calls are not on the stack below those of the runner.
+/// Polls a future in place. Not inlined, so that the stack frames of the calls do not lie below
+/// those of the runner.
 ///
 /// # Safety
 ///
@@ -126,11 +137,11 @@ unsafe fn poll<F: Future>(future: *mut F, context: &mut Context<'_>) -> Poll<F::
     unsafe { Pin::new_unchecked(&mut *future) }.poll(context)
 }
 
-/// What the runner's future borrows from its node.
+/// The parts of its node that the runner's future borrows.
 type Borrowed<R> = (&'static Cell<Stage>, &'static OldKey, &'static mut R);
 type RunnerRoom = <Rotation<HAS_ROTATION> as Serve>::Room;
 
-/// A runner with an old key has another type. This chooses one, and the other is not linked.
+/// A runner with an old key has another type. This picks one type, so the other is not linked.
 struct Rotation<const IS_ON: bool>;
 
 trait Serve {
@@ -154,7 +165,7 @@ impl Serve for Rotation<true> {
     fn serve(runner: Runner, borrowed: Borrowed<Self::Room>) -> impl Future<Output = Infallible> {
         let (stage, old_key, room) = borrowed;
         let place = room.of(with_old_key).cast();
-        // SAFETY: the room fits the runner, and is lent for good.
+        // SAFETY: the room fits the runner, and is borrowed for as long as the node lives.
         let place: &mut MaybeUninit<_> = unsafe { &mut *place };
         run(in_place(place, || with_old_key(runner, old_key)), stage)
     }
@@ -176,7 +187,8 @@ fn mark_of(node: *mut Node) -> usize {
     node.addr() ^ MAGIC
 }
 
-/// It never finishes, so it is never polled after it has.
+/// Runs the runner, and restarts it after each `quorate_forget`. This future never finishes, so it
+/// cannot be polled after its end, which would panic.
 async fn run<D, L>(
     mut runner: impl BorrowMut<Runner<D, L>>,
     stage: &'static Cell<Stage>,
@@ -195,15 +207,20 @@ where
             Err(error) => runner::Error::Storage(error),
         };
         match error {
+            // `Node::forget` has stopped the runner on purpose.
             _ if stage.get() == Stage::Forgetting => {}
             runner::Error::RangeTooSmall { bytes_min } => {
                 stage.set(Stage::Stopped(Error::Range, bytes_min));
             }
             error => stage.set(Stage::Stopped(error.into(), 0)),
         }
-        poll_fn(|_| match stage.get() == Stage::Forgetting {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
+
+        poll_fn(|_| {
+            if stage.get() == Stage::Forgetting {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
         })
         .await;
     }
@@ -231,14 +248,15 @@ impl Node {
         // SAFETY: the caller promises it, and bytes need no alignment.
         let old_key = unsafe { config.old_key.as_ref() };
         config.check(old_key)?;
-        // SAFETY: the caller lends all of the memory, and each field is written before a reference to
-        // it is made, unless it is `MaybeUninit`. The runner gets the only references to the insides
-        // of `runner`, `reassembler` and `resources`.
-        // The module's documentation says why they may be `'static`.
+
+        // SAFETY: the caller provides all of the memory, and each field is written before a
+        // reference to it is made, unless it is `MaybeUninit`. The runner gets the only references
+        // to the insides of `runner`, `reassembler` and `resources`. The module's documentation
+        // says why they may be `'static`.
         unsafe {
             (&raw mut (*node).phase).write(Cell::new(Phase::Outside));
             (&raw mut (*node).stage).write(Cell::new(Stage::Unpolled));
-            (&raw mut (*node).is_loss_told).write(Cell::new(false));
+            (&raw mut (*node).is_loss_reported).write(Cell::new(false));
             (&raw mut (*node).tokens).write([const { Cell::new(None) }; CALLS]);
             (&raw mut (*node).host).write(Host::new(callbacks, config.flash_end));
             (&raw mut (*node).key).write(config.key);
@@ -255,7 +273,8 @@ impl Node {
                 number: 0,
             };
 
-            let (id, seeds) = (NodeId::new(config.id.into()), &(*node).seeds);
+            let id = NodeId::new(config.id.into());
+            let seeds = &(*node).seeds;
             let seeds = seeds.get(..config.seed_count.into()).unwrap_or_default();
             let mut settings = Settings::new(id, seeds, &(*node).key, config.entropy);
             if config.is_on_trial != 0 {
@@ -295,13 +314,13 @@ impl Node {
         }
     }
 
-    /// The node at this address, if the program is no further inside the library than `phase_max`.
+    /// The node at this address, if there is one and its phase is at most `phase_max`.
     ///
     /// # Safety
     ///
-    /// `node` is null, misaligned, or points to initialised memory that no other thread uses and that
-    /// only this library has changed since a node was built there. The result is dropped before the
-    /// API function returns.
+    /// `node` is null, misaligned, or points to initialised memory that no other thread uses and
+    /// that only this library has changed since a node was built there. The result is dropped
+    /// before the API function returns.
     #[inline(never)]
     pub(crate) unsafe fn at(node: *mut Self, phase_max: Phase) -> Result<&'static Self, Error> {
         if node.is_null() || !node.is_aligned() {
@@ -313,9 +332,10 @@ impl Node {
         }
         // SAFETY: `build` writes the mark last, so there is a whole node that has not moved.
         let node = unsafe { &*node };
-        match node.phase.get() <= phase_max {
-            true => Ok(node),
-            false => Err(Error::InCallback),
+        if node.phase.get() <= phase_max {
+            Ok(node)
+        } else {
+            Err(Error::InCallback)
         }
     }
 
@@ -334,6 +354,7 @@ impl Node {
             return Err(Error::Time);
         }
         host.now.set(now);
+
         let waker = host.waker();
         let context = &mut Context::from_waker(&waker);
         let is_idle = (0..ROUNDS_MAX).any(|_| {
@@ -348,6 +369,8 @@ impl Node {
         Ok(if is_idle { host.deadline.get() } else { now })
     }
 
+    /// Polls the runner and each call once, and reports the calls that have finished.
+    ///
     /// The runner is not polled between the end of a read and its `done`, so it cannot restart from
     /// an older state before the program has peeked.
     fn round(&self, context: &mut Context<'_>) {
@@ -356,7 +379,8 @@ impl Node {
         let Poll::Pending = unsafe { poll(self.serving.of(serve), context) };
         for (slot, room) in self.tokens.iter().zip(&self.calls) {
             let Some(token) = slot.get() else { continue };
-            // SAFETY: it has a token, so `start` has written the future. Polling it calls no callback.
+            // SAFETY: the call has a token, so `start` has written the future. Polling it calls no
+            // callback.
             if let Poll::Ready(result) = unsafe { poll(room.of(call), context) } {
                 // A finished future holds nothing to drop.
                 slot.set(None);
@@ -366,13 +390,14 @@ impl Node {
         }
     }
 
-    /// Refuses a command that the firmware of a revert does not know.
+    /// Builds a command. While an update is on trial, it refuses one that the previous firmware
+    /// does not know, because the bootloader may revert to that firmware.
     pub(crate) fn command(&self, bytes: &[u8]) -> Result<Command, Error> {
         if const { STATE_VERSION == 0 } {
             return Command::new(bytes).ok_or(Error::TooLarge);
         }
         self.check_running()?;
-        // It asks the program for the command's version.
+        // `Command::new` calls the program to get the version, which must not re-enter the API.
         self.phase.set(Phase::Polling);
         let command = Command::new(bytes);
         self.phase.set(Phase::Outside);
@@ -383,13 +408,14 @@ impl Node {
         }
     }
 
+    /// Starts a call. The next poll runs it, and `done` gets its result with `token`.
     #[inline(never)]
     pub(crate) fn start(&'static self, token: u32, request: Request) -> Result<(), Error> {
         self.check_running()?;
         if self.find(Some(token)).is_some() {
             return Err(Error::Token);
         }
-        // If `forget` fails, the runner does not end the calls that wait for it.
+        // No call starts during a `forget`: if that failed, the runner would not end the call.
         let free = self.find(None);
         let free = free.filter(|_| self.stage.get() != Stage::Forgetting);
         let (slot, room) = free.ok_or(Error::Busy)?;
@@ -402,11 +428,12 @@ impl Node {
     pub(crate) fn cancel(&self, token: u32) -> Result<(), Error> {
         let (slot, room) = self.find(Some(token)).ok_or(Error::Token)?;
         slot.set(None);
-        // SAFETY: it had a token, so it holds a future, and no poll is in progress.
+        // SAFETY: the room had a token, so it holds a future, and no poll is in progress.
         unsafe { room.of(call).drop_in_place() };
         Ok(())
     }
 
+    /// The token cell and the memory of the call with this token. `None` finds a free one.
     fn find(
         &self,
         token: Option<u32>,
@@ -426,6 +453,7 @@ impl Node {
             })
     }
 
+    /// The runner's oldest event, or else one that is derived from the node's state.
     pub(crate) fn next_event(&'static self) -> Option<Event> {
         let waker = self.host.waker();
         let context = &mut Context::from_waker(&waker);
@@ -440,8 +468,8 @@ impl Node {
             return Some(Event::new(EVENT_RANGE_TOO_SMALL, None, bytes_min));
         }
         let is_lost = self.handle.is_majority_lost();
-        let is_news = !self.is_loss_told.replace(is_lost) && is_lost;
-        is_news.then(|| Event::new(EVENT_MAJORITY_LOST, None, 0))
+        let is_newly_lost = !self.is_loss_reported.replace(is_lost) && is_lost;
+        is_newly_lost.then(|| Event::new(EVENT_MAJORITY_LOST, None, 0))
     }
 
     pub(crate) fn forget(&self) -> Result<(), Error> {
@@ -461,8 +489,8 @@ impl Node {
     }
 }
 
-/// In a function of its own, the compiler copies a constant straight to its place, and not through the
-/// stack.
+/// Initialises `room` with the result of `make`. In a function of its own, the compiler copies a
+/// constant straight to its place, and not through the stack.
 #[inline(never)]
 fn in_place<T>(room: &mut MaybeUninit<T>, make: impl FnOnce() -> T) -> &mut T {
     room.write(make())

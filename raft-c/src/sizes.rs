@@ -3,6 +3,7 @@
 //! Each is read at compile time from the environment variable of its name with `QUORATE_` in front.
 //! The defaults are those of the header, except that this crate's unit tests use fragments.
 
+/// Defines each size, and `ALL`, which lists them for `HASH`.
 macro_rules! sizes {
     ($($(#[$doc:meta])* $name:ident = $default:expr;)*) => {
         $($(#[$doc])*
@@ -54,13 +55,16 @@ pub(crate) const NODE_BYTES: usize = match option_env!("QUORATE_NODE_BYTES") {
     }
 };
 
+/// Whether messages can be longer than the link's MTU, and so are sent in fragments.
 pub(crate) const IS_FRAGMENTED: bool = MTU_BYTES < FRAME_BYTES;
 pub(crate) const HAS_ROTATION: bool = KEY_ROTATION != 0;
 
-/// `QUORATE_SIZES`.
+/// The hash of all sizes, which the header computes as `QUORATE_SIZES`. `quorate_init` compares the
+/// two, to detect a program that was compiled with other sizes than this library.
 #[expect(clippy::cast_possible_truncation, reason = "the header does the same")]
 pub(crate) const HASH: u32 = {
-    let (mut hash, mut rest) = (1_u32, ALL);
+    let mut hash = 1_u32;
+    let mut rest = ALL;
     while let [(_, size), later @ ..] = rest {
         hash = hash.wrapping_mul(16_777_619).wrapping_add(*size as u32);
         rest = later;

@@ -23,7 +23,7 @@ unsafe extern "C" {
     fn quorate_app_downgrade(state: *const c_void, version: *mut u8, old: *mut c_void) -> usize;
 }
 
-/// The version, the state's length in up to three bytes, and the state.
+/// The longest snapshot: the version, the state's length in up to three bytes, and the state.
 pub(crate) const SNAPSHOT_BYTES: usize = STATE_BYTES + 4;
 
 /// The memory of a Rust member, with the sizes of the C nodes.
@@ -38,7 +38,7 @@ pub struct State(pub [u8; STATE_BYTES]);
 /// The bytes that `quorate_app_apply` gets. They are stored and sent after their length.
 ///
 /// The version that introduced the command follows, unless it is 0. Earlier firmware cannot read
-/// that, and so stops instead of applying a command that it does not know.
+/// the version, and so stops instead of applying a command that it does not know.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(C, align(8))]
@@ -49,13 +49,14 @@ pub struct Command {
 }
 
 impl Command {
-    /// `None` if `bytes` is longer than [`COMMAND_BYTES`].
+    /// A command with these bytes, or `None` if `bytes` is longer than [`COMMAND_BYTES`].
     #[must_use]
     #[allow(clippy::unnecessary_min_or_max, reason = "the version is 0 by default")]
     pub fn new(bytes: &[u8]) -> Option<Self> {
         let mut command = Self::of_version(bytes, 0)?;
         if const { STATE_VERSION != 0 } {
-            let (bytes, len) = (command.room.as_ptr(), command.len);
+            let bytes = command.room.as_ptr();
+            let len = command.len;
             // SAFETY: the pointer has the length and the alignment that the header promises.
             let version = unsafe { quorate_app_command_version(bytes.cast(), len) };
             command.version = version.min(State::VERSION);
@@ -64,7 +65,8 @@ impl Command {
     }
 
     fn of_version(bytes: &[u8], version: u8) -> Option<Self> {
-        let (mut room, len) = ([0; COMMAND_BYTES], bytes.len());
+        let mut room = [0; COMMAND_BYTES];
+        let len = bytes.len();
         room.get_mut(..len)?.copy_from_slice(bytes);
         Some(Self { room, len, version })
     }
@@ -83,7 +85,8 @@ impl StateMachine for State {
     const VERSION: u8 = STATE_VERSION as u8;
 
     fn apply(&mut self, command: Command) -> u32 {
-        let (state, bytes) = (self.0.as_mut_ptr(), command.room.as_ptr());
+        let state = self.0.as_mut_ptr();
+        let bytes = command.room.as_ptr();
         // SAFETY: both pointers have the length and the alignment that the header promises.
         unsafe { quorate_app_apply(state.cast(), bytes.cast(), command.len) }
     }
@@ -93,7 +96,9 @@ impl StateMachine for State {
         if const { STATE_VERSION == 0 } {
             return None;
         }
-        let (old, mut state) = (postcard::from_bytes::<&[u8]>(bytes).ok()?, Self::default());
+
+        let old = postcard::from_bytes::<&[u8]>(bytes).ok()?;
+        let mut state = Self::default();
         let new = state.0.as_mut_ptr();
         // SAFETY: both pointers have the length and the alignment that the header promises.
         let result =
@@ -107,26 +112,34 @@ impl StateMachine for State {
 }
 
 impl State {
-    /// Checks the two conversions against each other, as soon as there is an old snapshot. Not
-    /// inlined, so that the second state takes stack only during this call.
+    /// Whether downgrading this state gives back `old`, from which it was just upgraded. This
+    /// checks the program's two conversions against each other as soon as there is an old snapshot.
+    ///
+    /// Not inlined, so that the second state takes stack only during this call.
     #[inline(never)]
     #[allow(
         clippy::absurd_extreme_comparisons,
         reason = "the version is 0 by default"
     )]
     fn can_come_from(&self, version: u8, old: &[u8]) -> bool {
+        // The bytes can be compared only if the downgrade leads to the version of `old`.
         self.previous()
             .is_none_or(|(previous, Prefix(bytes, len))| {
                 previous < Self::VERSION && (previous != version || bytes.0.get(..len) == Some(old))
             })
     }
 
+    /// Has the program convert this state to an earlier version. Returns that version and the
+    /// converted state, or `None` if the program offers no downgrade.
     fn previous(&self) -> Option<(u8, Prefix)> {
         if const { STATE_VERSION == 0 } {
             return None;
         }
-        let (mut version, mut old) = (Self::VERSION, Self::default());
-        let (from, to) = (self.0.as_ptr(), old.0.as_mut_ptr());
+
+        let mut version = Self::VERSION;
+        let mut old = Self::default();
+        let from = self.0.as_ptr();
+        let to = old.0.as_mut_ptr();
         // SAFETY: the pointers have the length and the alignment that the header promises.
         let len = unsafe { quorate_app_downgrade(from.cast(), &raw mut version, to.cast()) };
         let is_valid = (1..=STATE_BYTES).contains(&len);
@@ -134,7 +147,7 @@ impl State {
     }
 }
 
-/// The state of an earlier version, which has this many of the bytes.
+/// The state of an earlier version: a buffer, and the number of leading bytes that are in use.
 struct Prefix(State, usize);
 
 impl Serialize for Prefix {
@@ -153,9 +166,12 @@ impl Serialize for State {
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let bytes = self.room.get(..self.len).unwrap_or_default();
-        match const { STATE_VERSION == 0 } || self.version == 0 {
-            true => serializer.serialize_bytes(bytes),
-            false => (bytes, self.version).serialize(serializer),
+        // Version 0 is left out, so that firmware without versions can read the command.
+        let is_unversioned = const { STATE_VERSION == 0 } || self.version == 0;
+        if is_unversioned {
+            serializer.serialize_bytes(bytes)
+        } else {
+            (bytes, self.version).serialize(serializer)
         }
     }
 }
@@ -175,6 +191,7 @@ impl<'de> Deserialize<'de> for Command {
     }
 }
 
+/// Deserialises a command's bytes and the version that may follow them.
 struct Versioned;
 
 impl<'de> Visitor<'de> for Versioned {
@@ -186,7 +203,8 @@ impl<'de> Visitor<'de> for Versioned {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Command, A::Error> {
         let bytes = parts.next_element::<&[u8]>()?;
-        // Postcard fails to read a byte only at the end of its input.
+        // Postcard fails to read a byte only at the end of its input, so an error means that the
+        // version was left out, and is 0.
         let version = parts.next_element().ok().flatten().unwrap_or(0);
         let known = bytes.filter(|_| (0..=State::VERSION).contains(&version));
         let command = known.and_then(|bytes| Command::of_version(bytes, version));
@@ -194,6 +212,7 @@ impl<'de> Visitor<'de> for Versioned {
     }
 }
 
+/// Deserialises bytes with a function, which returns `None` if their length is wrong.
 struct FromBytes<F>(F);
 
 impl<T, F: FnOnce(&[u8]) -> Option<T>> Visitor<'_> for FromBytes<F> {

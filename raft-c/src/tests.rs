@@ -1,5 +1,5 @@
-//! The header against this crate, and a C node among Rust nodes. The other C tests are in
-//! `tests/`.
+//! Tests that the header matches this crate, and that a C node works in a group with Rust nodes.
+//! The other C tests are in `tests/`.
 
 #[cfg(unix)]
 mod header;
@@ -13,7 +13,7 @@ use raft_driver::{Duration, NodeId};
 
 use crate::types::{LINK_CAN, LINK_ETHERNET, LINK_IEEE802154, LINK_LORA, ON_BATTERY, Timers};
 
-/// Adds the lengths of the commands.
+/// The state machine of these tests. It adds up the lengths of the commands, and returns the sum.
 #[unsafe(no_mangle)]
 extern "C" fn quorate_app_apply(state: *mut c_void, _: *const c_void, len: usize) -> u32 {
     // SAFETY: the state is aligned and long enough.
@@ -25,6 +25,7 @@ extern "C" fn quorate_app_apply(state: *mut c_void, _: *const c_void, len: usize
 #[test]
 fn timers_give_raft_the_settings_of_their_preset() {
     let new = || Settings::new(NodeId::new(1), &[], &[7; 32], 1);
+    // Returns the `Debug` text of the Raft configuration that the settings produce.
     let describe = |settings: Settings<'_>| {
         let mut text = std::string::String::new();
         let _ = settings.raft(|raft| {
@@ -33,6 +34,7 @@ fn timers_give_raft_the_settings_of_their_preset() {
         });
         text
     };
+
     for (link, rate, preset) in [
         (LINK_ETHERNET, 0, Preset::ethernet()),
         (LINK_CAN, 250_000, Preset::can(250_000, 5).unwrap()),

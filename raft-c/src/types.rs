@@ -11,6 +11,7 @@ use crate::State;
 use crate::error::Error;
 use crate::sizes::{HAS_ROTATION, MEMBERS};
 
+/// Defines each constant, and lists them for the test that compares them with the header.
 macro_rules! constants {
     ($($name:ident: $type:ty = $value:literal;)*) => {
         $(pub(crate) const $name: $type = $value;)*
@@ -89,6 +90,8 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
+    /// The timers for a kind of link, which may have the flag `ON_BATTERY`. Returns `None` if the
+    /// link is unknown or its rate is out of range.
     pub(crate) fn preset(link: u32, rate: u32, boards: usize) -> Option<Self> {
         let preset = match link & !ON_BATTERY {
             LINK_ETHERNET => Preset::ethernet(),
@@ -97,30 +100,36 @@ impl Timers {
             LINK_LORA if rate >= 1000 => Preset::lora(Duration::from_micros(rate.into()), boards),
             _ => return None,
         };
+
         let millis = |time: Duration| u32::try_from(time.as_millis()).ok();
-        let ((min, max), is_quiet) = (preset.election_timeout(), link & ON_BATTERY != 0);
+        let (min, max) = preset.election_timeout();
+        let is_quiet = link & ON_BATTERY != 0;
         Some(Self {
             call_timeout_ms: millis(preset.call_timeout())?,
             election_min_ms: millis(min)?,
             election_max_ms: millis(max)?,
             heartbeat_ms: millis(preset.heartbeat_interval())?,
+            // Two election timeouts on battery, and otherwise 0, which means never.
             quiet_ms: millis(min)?.checked_mul(2 * u32::from(is_quiet))?,
             has_long_backoff: (is_quiet || link == LINK_LORA).into(),
         })
     }
 
+    /// Puts these timers into the runner's settings. Timers that are all zero keep the defaults.
     pub(crate) fn apply<'a>(&self, mut settings: Settings<'a>) -> Settings<'a> {
         if self.heartbeat_ms == 0 {
             return settings;
         }
-        // Only a preset sets the backoff. Its other values are replaced.
+
+        // The backoff can be set only through a preset. The preset's timers are replaced below.
         settings = settings.preset(match self.has_long_backoff {
             0 => const { Preset::ethernet() },
             _ => const { Preset::lora(Duration::ZERO, 0) },
         });
         let time = |millis: u32| Duration::from_millis(millis.into());
         settings.raft(|raft| {
-            let (min, max) = (time(self.election_min_ms), time(self.election_max_ms));
+            let min = time(self.election_min_ms);
+            let max = time(self.election_max_ms);
             let raft = raft.election_timeout(min, max);
             let raft = raft.heartbeat_interval(time(self.heartbeat_ms));
             match self.quiet_ms {
@@ -137,6 +146,8 @@ pub(crate) type Erase = unsafe extern "C" fn(*mut c_void, u32, usize) -> c_int;
 pub(crate) type Send = unsafe extern "C" fn(*mut c_void, u8, *const c_void, usize) -> c_int;
 pub(crate) type Done = unsafe extern "C" fn(*mut c_void, u32, c_int, u32);
 
+/// The header's `quorate_config`.
+///
 /// Every bit pattern is valid. New fields go beyond its present size, and `quorate_init` must then
 /// take them as zero if its caller passes this size. [`Info`] grows in the same way.
 #[derive(Clone, Copy)]
@@ -163,6 +174,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
+    /// Validates the ids, the timers and the secrets. `old_key` is the target of `self.old_key`.
     pub(crate) fn check(&self, old_key: Option<&[u8; 32]>) -> Result<(), Error> {
         let mut seeds = self.seeds.get(..self.seed_count.into()).unwrap_or_default();
         // A sole seed cannot tell its first start from its replacement, so nothing joins it.
@@ -176,15 +188,18 @@ impl Config {
             }
             seeds = later;
         }
+
         let timers = &self.timers;
-        let (min, max) = (timers.election_min_ms, timers.election_max_ms);
+        let min = timers.election_min_ms;
+        let max = timers.election_max_ms;
         let is_default = timers.heartbeat_ms | min | max | timers.quiet_ms == 0;
         if !(is_default || (1..min).contains(&timers.heartbeat_ms) && min < max) {
             return Err(Error::Timers);
         }
+
         // A forgotten field holds zeros, and a page that was never programmed holds 0xff.
         let is_blank =
-            |key: &[u8; 32]| matches!(key[0], 0 | 0xff) && key.iter().all(|it| *it == key[0]);
+            |key: &[u8; 32]| matches!(key[0], 0 | 0xff) && key.iter().all(|byte| *byte == key[0]);
         let is_old_key_wrong = old_key.is_some_and(|key| !HAS_ROTATION || is_blank(key));
         if matches!(self.entropy, 0 | u64::MAX) || is_blank(&self.key) || is_old_key_wrong {
             return Err(Error::Secrets);
@@ -193,6 +208,7 @@ impl Config {
     }
 }
 
+/// The header's `quorate_info`, which `quorate_status` fills in.
 #[derive(Clone, Copy, Default)]
 #[repr(C)]
 pub(crate) struct Info {
@@ -235,6 +251,7 @@ impl Info {
     }
 }
 
+/// The header's `quorate_event`.
 #[derive(Clone, Copy, Default)]
 #[repr(C)]
 pub(crate) struct Event {
@@ -249,7 +266,7 @@ impl Event {
         Self { kind, node, detail }
     }
 
-    /// `None` for the events that a program need not act on.
+    /// Converts an event of the runner. Returns `None` for those that a program need not act on.
     pub(crate) fn of(event: runner::Event) -> Option<Self> {
         use raft_core::Event as Raft;
         use runner::Event as Runner;
@@ -272,7 +289,8 @@ impl Event {
     }
 }
 
-/// [`NOBODY`] also stands for a Rust member whose id is too large for C.
+/// The one-byte id that C uses. It is [`NOBODY`] for `None`, and also for a Rust member whose id is
+/// too large for C.
 pub(crate) fn short_id(node: Option<NodeId>) -> u8 {
     let id = node.and_then(|node| node.value().try_into().ok());
     id.unwrap_or(NOBODY)

@@ -1,4 +1,4 @@
-//! Has the C compiler check that `quorate.h` says what this crate does.
+//! Has the C compiler check that the layouts, constants and sizes in `quorate.h` match this crate.
 
 use core::mem::{offset_of, zeroed};
 use std::io::Write;
@@ -11,7 +11,8 @@ use crate::{error, sizes};
 
 const HEADER: &str = include_str!("../../include/quorate.h");
 
-/// The size of a struct, and the offset and size of each field.
+/// Adds facts about the size of a struct, and the offset and size of each field. The pattern fails
+/// to compile if a field is not listed.
 macro_rules! layout {
     ($facts:ident, $c:literal, $type:ident: $($field:ident)*) => {
         // SAFETY: every bit pattern of these types is valid.
@@ -27,6 +28,7 @@ macro_rules! layout {
     };
 }
 
+/// C expressions that are true if the header matches this crate.
 fn facts() -> Vec<String> {
     let mut facts = vec![
         format!("QUORATE_SIZES == {}u", sizes::HASH),
@@ -42,7 +44,9 @@ fn facts() -> Vec<String> {
     for (name, value) in CONSTANTS {
         facts.push(format!("QUORATE_{name} == {value}"));
     }
+
     for error in error::ALL {
+        // `NoNode` becomes `_NO_NODE`.
         let name = format!("{error:?}");
         let name = name.chars().flat_map(|letter| {
             let gap = letter.is_uppercase().then_some('_');
@@ -54,7 +58,7 @@ fn facts() -> Vec<String> {
     facts
 }
 
-/// With the sizes of this build, in the crate's folder.
+/// A command that runs the C compiler in the crate's folder, with the sizes of this build.
 pub(super) fn compiler() -> Command {
     let mut compiler = Command::new("cc");
     compiler.args("-std=c99 -Wall -Wextra -pedantic-errors".split(' '));
@@ -63,17 +67,20 @@ pub(super) fn compiler() -> Command {
     compiler
 }
 
+/// Compiles the header with a static assertion for each fact. An error has the compiler's output.
 fn compile(facts: &[String]) -> Result<(), String> {
     let mut source = HEADER.to_owned();
     for (number, fact) in facts.iter().enumerate() {
         source += &format!("QUORATE_ASSERT_({number}, {fact});\n");
     }
+
     let mut compiler = compiler();
     compiler.args(["-fsyntax-only", "-xc", "-"]);
     compiler.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut compiler = compiler.spawn().expect("a C compiler");
     let input = compiler.stdin.take();
     input.unwrap().write_all(source.as_bytes()).unwrap();
+
     let output = compiler.wait_with_output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr).into();
     output.status.success().then_some(()).ok_or(errors)
@@ -82,7 +89,10 @@ fn compile(facts: &[String]) -> Result<(), String> {
 #[test]
 fn header_has_the_layouts_constants_and_sizes_of_this_crate() {
     assert_eq!(compile(&facts()), Ok(()));
+    // A false fact must fail, or the check above would prove nothing.
     assert!(compile(&["QUORATE_OK == 1".into()]).is_err());
+
+    // The header has no error code that this crate lacks.
     let defined = HEADER
         .lines()
         .filter(|line| line.starts_with("    QUORATE_ERR_"));
@@ -93,18 +103,24 @@ fn header_has_the_layouts_constants_and_sizes_of_this_crate() {
 #[test]
 fn header_declares_the_functions_of_this_crate() {
     let exported = include_str!("../api.rs").split("extern \"C\" fn ").skip(1);
-    let exported: Vec<_> = exported.filter_map(|it| it.split('(').next()).collect();
+    let exported: Vec<_> = exported.filter_map(|rest| rest.split('(').next()).collect();
     let declared = HEADER.lines().filter_map(|line| {
-        let name = (line.strip_prefix("int ")).or(line.strip_prefix("const char *"))?;
+        let name = line
+            .strip_prefix("int ")
+            .or(line.strip_prefix("const char *"))?;
         name.split('(').next()
     });
-    let declared: Vec<_> = declared.filter(|it| !it.contains("_app_")).collect();
+    // The `quorate_app_` functions are defined by the program.
+    let declared: Vec<_> = declared.filter(|name| !name.contains("_app_")).collect();
     assert_eq!((declared.len(), declared), (19, exported));
 }
 
 #[test]
 fn every_event_has_a_text() {
-    for (name, kind) in CONSTANTS.iter().filter(|it| it.0.starts_with("EVENT_")) {
+    for (name, kind) in CONSTANTS
+        .iter()
+        .filter(|(name, _)| name.starts_with("EVENT_"))
+    {
         assert_ne!(event_text(*kind), event_text(0), "{name}");
     }
 }

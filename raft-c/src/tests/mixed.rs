@@ -1,5 +1,5 @@
-//! Node 1 is written in C, and nodes 2 and 3 run on the runner, as the README describes. Their link
-//! needs fragments.
+//! Tests of a mixed group, as the README describes it: node 1 is written in C, and nodes 2 and 3
+//! use the Rust runner. The link's MTU is small, so messages are sent in fragments.
 
 use core::cell::{Cell, RefCell};
 use core::ffi::{CStr, c_char, c_int, c_void};
@@ -33,8 +33,9 @@ const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 type Frame = (u8, Vec<u8>);
 
 thread_local! {
+    /// The simulated time in microseconds.
     static NOW: Cell<u64> = const { Cell::new(0) };
-    /// By the receiver's id.
+    /// The frames in flight, indexed by the receiver's id.
     static FRAMES: RefCell<[VecDeque<Frame>; 4]> = RefCell::default();
     static FLASH: RefCell<Vec<u8>> = RefCell::new(vec![0xff; 4 * FLASH_BYTES as usize]);
 }
@@ -102,6 +103,7 @@ impl Link for Board {
     }
 }
 
+/// Waits until `check` returns `Some`. It needs no waker, because `with_group` polls in each step.
 fn until<T>(check: impl Fn() -> Option<T>) -> impl Future<Output = T> {
     poll_fn(move |_| check().map_or(Poll::Pending, Poll::Ready))
 }
@@ -115,6 +117,7 @@ fn take_frame(id: u8) -> Option<Frame> {
     FRAMES.with_borrow_mut(|all| all[usize::from(id)].pop_front())
 }
 
+/// The C node's `send` callback.
 extern "C" fn send(_: *mut c_void, to: u8, frame: *const c_void, len: usize) -> c_int {
     // SAFETY: the header promises this many bytes.
     let frame = unsafe { core::slice::from_raw_parts(frame.cast::<u8>(), len) };
@@ -127,7 +130,8 @@ unsafe extern "C" {
     fn dlsym(library: *mut c_void, name: *const c_char) -> *mut c_void;
 }
 
-/// `tests/member.c`. Each test loads a copy of its own, because it has static variables.
+/// The C node: `tests/member.c` as a shared library. Each test loads a copy of its own, because the
+/// library has static variables.
 struct Member(*mut c_void);
 
 impl Member {
@@ -137,6 +141,7 @@ impl Member {
         let mut compiler = super::header::compiler();
         compiler.args("-Wno-unused-parameter -shared -fPIC -Iinclude tests/member.c -o".split(' '));
         assert!(compiler.arg(&path).status().unwrap().success());
+
         let path = CString::new(path.into_os_string().into_encoded_bytes()).unwrap();
         // SAFETY: the path ends in a zero, and the library has no constructors.
         let library = unsafe { dlopen(path.as_ptr(), RTLD_LAZY) };
@@ -158,6 +163,7 @@ impl Member {
         unsafe { self.function::<extern "C" fn() -> c_int>(name)() }
     }
 
+    /// Starts the C node, and passes it the functions of this crate that it calls.
     fn start(&self) {
         type Start = extern "C" fn(&[*const (); 8], u64) -> c_int;
         let imports = [
@@ -170,33 +176,37 @@ impl Member {
             quorate_deinit as _,
             send as _,
         ];
-        // SAFETY: this is its type, and the array has the layout of its `imports`.
+        // SAFETY: this is the function's type, and the array has the layout of its `imports`.
         let start = unsafe { self.function::<Start>(c"member_start") };
         assert_eq!(start(&imports, NOW.get() + 1), 0);
     }
 
+    /// Polls the C node, and passes it a frame. The default frame stands for none.
     fn step(&self, (from, frame): Frame) {
         type Step = extern "C" fn(u64, u8, *const u8, usize) -> c_int;
-        // SAFETY: this is its type.
+        // SAFETY: this is the function's type.
         let step = unsafe { self.function::<Step>(c"member_step") };
         assert_eq!(step(NOW.get(), from, frame.as_ptr(), frame.len()), 0);
     }
 
+    /// Has the C node execute a command of one byte, and returns the answer.
     async fn execute(&self) -> c_int {
         assert_eq!(self.call(c"member_execute"), 0);
         until(|| Some(self.call(c"member_answer")).filter(|answer| *answer != 0)).await
     }
 
+    /// Waits until the C node's leader is one of `ids`.
     async fn wait_for_leader(&self, ids: &[c_int]) {
         until(|| ids.contains(&self.call(c"member_leader")).then_some(())).await;
     }
 }
 
-/// Runs the three nodes until the script ends. It gets the C node and the handles of the others.
+/// Runs the three nodes until the script ends. The script gets the C node and the others' handles.
 fn with_group(script: impl AsyncFnOnce(&Member, [Handle<'_, State>; 2])) {
     type Split = Fragmented<Board, MTU_BYTES, { FRAME_BYTES + CHECKSUM_BYTES }, 3>;
     let folder = tempfile::tempdir().unwrap();
     let member = Member::load(folder.path());
+
     let mut resources = [const { Resources::new() }; 2];
     let mut id = 1;
     let [(second, mut second_runner), (third, mut third_runner)] =
@@ -208,11 +218,13 @@ fn with_group(script: impl AsyncFnOnce(&Member, [Handle<'_, State>; 2])) {
             let link = Split::new(Board(id)).unwrap();
             runner::new(settings, flash, link, Board(id), resources)
         });
+
     let mut script = pin!(script(&member, [second, third]));
     let mut runs = [Box::pin(second_runner.run()), Box::pin(third_runner.run())];
     let context = &mut Context::from_waker(Waker::noop());
     member.start();
     while script.as_mut().poll(context).is_pending() {
+        // Each step takes a millisecond, and a script may take two minutes.
         assert!(NOW.replace(NOW.get() + 1000) < 120_000_000, "no progress");
         for run in &mut runs {
             assert!(run.as_mut().poll(context).is_pending());
@@ -229,10 +241,12 @@ fn c_node_follows_leads_and_rejoins_among_rust_nodes() {
             assert_eq!(second.execute(&command).await, Ok(sum as u32 + 4));
             assert_eq!(member.execute().await, sum + 5);
         }
-        // After an erase, it needs a snapshot from a Rust node.
+
+        // A restart erases the C node's flash, so it needs a snapshot from a Rust node.
         member.start();
         member.wait_for_leader(&[2, 3]).await;
         assert_eq!(member.execute().await, 201);
+
         // With one other voter left, the transfer has to choose the C node.
         second.remove_member(SEEDS[2]).await.unwrap();
         member.wait_for_leader(&[1, 2]).await;
