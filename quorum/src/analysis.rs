@@ -133,6 +133,8 @@ pub fn latency<S: System + ?Sized>(system: &S, answer: impl Fn(Member) -> u64) -
             *time = answer(member);
         }
     }
+
+    // Let the members answer in the order of their times, until they are a quorum.
     let time_of = |member: &Member| times.get(member.index()).copied().unwrap_or(u64::MAX);
     let mut answered = MemberSet::EMPTY;
     while let Some(next) = unanswered.iter().min_by_key(time_of) {

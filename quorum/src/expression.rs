@@ -158,6 +158,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     #[must_use]
     pub const fn dual(&self) -> Self {
         let mut dual = *self;
+        // The total weight of the members that `Weigh` steps have added to the next gate.
         let mut pending_weight = 0u32;
         let mut steps = dual.steps.as_mut_slice();
         while let [step, rest @ ..] = steps {
@@ -189,7 +190,9 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     #[inline]
     const fn evaluate(&self, agreeing: &WideSet<WORDS>) -> bool {
         let first_word = agreeing.word(0);
+        // The stack of the gates' results, one bit each.
         let mut results = 0u64;
+        // The weight of the agreeing members that `Weigh` steps have added to the next gate.
         let mut pending_weight = 0u32;
         let mut steps = self.steps.as_slice();
         while let [step, rest @ ..] = steps {
@@ -248,6 +251,9 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
                     above_pivot.insert(member);
                 }
             }
+
+            // If a quorum has reached the pivot's value, only a higher value can be better.
+            // Otherwise the result is lower, and the members in `reached` count towards it.
             if self.evaluate(&above.union(reached)) {
                 committed = pivot_value;
                 candidates = above_pivot;
@@ -278,6 +284,7 @@ impl<const STEPS: usize> System for Expression<STEPS> {
 
     #[inline]
     fn threshold(&self) -> Option<usize> {
+        // Only an expression of one unweighted gate is a plain threshold.
         match self.steps.as_slice() {
             [Step::Choose { needed, .. }] | [Step::Choose { needed, .. }, Step::End, ..] => {
                 usize::try_from(*needed).ok()

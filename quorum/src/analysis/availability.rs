@@ -44,6 +44,7 @@ const SETS_OF_SIZE: [u64; 7] = [
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Availability {
     members: u32,
+    /// Entry `k` is the number of sets of `k` members that contain a quorum.
     sets: [u32; MEMBERS_MAX + 1],
 }
 
@@ -59,18 +60,22 @@ impl Availability {
     pub fn of<S: System + ?Sized>(system: &S) -> Result<Self, TooManyMembers> {
         let members = system.members();
         TooManyMembers::check(members)?;
+
         let mut sets = [0; MEMBERS_MAX + 1];
         let varying: MemberSet = members.iter().take(SETS_OF_SIZE.len() - 1).collect();
         // With fewer than six varying members the bits repeat, so mask off the copies.
         let distinct_mask = u64::MAX >> (64 - (1u32 << varying.len()));
+
         // `up` runs through all subsets of the other members.
         let mut up = MemberSet::EMPTY;
         loop {
             let quorums = system.quorums_among(up, varying) & distinct_mask;
+            // A set with `k` of the varying members has `up.len() + k` members in all.
             for (count, sets_of_size) in sets.iter_mut().skip(up.len()).zip(SETS_OF_SIZE) {
                 *count += (quorums & sets_of_size).count_ones();
             }
             up = next_subset(up, members.difference(varying));
+            // After the last subset, `next_subset` wraps around to the empty set.
             if up.is_empty() {
                 break;
             }
@@ -125,6 +130,7 @@ impl Availability {
         let scale = |value, ppb: u32| value * u128::from(ppb) / u128::from(BILLION);
         let mut available = 0;
         for up in 0..=self.members {
+            // The probability that a given set of `up` members is up, and all others are down.
             let all_up = (0..up).fold(ONE, |product, _| scale(product, up_ppb));
             let exactly =
                 (up..self.members).fold(all_up, |product, _| scale(product, BILLION - up_ppb));

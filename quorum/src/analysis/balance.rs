@@ -148,6 +148,8 @@ impl Balance {
         if constraints == 0 || constraints > Self::LIMITS_MAX {
             return None;
         }
+
+        // Each mix has its workload's ratio of reads to writes, so both shares are set to one.
         let mixes = weighted.map(|workload| Mix::new(workload.percent(), workload.weight));
         let program = Program::<{ Self::LIMITS_MAX + 2 }>::new(
             [reads, writes],
@@ -156,6 +158,7 @@ impl Balance {
             &capacity,
         );
         let (strategy, lower_ppb) = program.solve();
+
         // `Mix::new` reduces each workload's ratio of reads to writes to lowest terms, and scales
         // up its weight to compensate. Undo that scaling.
         let scaled_weight = mixes.fold(0, |sum, mix| sum + mix.weight.unsigned_abs());
@@ -196,6 +199,8 @@ impl Balance {
             reads: Distribution::rotating(members, reads)?,
             writes: Distribution::rotating(members, writes)?,
         };
+
+        // No strategy can do better than to spread the work evenly over the members.
         let reads_ppb = reads_ppb.min(BILLION);
         let work =
             reads as u64 * u64::from(reads_ppb) + writes as u64 * u64::from(BILLION - reads_ppb);

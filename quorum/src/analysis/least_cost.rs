@@ -89,7 +89,7 @@ impl LeastCost {
         self.cost_lower_ppb
     }
 
-    /// What the [`strategy`](Self::strategy) costs on average, in billionths.
+    /// The mean cost of the [`strategy`](Self::strategy), in billionths.
     #[inline]
     #[must_use]
     pub const fn cost_upper_ppb(&self) -> u64 {

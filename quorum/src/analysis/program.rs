@@ -71,7 +71,7 @@ impl Mix {
 /// The part of the program for either reads or writes.
 struct Side<'a, const ROWS: usize> {
     quorums: &'a Quorums<'a>,
-    /// Their share of all operations in parts per billion, times `common`.
+    /// This side's share of all operations in parts per billion, times `common`.
     share: i64,
     /// The common factor that was divided out of `costs`.
     common: i64,
@@ -141,6 +141,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         for (weight, mix) in weights.iter_mut().zip(mixes.clone()) {
             *weight = mix.weight;
         }
+
         let constraints = mixes.flat_map(|mix| members.iter().map(move |member| (mix, member)));
         let slots = capacities.iter_mut().zip(&mut read_costs);
         for (((scaled_capacity, read), write), (mix, member)) in
@@ -204,6 +205,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
                 | Variable::LoadSlack
                 | Variable::Slack(_) => None,
             });
+
         // A side with a share of zero has no weights, so give it the smallest quorum.
         let smallest = |side: &Side<'_, ROWS>| Distribution::always(side.quorums.lightest(|_| 1).0);
         Strategy {
@@ -225,6 +227,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
             perturbation = perturbation * 37 % 1009;
             *slot = perturbation;
         }
+
         if let Some([reads, writes]) = right.last_chunk_mut() {
             *reads = self.reads.share * SCALE;
             *writes = self.writes.share * SCALE;
@@ -247,10 +250,12 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         };
         enter(basis, Variable::Read(read), Self::READS)?;
         enter(basis, Variable::Write(write), Self::WRITES)?;
+
         // Each constraint's row now holds its work. The load of a mix is that of its busiest
         // member.
         let mut first = 0;
         for mix in 0..self.capacities().count() / self.constraints_per_mix() {
+            // The constraint with the highest ratio of work to capacity, and those two numbers.
             let mut busiest = (first, 0, 1);
             let constraints = basis.rows().iter().zip(self.capacities()).enumerate();
             for (constraint, (row, capacity)) in
@@ -258,10 +263,13 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
             {
                 let (_, busiest_work, busiest_capacity) = busiest;
                 let capacity = i128::from(capacity);
+                // Cross-multiplying compares the two ratios without a division.
                 if row.value.saturating_mul(busiest_capacity) > busiest_work * capacity {
                     busiest = (constraint, row.value, capacity);
                 }
             }
+
+            // The busiest member's constraint is tight, and all others have a slack.
             let end = first + self.constraints_per_mix();
             enter(basis, Variable::Load(mix), busiest.0)?;
             for constraint in (first..end).filter(|constraint| *constraint != busiest.0) {
@@ -274,6 +282,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
 
     /// One pivot. Returns `None` at the optimum, or on overflow.
     fn improve(&self, basis: &mut Basis<Variable, ROWS>, lower_ppb: &mut u64) -> Option<()> {
+        // The prices are the objective's coefficients times the inverse of the basis. Only the
+        // loads have a coefficient, which is the weight of their mix.
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
             let Some(Variable::Load(mix)) = row.column else {
@@ -284,6 +294,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
                 *price = price.checked_add(coefficient.checked_mul(*weight)?)?;
             }
         }
+
         let variable = self.entering(&prices, lower_ppb)?;
         let column = self.column(variable);
         let leaving = basis.leaving(&column)?;
@@ -298,6 +309,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         if let Some(constraint) = self.negative_price(prices) {
             return Some(Variable::Slack(constraint));
         }
+
+        // Column generation: on each side, find the quorum whose work has the lowest price.
         let lightest = |side: &Side<'_, ROWS>| {
             side.quorums.lightest(|member| {
                 let price_of = |constraint| prices.get(constraint).copied().unwrap_or(0);
@@ -312,7 +325,9 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
 
         // Weak duality: the load is at least the price of the necessary work, divided by the price
         // of all capacity.
-        let capacity: i128 = (prices.iter().zip(self.capacities()))
+        let capacity: i128 = prices
+            .iter()
+            .zip(self.capacities())
             .map(|(price, capacity)| i128::from(*price) * i128::from(capacity))
             .sum();
         let work = i128::from(read_price) * i128::from(self.reads.share)
@@ -337,8 +352,9 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         (read, read_price): (MemberSet, i64),
         (write, write_price): (MemberSet, i64),
     ) -> Option<Variable> {
-        // A side with a share of zero gains nothing.
+        // The last two prices are those of the read and the write quorums in the basis.
         let [reads_basis_price, writes_basis_price] = prices.last_chunk()?;
+        // A side with a share of zero gains nothing.
         let gain = |share, basis_price: i64, best_price| {
             if share == 0 {
                 0
@@ -365,12 +381,14 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
                 *slot = value;
             }
         };
+        // A quorum uses capacity of each of its members, and counts towards its side's total.
         let mut set_quorum = |quorum: MemberSet, side: &Side<'_, ROWS>, row| {
             for constraint in quorum.iter().flat_map(|member| self.constraints_of(member)) {
                 set(constraint, -side.cost(constraint));
             }
             set(row, 1);
         };
+
         match variable {
             Variable::Load(mix) => {
                 let constraints = self
@@ -397,13 +415,14 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         column
     }
 
-    /// One for each member.
+    /// The number of capacity constraints in a mix: one for each member.
     fn constraints_per_mix(&self) -> usize {
         self.members.len().max(1)
     }
 
     /// The constraints of a member, one for each mix.
     fn constraints_of(&self, member: Member) -> impl Iterator<Item = usize> {
+        // The member's position among the members, whose indexes need not be consecutive.
         let rank = (self.members & MemberSet::first(member.index())).len();
         (rank..self.capacities().count()).step_by(self.constraints_per_mix())
     }

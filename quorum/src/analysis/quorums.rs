@@ -110,6 +110,7 @@ impl<'a> Quorums<'a> {
         let Some(memory) = memory.get_mut(..words) else {
             return Err(QuorumsError::MemoryTooSmall { words });
         };
+
         // This enumerates the sets an extra time, so that an error leaves `memory` unchanged.
         if failures > 0 {
             let availability = Availability::of(system).map_err(QuorumsError::TooManyMembers)?;
@@ -117,6 +118,7 @@ impl<'a> Quorums<'a> {
                 return Err(QuorumsError::TooManyFailures);
             }
         }
+
         tabulate(system, memory);
         for _ in 0..failures {
             keep_surviving(memory);
@@ -155,6 +157,7 @@ impl<'a> Quorums<'a> {
         for (slot, member) in weights.iter_mut().zip(self.members) {
             *slot = weight(member);
         }
+        // The sum of the weights that the bits of `chosen` select.
         let sum = |weights: &[i64], chosen: usize| {
             let chosen = MemberSet::from_bits(chosen as u64).iter();
             let chosen = chosen.map(|member| weights.get(member.index()).copied().unwrap_or(0));
@@ -165,12 +168,14 @@ impl<'a> Quorums<'a> {
         let (low, high) = weights.split_at(MEMBERS_PER_WORD);
         let low: [i64; 64] = core::array::from_fn(|chosen| sum(low, chosen));
 
+        // The word's index, the bit within that word, and the weight of the best quorum so far.
         let mut lightest = (0, Member::lowest(0), i64::MAX);
         for (index, word) in self.minimal.iter().enumerate() {
             if *word == 0 {
                 continue;
             }
             let high_weight = sum(high, index);
+            // Weights are not negative, so no set in this word can be lighter than `high_weight`.
             if high_weight >= lightest.2 {
                 continue;
             }
@@ -222,6 +227,7 @@ fn keep_surviving(memory: &mut [u64]) {
         let mut surviving = without_one(memory, index).fold(u64::MAX, |all, word| all & word);
         if let Some(word) = memory.get_mut(index) {
             for (member, without) in WITHOUT.iter().enumerate() {
+                // A set survives if it lacks this member, or is still in the bitmap without it.
                 surviving &= without | (*word & without) << (1 << member);
             }
             *word &= surviving;

@@ -9,7 +9,8 @@
 use super::{BILLION, Distribution};
 use crate::MemberSet;
 
-/// One column: `lower` up to a height of `cut_ppb`, `upper` above.
+/// One column of the alias table. It selects `lower` below the height `cut_ppb`, and `upper` from
+/// there on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Column {
@@ -60,7 +61,9 @@ impl Sampler {
                 cut_ppb: BILLION,
             };
         }
-        // Each round completes an underfull column from an overfull one.
+
+        // Each round completes an underfull column from an overfull one. Here a `MemberSet` is only
+        // a set of column positions.
         let full = u64::from(BILLION);
         let mut unfinished = MemberSet::first(len as usize);
         for _ in 0..len {
@@ -76,8 +79,12 @@ impl Sampler {
                 find_column(|unassigned, full| unassigned < full),
                 find_column(|unassigned, full| unassigned > full),
             ) else {
+                // All remaining columns are exactly full.
                 break;
             };
+
+            // The underfull column keeps its own quorum up to `cut`, and the overfull column's
+            // quorum fills the rest.
             unfinished.remove(underfull);
             let cut = unassigned.get(underfull.index()).copied().unwrap_or(full);
             if let Some(unassigned) = unassigned.get_mut(overfull.index()) {
@@ -110,9 +117,12 @@ impl Sampler {
         let Some((_, [column, ..])) = self.columns.as_slice().split_at_checked(column) else {
             return MemberSet::EMPTY;
         };
-        // Branchless, because a branch would be mispredicted half of the time.
+
+        // Branchless, because a branch would be mispredicted half of the time. `above` is all ones
+        // from the cut upwards, and zero below it.
         let above = 0u64.wrapping_sub((height >= column.cut_ppb) as u64);
-        let (lower, upper) = (column.lower.bits(), column.upper.bits());
+        let lower = column.lower.bits();
+        let upper = column.upper.bits();
         MemberSet::from_bits((lower & !above) | (upper & above))
     }
 }

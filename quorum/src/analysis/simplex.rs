@@ -13,9 +13,10 @@ pub(super) struct Basis<T, const ROWS: usize> {
     determinant: i64,
 }
 
+/// One row of a basis. `T` identifies a variable of the program.
 #[derive(Clone, Copy)]
 pub(super) struct Row<T, const ROWS: usize> {
-    /// The basic variable of this row.
+    /// The basic variable of this row, or `None` while it is still the artificial one.
     pub(super) column: Option<T>,
     /// Its value times the determinant. It is wider, because the right-hand side can be large.
     pub(super) value: i128,
@@ -80,12 +81,16 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
     /// The ratio test: the row whose value reaches zero first as `column` enters, or `None` if it
     /// is unbounded.
     pub(super) fn leaving(&self, column: &Vector<ROWS>) -> Option<usize> {
+        // The index, the value and the slope of the best row so far.
         let mut leaving: Option<(usize, i128, i128)> = None;
         for (index, row) in self.rows.iter().enumerate() {
+            // Only a row with a positive slope decreases as the entering variable grows.
             let Some(slope) = dot_product(&row.inverse, column).filter(|slope| *slope > 0) else {
                 continue;
             };
-            let (value, slope) = (row.value, i128::from(slope));
+            let value = row.value;
+            let slope = i128::from(slope);
+            // Cross-multiplying compares the ratios `value / slope` without a division.
             let is_first = |(_, best_value, best_slope): (_, i128, i128)| {
                 value.saturating_mul(best_slope) < best_value.saturating_mul(slope)
             };
@@ -108,6 +113,8 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         // Keeps the determinant positive, and with it the signs of all values.
         let sign = i128::from(pivot.signum());
         let divisor = i128::from(self.determinant) * sign;
+
+        // Work on a copy, so that an overflow leaves the basis unchanged.
         let mut rows = self.rows;
         for (index, row) in rows.iter_mut().enumerate() {
             let slope = dot_product(&row.inverse, column)?;
@@ -117,6 +124,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
                 }
                 let scaled = i128::from(pivot).checked_mul(old)?;
                 let subtracted = i128::from(slope).checked_mul(pivot_old)?;
+                // The division by the old determinant is exact.
                 scaled.checked_sub(subtracted)?.checked_div(divisor)
             };
             row.value = eliminate(row.value, pivot_row.value)?;
@@ -124,6 +132,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
                 *old = i64::try_from(eliminate(i128::from(*old), i128::from(pivot_old))?).ok()?;
             }
         }
+
         if let Some(row) = rows.get_mut(leaving) {
             row.column = Some(variable);
         }

@@ -58,6 +58,7 @@ impl Distribution {
     pub fn new(
         weights: impl IntoIterator<Item = (MemberSet, u64)>,
     ) -> Result<Self, DistributionError> {
+        // The weights are buffered, because the probabilities depend on their total.
         let mut given = [(MemberSet::EMPTY, 0); Self::QUORUMS_MAX];
         let mut slots = given.iter_mut();
         let mut total = 0u128;
@@ -69,6 +70,7 @@ impl Distribution {
         if total == 0 {
             return Err(DistributionError::NoWeight);
         }
+
         let mut distribution = Self {
             quorums: [MemberSet::EMPTY; Self::QUORUMS_MAX],
             ppb: [0; Self::QUORUMS_MAX],
@@ -76,14 +78,16 @@ impl Distribution {
         };
         let mut slots = distribution.quorums.iter_mut().zip(&mut distribution.ppb);
         // Rounding the running sum, not each part, makes the parts add up.
-        let (mut sum, mut previous) = (0, 0);
+        let mut sum = 0;
+        let mut previous = 0;
         for (quorum, weight) in given {
             sum += u128::from(weight);
             let cumulative = (sum * u128::from(BILLION) + total / 2) / total;
             let cumulative = u32::try_from(cumulative).unwrap_or(BILLION);
             if cumulative > previous {
                 if let Some((slot, ppb)) = slots.next() {
-                    (*slot, *ppb) = (quorum, cumulative - previous);
+                    *slot = quorum;
+                    *ppb = cumulative - previous;
                     distribution.len += 1;
                 }
                 previous = cumulative;
@@ -252,7 +256,8 @@ impl Strategy {
         workloads: &[Workload],
         capacity: impl Fn(Member) -> C,
     ) -> u32 {
-        let (mut loads, mut weights) = (0, 0);
+        let mut loads = 0;
+        let mut weights = 0;
         for workload in workloads {
             let weight = u64::from(workload.weight);
             loads += weight * u64::from(self.load_of(workload.percent(), &capacity));
@@ -292,7 +297,7 @@ impl Strategy {
         self.cost_ppb(reads_ppb, |quorum| quorum.len() as u64)
     }
 
-    /// What the quorum of an operation costs on average, in billionths.
+    /// The mean `cost` of an operation's quorum, in billionths.
     pub(super) fn cost_ppb(&self, reads_ppb: u32, cost: impl Fn(MemberSet) -> u64) -> u64 {
         let cost = self.expected(reads_ppb, cost).div_ceil(u128::from(BILLION));
         u64::try_from(cost).unwrap_or(u64::MAX)

@@ -13,6 +13,7 @@ impl<const STEPS: usize> Expression<STEPS> {
     /// [`System::quorums_among`](crate::System::quorums_among) as a `const fn`.
     #[inline]
     pub(crate) const fn quorums_among(&self, agreeing: MemberSet, varying: MemberSet) -> u64 {
+        // Try small counters first, and fall back to 32 bits if a weight is too large for them.
         match self.tally::<8>(agreeing, varying, SMALL_WEIGHT_MAX) {
             Some(quorums) => quorums,
             None => match self.tally::<32>(agreeing, varying, u32::MAX) {
@@ -51,6 +52,7 @@ impl<const STEPS: usize> Expression<STEPS> {
                     needed
                 }
                 Step::Combine { groups, needed } => {
+                    // Pop the last `groups` results, and count each with weight 1.
                     let (results, _) = split(&mut results, depth);
                     depth = depth.saturating_sub(groups as usize);
                     let (_, mut operands) = split(results, depth);
@@ -62,6 +64,8 @@ impl<const STEPS: usize> Expression<STEPS> {
                 }
                 Step::End => break,
             };
+
+            // The step was a gate, so push its result.
             if let (_, [top, ..]) = split(&mut results, depth) {
                 *top = tally.take_at_least(needed);
             }
@@ -74,7 +78,7 @@ impl<const STEPS: usize> Expression<STEPS> {
     }
 }
 
-/// The first `count` results and the others.
+/// Splits `results` after the first `count`. Unlike `split_at_mut`, it cannot panic.
 const fn split(results: &mut [u64], count: usize) -> (&mut [u64], &mut [u64]) {
     match results.split_at_mut_checked(count) {
         Some(parts) => parts,

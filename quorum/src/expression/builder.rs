@@ -113,6 +113,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         if groups == 0 {
             return self.step(Step::Choose { members, needed });
         }
+        // A `Combine` step has no members of its own, so a `Weigh` step adds them to its gate.
         if !members.is_empty() {
             self = self.step(Step::Weigh {
                 word: 0,
@@ -139,6 +140,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
             }
             remaining = rest;
         }
+
         // One step for each weight, ascending, so that equal rules are equal expressions.
         let mut last = 1;
         while let Some(weight) = next_weight(weights, last) {
@@ -213,6 +215,8 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
             Step::Combine { groups, needed } => self.close_gate(groups, needed),
             Step::End => return self,
         };
+
+        // A step that does not fit is still counted, so that `TooLarge` can report the needed size.
         if let Some((_, [slot, ..])) = self.expression.steps.split_at_mut_checked(self.steps) {
             *slot = step;
         }
@@ -228,6 +232,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
                 duplicates.bits(),
             )));
         }
+
         let sum = match members.bits().count_ones().checked_mul(weight) {
             Some(added) => self.weight.checked_add(added),
             None => None,
@@ -236,6 +241,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
             return self.fail(ExpressionError::WeightOverflow);
         };
         self.weight = sum;
+
         let (Some(pending), Some(all)) = (
             self.pending.word_mut(word as usize),
             self.expression.members.word_mut(word as usize),
@@ -267,6 +273,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         if remaining_groups == Self::GROUPS_MAX {
             return self.fail(ExpressionError::TooDeep);
         }
+
         self.groups = remaining_groups + 1;
         self.pending = WideSet::EMPTY;
         self.weight = 0;

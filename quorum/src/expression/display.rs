@@ -9,11 +9,13 @@ use core::fmt::{self, Debug, Display, Formatter};
 use super::{Expression, Step};
 use crate::{Member, MemberSet};
 
-/// The gate that consumes a result.
+/// The gate that consumes a result, and the position of that result among the gate's operands.
 struct Parent {
+    /// The index of the gate's step.
     index: usize,
-    /// How many of its operands come before this one, and how many after it.
+    /// The number of operands before the result.
     before: u8,
+    /// The number of operands after the result.
     after: u8,
 }
 
@@ -29,14 +31,18 @@ impl<const STEPS: usize, const WORDS: usize> Display for Expression<STEPS, WORDS
                     self.members_of_gate(f, index, members, "")?;
                     f.write_str("}")?;
                 }
+                // Closes `k of (`, which `open_gates` has written.
                 Step::Combine { .. } if self.operator(index).is_none() => {
                     self.members_of_gate(f, index, MemberSet::EMPTY, ", ")?;
                     f.write_str(")")?;
                 }
+                // An "and" or an "or" has parentheses unless it is the outermost gate.
                 Step::Combine { .. } if self.parent(index).is_some() => f.write_str(")")?,
                 Step::Combine { .. } => {}
                 Step::End => break,
             }
+
+            // Separate this operand from the next one of the same gate.
             if let Some(parent) = self.parent(index)
                 && parent.after > 0
             {
@@ -64,6 +70,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
                 Step::Weigh { .. } => {}
                 Step::Choose { .. } => after = after.saturating_add(1),
                 Step::Combine { groups, .. } => match after.checked_sub(groups) {
+                    // This gate consumes only later results, and pushes its own.
                     Some(left) => after = left.saturating_add(1),
                     None => {
                         let before = groups.saturating_sub(after).saturating_sub(1);
@@ -117,8 +124,9 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
             (parent.before == 0).then_some(parent.index)
         };
         let gates = || core::iter::successors(parent_if_first(&index), parent_if_first);
-        for inner in (0..gates().count()).rev() {
-            let Some(gate) = gates().nth(inner) else {
+        // `gates` goes from the inside out and cannot be reversed, so it is restarted for each one.
+        for level in (0..gates().count()).rev() {
+            let Some(gate) = gates().nth(level) else {
                 continue;
             };
             match self.steps.get(gate) {

@@ -25,10 +25,13 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         // Add one, so that perturbing the capacity constraints cannot make a feasible load
         // infeasible.
         let load_max_ppb = i64::from(load_max_ppb) + 1;
+
         let (mut basis, _) = self.minimise_load();
         let is_load = |variable: Option<Variable>| matches!(variable, Some(Variable::Load(_)));
-        let load = basis.rows().iter().position(|row| is_load(row.column))?;
-        basis.bound(Variable::LoadSlack, load, load_max_ppb * SCALE)?;
+        let load_row = basis.rows().iter().position(|row| is_load(row.column))?;
+        // This fails if even the optimal load is above the limit.
+        basis.bound(Variable::LoadSlack, load_row, load_max_ppb * SCALE)?;
+
         let mut lower_ppb = 0;
         for _ in 0..PIVOTS_MAX {
             let reduced = self.reduce_cost(&mut basis, load_max_ppb, cost, &mut lower_ppb);
@@ -48,7 +51,10 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         lower_ppb: &mut u64,
     ) -> Option<()> {
         // Read and write variables are scaled differently, so scale the costs to match.
-        let [read_unit, write_unit] = [self.writes.common, self.reads.common];
+        let read_unit = self.writes.common;
+        let write_unit = self.reads.common;
+
+        // The prices are the costs of the quorums in the basis, times the inverse of the basis.
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
             let cost = match row.column {
@@ -62,9 +68,11 @@ impl<const ROWS: usize> Program<'_, ROWS> {
                 *price = price.checked_add(coefficient.checked_mul(cost)?)?;
             }
         }
+
         let variable = if let Some(constraint) = self.negative_price(&prices) {
             Variable::Slack(constraint)
         } else {
+            // The prices are scaled by the determinant, so a quorum's own cost must be too.
             let determinant = basis.determinant();
             let cheapest_on = |side, unit| {
                 self.cheapest_quorum(side, &prices, determinant.checked_mul(unit)?, cost)
@@ -75,7 +83,9 @@ impl<const ROWS: usize> Program<'_, ROWS> {
             // The dual bound: the price of the necessary work, minus that of the allowed capacity.
             let work_price = i128::from(read.1) * i128::from(self.reads.share)
                 + i128::from(write.1) * i128::from(self.writes.share);
-            let capacity_price: i128 = (prices.iter().zip(self.capacities()))
+            let capacity_price: i128 = prices
+                .iter()
+                .zip(self.capacities())
                 .map(|(price, capacity)| {
                     i128::from(*price) * i128::from(capacity * (load_max_ppb + ROUNDING_PPB))
                 })
@@ -85,6 +95,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
             *lower_ppb = u64::try_from(bound).map_or(*lower_ppb, |bound| bound.max(*lower_ppb));
             self.improving_quorum(&prices, read, write)?
         };
+
         let column = self.column(variable);
         let leaving = basis.leaving(&column)?;
         basis.exchange(variable, &column, leaving)
@@ -99,12 +110,14 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         unit: i64,
         cost: &impl Fn(MemberSet) -> u32,
     ) -> Option<(MemberSet, i64)> {
+        // With a single mix, a member's constraint is its rank among the members.
         let mut by_member = [0i64; Member::COUNT_MAX];
         for ((rank, member), price) in self.members.iter().enumerate().zip(prices) {
             if let Some(slot) = by_member.get_mut(member.index()) {
                 *slot = price.checked_mul(side.cost(rank))?;
             }
         }
+
         let price = |quorum: MemberSet| {
             let own_cost = i64::from(cost(quorum)).saturating_mul(unit);
             let members = quorum

@@ -24,6 +24,7 @@ impl<'de> Deserialize<'de> for Distribution {
     }
 }
 
+/// Deserialises the list of quorums and weights.
 struct Weights;
 
 impl<'de> Visitor<'de> for Weights {
@@ -34,6 +35,8 @@ impl<'de> Visitor<'de> for Weights {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Distribution, A::Error> {
+        // `Distribution::new` takes an iterator that cannot fail. So an error ends the iteration,
+        // and is kept here.
         let mut failure = None;
         let distribution = Distribution::new(core::iter::from_fn(|| {
             list.next_element().unwrap_or_else(|error| {
