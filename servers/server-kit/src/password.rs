@@ -1,4 +1,4 @@
-//! The password that a server asks of its clients: its file, and the check of `AUTH`.
+//! A server's client password: reads it from a file, and checks `AUTH` against it.
 
 use core::fmt;
 use std::path::Path;
@@ -15,12 +15,13 @@ const UNEXPECTED: &str = "ERR AUTH <password> called without any password config
 /// A password. `Debug` does not show it.
 #[derive(Clone)]
 pub struct Password {
-    /// One or two, the preferred one first.
+    /// The accepted forms, the preferred one first. There is a second one only if the file has a
+    /// byte order mark or trailing blanks, see `read`.
     spellings: Vec<String>,
 }
 
 impl Password {
-    /// Takes `text` as it is.
+    /// A password that is exactly `text`.
     pub fn new(text: &str) -> Self {
         let spellings = vec![text.to_owned()];
         Self { spellings }
@@ -28,9 +29,9 @@ impl Password {
 
     /// Reads the first line of a file, without a byte order mark and without blanks at its end.
     ///
-    /// Earlier releases of kv took those for part of the password, and their clients still send
-    /// them. So the line as it is in the file remains a second spelling, and a warning says so.
-    /// For the same reason a comment is not skipped, but causes a warning.
+    /// Earlier releases of kv treated those characters as part of the password, and their clients
+    /// still send them. So the unchanged line is accepted as a second spelling, with a warning. For
+    /// the same reason a comment is not skipped, but causes a warning.
     ///
     /// # Errors
     ///
@@ -44,11 +45,13 @@ impl Password {
         ) else {
             bail!("cannot read the password in {shown}: it is not UTF-8; save it as UTF-8");
         };
-        let doubt = doubt(&clean);
+
+        let doubt = reason_for_doubt(&clean);
         let [clean, unchanged] = [&clean, &unchanged].map(|text| text.lines().next().unwrap_or(""));
         if matches!(unchanged, "" | "\u{feff}") {
             bail!("there is no password in {shown}: write it on the first line");
         }
+
         let mut password = Self::new(unchanged);
         if clean.is_empty() {
             warn!("the password in {shown} consists of blanks: write a real one on the first line");
@@ -59,6 +62,7 @@ impl Password {
             );
             password.spellings.insert(0, clean.to_owned());
         }
+
         if !clean.is_empty() && clean.starts_with([' ', '\t']) {
             warn!("the password in {shown} begins with a blank, which clients have to send too");
         }
@@ -71,26 +75,28 @@ impl Password {
         Ok(password)
     }
 
-    /// What a client sends to `AUTH`, in turn, until the server accepts one.
+    /// The accepted forms of the password. A client tries them in order until `AUTH` succeeds.
     pub fn spellings(&self) -> impl Iterator<Item = &str> {
         self.spellings.iter().map(String::as_str)
     }
 
-    /// Compares every byte of `guess`, so that the time tells neither how much of it is right nor
-    /// whether its length is.
+    /// Whether `guess` is one of the spellings. Every byte of it is compared, so the timing reveals
+    /// neither how much of it is right nor whether its length is.
     fn accepts(&self, guess: &[u8]) -> bool {
         let is_equal = |secret: &str| {
+            // The secret is repeated, so that the number of comparisons depends only on the guess.
             let pairs = guess.iter().zip(secret.as_bytes().iter().cycle());
-            let is_as_long = guess.len().ct_eq(&secret.len());
-            pairs.fold(is_as_long, |all, (left, right)| all & left.ct_eq(right))
+            let is_same_length = guess.len().ct_eq(&secret.len());
+            pairs.fold(is_same_length, |all, (left, right)| all & left.ct_eq(right))
         };
         let results = self.spellings().map(is_equal);
         results.fold(Choice::from(0), |any, one| any | one).into()
     }
 }
 
-/// Why the first line of a file may not be what its author took for the password.
-fn doubt(text: &str) -> Option<&'static str> {
+/// Why the file's first line may not be the password that its author intended, if there is a
+/// reason.
+fn reason_for_doubt(text: &str) -> Option<&'static str> {
     let mut lines = text.lines();
     let mut words = lines.next()?.split_whitespace();
     if lines.any(|line| !line.is_empty()) {
@@ -120,12 +126,13 @@ pub fn check(
     let is_right = match password {
         Some(password) => password.accepts(guess),
         None if user.is_none() => return Err(UNEXPECTED),
-        // The default user needs no password, so any is right.
+        // As in Redis, a default user without a password accepts any guess.
         None => true,
     };
-    match is_default && is_right {
-        true => Ok(()),
-        false => Err(WRONG),
+    if is_default && is_right {
+        Ok(())
+    } else {
+        Err(WRONG)
     }
 }
 
@@ -161,17 +168,17 @@ mod tests {
     }
 
     #[test]
-    fn a_comment_became_the_password_silently() {
+    fn a_comment_or_a_second_line_raises_doubt() {
         for file in [
             "# of kv\nsesame\n",
             "note\n\nsesame",
             "#sesame\n",
             "sesame // old\n",
         ] {
-            assert!(doubt(file).is_some(), "{file:?}");
+            assert!(reason_for_doubt(file).is_some(), "{file:?}");
         }
         for file in ["sesame", "open sesame\n\n", "se#sa;me//\n"] {
-            assert_eq!(doubt(file), None, "{file:?}");
+            assert_eq!(reason_for_doubt(file), None, "{file:?}");
         }
     }
 

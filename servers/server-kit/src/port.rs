@@ -20,37 +20,39 @@ use tracing::debug;
 pub use unproven::Ticket;
 use unproven::Unproven;
 
-/// How long to wait when there is no room for more connections, here or in the system.
+/// The pause after a connection was refused, or the system failed to accept one.
 const ACCEPT_DELAY: Duration = Duration::from_millis(50);
 
 /// An open port.
 pub struct Port {
     listener: TcpListener,
-    /// For whom it is, in messages.
-    whom: &'static str,
+    /// Who connects to this port, such as "clients", for log and error messages.
+    audience: &'static str,
     connections_max: usize,
-    /// What is said to one connection too many.
-    farewell: &'static [u8],
+    /// The bytes that a connection is sent when it is refused because the port is full.
+    refusal: &'static [u8],
 }
 
 impl Port {
-    /// Listens at an address.
+    /// Listens at `address`. `audience` names the port's users in messages, and `refusal` is sent
+    /// to a connection that finds the port full.
     ///
     /// # Errors
     /// Any I/O error.
     pub async fn open(
         address: SocketAddr,
-        whom: &'static str,
+        audience: &'static str,
         connections_max: usize,
-        farewell: &'static [u8],
+        refusal: &'static [u8],
     ) -> anyhow::Result<Self> {
         let bound = TcpListener::bind(address).await;
-        let listener = bound.with_context(|| format!("cannot listen at {address} for {whom}"))?;
+        let listener =
+            bound.with_context(|| format!("cannot listen at {address} for {audience}"))?;
         Ok(Self {
             listener,
-            whom,
+            audience,
             connections_max,
-            farewell,
+            refusal,
         })
     }
 
@@ -70,35 +72,39 @@ impl Port {
     ) where
         Serving: Future<Output = ()> + 'static,
     {
-        let (count, complaints) = (Rc::new(()), Complaints::default());
-        let whom = self.whom;
+        // Each connection holds a clone, so the reference count is one more than their number.
+        let count = Rc::new(());
+        let complaints = Complaints::default();
+        let audience = self.audience;
         let unproven = Unproven::default();
         loop {
             let (stream, address) = match self.listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     let text =
-                        format!("cannot accept a connection to the port for {whom}: {error}");
+                        format!("cannot accept a connection to the port for {audience}: {error}");
                     complaints.report(Instant::now(), &text);
                     sleep(ACCEPT_DELAY).await;
                     continue;
                 }
             };
+
             let is_full = || Rc::strong_count(&count) > self.connections_max;
             if is_full() {
-                // Who can prove itself or end does so first.
+                // Let the connections run first: some may authenticate, or end and make room.
                 yield_now().await;
             }
             if is_full() && !unproven.evict() {
-                let text = format!("on the port for {whom}, there are too many connections");
+                let text = format!("on the port for {audience}, there are too many connections");
                 complaints.warn(Instant::now(), address.ip(), &text);
-                // If it cannot be told, closing says it too.
-                let _ = stream.try_write(self.farewell);
+                // Best effort: the client also notices that the connection closes.
+                let _ = stream.try_write(self.refusal);
                 drop(stream);
                 sleep(ACCEPT_DELAY).await;
                 continue;
             }
-            let share = Rc::clone(&count);
+
+            let slot = Rc::clone(&count);
             let (ticket, evicted) = unproven.add();
             let serving = serve(stream, address, ticket);
             spawn_local(async move {
@@ -107,7 +113,7 @@ impl Port {
                     () = serving => {}
                     Ok(()) = evicted => debug!("a connection made room for another"),
                 }
-                drop(share);
+                drop(slot);
             });
         }
     }

@@ -38,7 +38,7 @@ pub async fn spawn_and_read_line(command: &mut Command) -> anyhow::Result<(Child
     Ok((child, line))
 }
 
-/// From now on SIGHUP calls `reload`, and does not end the process. It needs a running runtime.
+/// Makes SIGHUP call `reload` instead of ending the process. Call it inside a tokio runtime.
 ///
 /// # Errors
 /// The handler cannot be installed.

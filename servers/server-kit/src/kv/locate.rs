@@ -12,9 +12,10 @@ use tokio::time::timeout;
 /// How long a program on `PATH` may take to print its help.
 const HELP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns `explicit`, else the `kv` beside `program`, else the one on `PATH`. Under
-/// `cargo run` a missing `kv` is first built there. `package` is the folder of the caller's
-/// manifest, two levels below the workspace.
+/// Returns `explicit`, else the `kv` beside `program`, else the one on `PATH`, else `None`.
+///
+/// Under `cargo run`, a `kv` that is missing beside `program` is built first. `package` is the
+/// folder of the caller's manifest, two levels below the workspace.
 ///
 /// # Errors
 /// `explicit` is not a file.
@@ -27,11 +28,13 @@ pub async fn kv(
         ensure!(path.is_file(), "there is no program {}", path.display());
         return Ok(Some(path));
     }
+
     let beside = program.with_file_name("kv");
     if !beside.is_file()
         && let Some(mut build) = build_command(program, package)
     {
         eprintln!("building kv");
+        // A failed build is only reported, because `PATH` may still have a `kv`.
         match build.status().await {
             Ok(status) if status.success() => {}
             Ok(status) => eprintln!("cannot build kv: cargo ended with {status}"),
@@ -41,9 +44,10 @@ pub async fn kv(
     if beside.is_file() {
         return Ok(Some(beside));
     }
+
     let path = env::var_os("PATH").unwrap_or_default();
     // An empty or relative entry would run a file of the current directory.
-    for directory in env::split_paths(&path).filter(|it| it.is_absolute()) {
+    for directory in env::split_paths(&path).filter(|entry| entry.is_absolute()) {
         let candidate = directory.join("kv");
         if is_our_kv(&candidate).await {
             return Ok(Some(candidate));
@@ -55,16 +59,20 @@ pub async fn kv(
 /// The command that builds `kv` beside `program`, if cargo has started `program` from a checkout.
 fn build_command(program: &Path, package: &Path) -> Option<Command> {
     let cargo = env::var_os("CARGO")?;
-    // Other programs that cargo starts pass their own variables on to their children.
+    // A program inherits these variables from any ancestor that cargo has started, so check that
+    // they describe the caller's own package.
     if Path::new(&env::var_os("CARGO_MANIFEST_DIR")?) != package {
         return None;
     }
+
     let workspace = package.parent()?.parent()?;
     let output = program.parent()?;
+    // Cargo names the output folder after the profile, except that `dev` builds into `debug`.
     let profile = match output.file_name()?.to_str()? {
         "debug" => "dev",
         name => name,
     };
+
     let mut command = Command::new(cargo);
     command
         .args(["build", "--bin", "kv", "--profile", profile, "--target-dir"])
@@ -79,7 +87,8 @@ fn build_command(program: &Path, package: &Path) -> Option<Command> {
     Some(command)
 }
 
-/// Unrelated programs are called `kv` too, and must not be given `init` or `join`.
+/// Whether `program` is this project's `kv`, judging by its help text. Unrelated programs are
+/// called `kv` too, and must not be given `init` or `join`.
 async fn is_our_kv(program: &Path) -> bool {
     let mut command = Command::new(program);
     command

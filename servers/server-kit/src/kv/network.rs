@@ -21,37 +21,38 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// How the peer handshake of `node-io` begins: its magic bytes, its version and a filler. A test in kv
+/// The start of `node-io`'s peer handshake: its magic bytes, its version and a filler. A test in kv
 /// sends a real handshake through this proxy, so the two cannot drift apart.
 const HELLO_PREFIX: &[u8] = b"node-io\n\x01\xff\xff\xff";
 const HELLO_BYTES_MAX: u32 = 16 << 10;
 
-/// How long each piece takes on a slow way.
-const SLOWNESS: Duration = Duration::from_millis(80);
+/// The delay that a slow link adds to each chunk of data.
+const SLOW_DELAY: Duration = Duration::from_millis(80);
 
 /// A directed link: the ids of its sender and its receiver.
 pub type Way = (u64, u64);
 
-/// Stands in a [`Way`] for all nodes of other shards, on the connections that they open.
+/// The id that represents all nodes of other shards in a [`Way`], on the connections that they
+/// open.
 pub const OTHER_SHARDS: u64 = 0;
 
-/// How a link treats messages.
+/// A fault on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Passage {
-    /// They are delayed.
+    /// Messages are delayed.
     Slow,
-    /// They are held back until the link reopens.
+    /// Messages are held back until the link reopens.
     Closed,
 }
 
-/// The ways that are not as they should be.
-type Troubles = BTreeMap<Way, Passage>;
+/// The faulty links. A link without an entry is healthy.
+type Faults = BTreeMap<Way, Passage>;
 
 /// All directed links between the nodes.
 #[derive(Debug)]
 pub struct Network {
-    troubles: watch::Sender<Troubles>,
-    /// Ends with this.
+    faults: watch::Sender<Faults>,
+    /// The proxy tasks, which are aborted when the network is dropped.
     _tasks: JoinSet<()>,
 }
 
@@ -59,17 +60,19 @@ impl Network {
     /// Creates a network without faults, and returns it with each node's proxy address.
     ///
     /// # Errors
-    /// There is no port left.
+    /// No local port is free.
     pub async fn between(nodes: &[(u64, SocketAddr)]) -> io::Result<(Self, Vec<SocketAddr>)> {
-        let troubles = watch::Sender::default();
-        let (mut tasks, mut addresses) = (JoinSet::new(), Vec::new());
+        let faults = watch::Sender::default();
+        let mut tasks = JoinSet::new();
+        let mut addresses = Vec::new();
         for (id, node) in nodes {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
             addresses.push(listener.local_addr()?);
-            tasks.spawn(serve(listener, *id, *node, troubles.subscribe()));
+            tasks.spawn(serve(listener, *id, *node, faults.subscribe()));
         }
+
         let network = Self {
-            troubles,
+            faults,
             _tasks: tasks,
         };
         Ok((network, addresses))
@@ -78,88 +81,93 @@ impl Network {
     /// Injects a fault into these links.
     pub fn trouble(&self, ways: impl IntoIterator<Item = Way>, passage: Passage) {
         let ways = ways.into_iter().map(|way| (way, passage));
-        self.troubles.send_modify(|troubles| troubles.extend(ways));
+        self.faults.send_modify(|faults| faults.extend(ways));
     }
 
     /// Heals all links.
     pub fn mend(&self) {
-        self.troubles.send_modify(Troubles::clear);
+        self.faults.send_modify(Faults::clear);
     }
 }
 
-/// Passes on what arrives for one node.
-async fn serve(
-    listener: TcpListener,
-    to: u64,
-    node: SocketAddr,
-    troubles: watch::Receiver<Troubles>,
-) {
+/// Runs the proxy for the node with the id `to`, which listens at `node`.
+async fn serve(listener: TcpListener, to: u64, node: SocketAddr, faults: watch::Receiver<Faults>) {
     let mut connections = JoinSet::new();
     loop {
         select! {
             accepted = listener.accept() => match accepted {
                 Ok((dialer, _)) => {
-                    connections.spawn(carry(dialer, to, node, troubles.clone()));
+                    connections.spawn(forward(dialer, to, node, faults.clone()));
                 }
-                // There may be room for it later.
-                Err(_) => sleep(SLOWNESS).await,
+                // The process may be out of file descriptors, so try again later.
+                Err(_) => sleep(SLOW_DELAY).await,
             },
             Some(_) = connections.join_next() => {}
         }
     }
 }
 
-/// Passes on what one connection brings, until either end closes it.
-async fn carry(
+/// Forwards one connection until either end closes it.
+async fn forward(
     mut dialer: TcpStream,
     to: u64,
     node: SocketAddr,
-    mut troubles: watch::Receiver<Troubles>,
+    mut faults: watch::Receiver<Faults>,
 ) -> io::Result<()> {
     dialer.set_nodelay(true)?;
+
+    // Only the peers within a group begin with the handshake.
     let mut byte = [0];
     dialer.peek(&mut byte).await?;
     if !HELLO_PREFIX.starts_with(&byte) {
-        return carry_between_shards(dialer, to, node, troubles).await;
+        return forward_between_shards(dialer, to, node, faults).await;
     }
+
     let (from, hello) = read_hello(&mut dialer).await?;
     let way = (from, to);
     select! {
-        () = pass(&mut troubles, way) => {}
-        // A dialer that gives up before the way is open was never there.
+        () = wait_for_link(&mut faults, way) => {}
+        // If the dialer gives up before the link opens, the node never sees the connection.
         _ = dialer.peek(&mut byte) => return Ok(()),
     }
+
     let mut node = TcpStream::connect(node).await?;
     node.set_nodelay(true)?;
     node.write_all(&hello).await?;
+
+    // Faults apply only from the dialer to the node, which is the direction of the messages.
     let (from_dialer, mut to_dialer) = dialer.split();
     let (mut from_node, to_node) = node.split();
     select! {
-        ended = relay(from_dialer, to_node, troubles, way) => ended,
+        ended = relay(from_dialer, to_node, faults, way) => ended,
         ended = tokio::io::copy(&mut from_node, &mut to_dialer) => ended.map(drop),
     }
 }
 
-/// Such a connection carries requests and replies, and either direction can be closed.
-async fn carry_between_shards(
+/// Forwards a connection from a node of another shard. It carries both requests and replies, so
+/// faults apply in either direction.
+async fn forward_between_shards(
     mut dialer: TcpStream,
     to: u64,
     node: SocketAddr,
-    troubles: watch::Receiver<Troubles>,
+    faults: watch::Receiver<Faults>,
 ) -> io::Result<()> {
     let mut node = TcpStream::connect(node).await?;
     node.set_nodelay(true)?;
-    let ((from_dialer, to_dialer), (from_node, to_node)) = (dialer.split(), node.split());
+
+    let (from_dialer, to_dialer) = dialer.split();
+    let (from_node, to_node) = node.split();
     select! {
-        ended = relay(from_dialer, to_node, troubles.clone(), (OTHER_SHARDS, to)) => ended,
-        ended = relay(from_node, to_dialer, troubles, (to, OTHER_SHARDS)) => ended,
+        ended = relay(from_dialer, to_node, faults.clone(), (OTHER_SHARDS, to)) => ended,
+        ended = relay(from_node, to_dialer, faults, (to, OTHER_SHARDS)) => ended,
     }
 }
 
+/// Copies one direction of a connection, subject to the faults of `way`.
 async fn relay(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
-    mut troubles: watch::Receiver<Troubles>,
+    mut faults: watch::Receiver<Faults>,
     way: Way,
 ) -> io::Result<()> {
     let mut bytes = vec![0; 64 * 1024];
@@ -168,7 +176,7 @@ async fn relay(
         if len == 0 {
             return Ok(());
         }
-        pass(&mut troubles, way).await;
+        wait_for_link(&mut faults, way).await;
         to.write_all(&bytes[..len]).await?;
     }
 }
@@ -180,13 +188,16 @@ async fn read_hello(dialer: &mut TcpStream) -> io::Result<(u64, Vec<u8>)> {
     if prefix != HELLO_PREFIX {
         return Err(io::ErrorKind::InvalidData.into());
     }
+
     let len = dialer.read_u32_le().await?;
     if len > HELLO_BYTES_MAX {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut body = vec![0; len as usize];
     dialer.read_exact(&mut body).await?;
-    // The kind of message, the program's name behind its length, and the optional cluster id.
+
+    // The sender's id follows the message kind, the length-prefixed program name, and the optional
+    // cluster id.
     let skipped = 2 + usize::from(body.get(1).copied().unwrap_or(0)) + 9;
     let from = body
         .get(skipped..)
@@ -196,12 +207,12 @@ async fn read_hello(dialer: &mut TcpStream) -> io::Result<(u64, Vec<u8>)> {
     Ok((from, [HELLO_PREFIX, &len.to_le_bytes(), &body].concat()))
 }
 
-/// Takes as long as a message does that goes this way.
-async fn pass(troubles: &mut watch::Receiver<Troubles>, way: Way) {
-    if troubles.borrow().get(&way) == Some(&Passage::Slow) {
-        sleep(SLOWNESS).await;
+/// Waits for as long as the fault on `way`, if there is one, holds a message back.
+async fn wait_for_link(faults: &mut watch::Receiver<Faults>, way: Way) {
+    if faults.borrow().get(&way) == Some(&Passage::Slow) {
+        sleep(SLOW_DELAY).await;
     }
-    let is_open = |troubles: &Troubles| troubles.get(&way) != Some(&Passage::Closed);
+    let is_open = |faults: &Faults| faults.get(&way) != Some(&Passage::Closed);
     // An error means that the network was dropped.
-    let _ = troubles.wait_for(is_open).await;
+    let _ = faults.wait_for(is_open).await;
 }

@@ -1,4 +1,4 @@
-//! What a node says about itself in the `# Raft` section of `INFO`.
+//! A node's Raft state, as it reports it in the `# Raft` section of `INFO`.
 
 use core::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use resp::reply::Reply;
 /// A node's own view of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
-    /// `leader`, `follower`, …
+    /// The node's role, such as `leader` or `follower`.
     pub role: String,
     /// The latest term it has seen.
     pub term: u64,
@@ -19,22 +19,22 @@ pub struct View {
 }
 
 impl View {
-    /// Asks a node.
+    /// Queries the node at `address`.
     ///
     /// # Errors
-    /// It does not answer, or not with what was asked.
+    /// The node does not answer, or its reply has no Raft state.
     pub async fn of(address: SocketAddr) -> Result<Self, Lost> {
         let mut connection = Connection::open(address).await?;
-        let text = |reply: &Reply<'_>| match reply {
+        let bulk_text = |reply: &Reply<'_>| match reply {
             Reply::Bulk(text) => Some(String::from_utf8_lossy(text).into_owned()),
             _ => None,
         };
-        let text = connection.call(&[b"INFO", b"raft"], text).await?;
+        let text = connection.call(&[b"INFO", b"raft"], bulk_text).await?;
         let view = text.as_deref().and_then(Self::parse);
         view.ok_or_else(|| Lost(format!("{address} does not tell its Raft state")))
     }
 
-    /// Whether the node says that it leads.
+    /// Whether the node considers itself the leader.
     pub fn is_leader(&self) -> bool {
         self.role == "leader"
     }

@@ -12,27 +12,29 @@ use tokio::sync::oneshot;
 
 #[derive(Debug, Default)]
 struct Inner {
+    /// The number of the next connection. Numbers grow, so the lowest is the oldest.
     next: u64,
+    /// The eviction signal of each connection, by its number.
     waiting: BTreeMap<u64, oneshot::Sender<()>>,
 }
 
-/// The unproven connections of one port.
+/// The unauthenticated connections of one port.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unproven(Rc<RefCell<Inner>>);
 
 impl Unproven {
-    /// A new connection: its ticket, and what says that it has to go.
+    /// Registers a new connection. Returns its ticket, and the receiver of its eviction signal.
     pub(super) fn add(&self) -> (Ticket, oneshot::Receiver<()>) {
         let mut inner = self.0.borrow_mut();
         let (evict, evicted) = oneshot::channel();
         let number = inner.next;
         inner.next += 1;
         inner.waiting.insert(number, evict);
-        let of = self.clone();
-        (Ticket { of, number }, evicted)
+        let registry = self.clone();
+        (Ticket { registry, number }, evicted)
     }
 
-    /// Lets the oldest go; says whether there was one.
+    /// Tells the oldest connection to close. Returns whether there was one.
     pub(super) fn evict(&self) -> bool {
         let oldest = self.0.borrow_mut().waiting.pop_first();
         oldest.is_some_and(|(_, evict)| evict.send(()).is_ok())
@@ -42,13 +44,13 @@ impl Unproven {
 /// Marks a connection as unauthenticated, until it is dropped.
 #[derive(Debug)]
 pub struct Ticket {
-    of: Unproven,
+    registry: Unproven,
     number: u64,
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.of.0.borrow_mut().waiting.remove(&self.number);
+        self.registry.0.borrow_mut().waiting.remove(&self.number);
     }
 }
 
@@ -58,7 +60,7 @@ mod tests {
     use tokio::sync::oneshot::error::TryRecvError;
 
     #[test]
-    fn the_oldest_has_to_go_and_who_has_proved_itself_stays() {
+    fn evicts_the_oldest_unauthenticated_connection() {
         let unproven = Unproven::default();
         assert!(!unproven.evict());
         let [(first, mut proven), (second, mut old), (third, mut young)] =
