@@ -1,4 +1,7 @@
 //! Answers that may have to wait for other nodes.
+//!
+//! A request consists of one or more tasks. Each task gets an [`Answer`], and [`Answers`] combines
+//! them into the single reply that the client expects.
 
 use core::fmt;
 use core::future::Future;
@@ -15,12 +18,12 @@ use crate::operation::Outcome;
 pub enum Answer {
     /// The outcome is known.
     Now(Outcome),
-    /// Other nodes have been asked.
+    /// The outcome depends on other nodes.
     Later(Pin<Box<dyn Future<Output = Outcome>>>),
 }
 
 impl Answer {
-    /// Waits for it.
+    /// Waits for the outcome.
     pub async fn wait(self) -> Outcome {
         match self {
             Self::Now(outcome) => outcome,
@@ -28,6 +31,7 @@ impl Answer {
         }
     }
 
+    /// Polls a pending answer, and turns it into `Now` once it is ready.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if let Self::Later(future) = self {
             match future.as_mut().poll(context) {
@@ -48,15 +52,15 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// The answer to a request that will be one reply.
+/// The answers that make up the reply to one request.
 #[derive(Debug)]
 pub enum Answers {
-    /// To one task, or whatever needs no others.
+    /// A single answer, which is the reply.
     One(Answer),
-    /// To several tasks.
+    /// The answers to the tasks of a multi-key command, and how to combine them.
     Many(Gather, Vec<Answer>),
     /// A reply that is already encoded.
-    Written(Vec<u8>),
+    Encoded(Vec<u8>),
 }
 
 impl Answers {
@@ -64,11 +68,11 @@ impl Answers {
         match self {
             Self::One(answer) => core::slice::from_ref(answer),
             Self::Many(_, answers) => answers,
-            Self::Written(_) => &[],
+            Self::Encoded(_) => &[],
         }
     }
 
-    /// Whether all answers are there.
+    /// Whether all answers have arrived.
     pub fn is_known(&self) -> bool {
         let mut parts = self.parts().iter();
         parts.all(|part| matches!(part, Answer::Now(_)))
@@ -79,8 +83,10 @@ impl Answers {
         let parts = match self {
             Self::One(answer) => core::slice::from_mut(answer),
             Self::Many(_, answers) => answers.as_mut_slice(),
-            Self::Written(_) => &mut [],
+            Self::Encoded(_) => &mut [],
         };
+
+        // Do not stop at the first pending answer, so that the tasks make progress concurrently.
         let mut all = Poll::Ready(());
         for part in parts {
             if part.poll(context).is_pending() {
@@ -90,32 +96,35 @@ impl Answers {
         all
     }
 
-    /// Writes the reply, once all answers are there.
+    /// Appends the reply to `out`. Call it only after all answers have arrived.
     pub fn write(&self, out: &mut Vec<u8>, protocol: Protocol) {
-        if let Self::Written(bytes) = self {
+        if let Self::Encoded(bytes) = self {
             return out.extend_from_slice(bytes);
         }
+
         let outcomes = self.parts().iter().filter_map(|part| match part {
             Answer::Now(outcome) => Some(outcome),
             Answer::Later(_) => None,
         });
         let mut encoder = Encoder::new(out, protocol);
         match self {
-            Self::Many(gather, _) => gathered(*gather, outcomes, &mut encoder),
+            Self::Many(gather, _) => write_gathered(*gather, outcomes, &mut encoder),
             _ => outcomes.for_each(|outcome| write(outcome, &mut encoder)),
         }
     }
 }
 
-fn gathered<'a>(
+/// Writes several outcomes as one reply. If any of them is an error, the first error is the reply.
+fn write_gathered<'a>(
     gather: Gather,
     outcomes: impl Iterator<Item = &'a Outcome> + Clone,
     encoder: &mut Encoder<'_>,
 ) {
-    let is_refusal = |outcome: &&Outcome| matches!(outcome, Outcome::Error(_));
-    if let Some(refusal) = outcomes.clone().find(is_refusal) {
-        return write(refusal, encoder);
+    let is_error = |outcome: &&Outcome| matches!(outcome, Outcome::Error(_));
+    if let Some(error) = outcomes.clone().find(is_error) {
+        return write(error, encoder);
     }
+
     match gather {
         Gather::Ok => encoder.ok(),
         Gather::Array => {

@@ -35,10 +35,14 @@ pub struct Task<'a> {
     words: Words<'a>,
 }
 
+/// The arguments with which a task is forwarded to another node.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Words<'a> {
+    /// The whole request of a single-key command.
     All(Args<'a>),
+    /// A command name and one key of a multi-key command.
     One([&'a [u8]; 2]),
+    /// `SET`, and one key and value of an `MSET`.
     Pair([&'a [u8]; 3]),
 }
 
@@ -57,78 +61,78 @@ impl Task<'_> {
     }
 }
 
-/// How the answers to several tasks become one.
+/// How the answers to several tasks are combined into one reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gather {
-    /// All of them in order.
+    /// An array of all answers, in order.
     Array,
     /// Their sum.
     Sum,
-    /// `OK`, unless one was refused.
+    /// `OK`, unless a task failed.
     Ok,
 }
 
 /// A valid request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command<'a> {
-    /// Concerns one key.
+    /// A command on one key.
     One(Task<'a>),
-    /// Concerns several keys.
+    /// A command on several keys, with one task for each.
     Many(Gather, Vec<Task<'a>>),
-    /// Concerns the connection.
+    /// A command that affects only the connection.
     Session(Session<'a>),
-    /// Asks what commands there are.
+    /// `COMMAND`, which describes the supported commands.
     Describe(Describe<'a>),
-    /// Concerns the server, or all of them.
+    /// A command about this node or the whole cluster.
     Server(Server),
-    /// `CACHE.JOIN` with a name that has to be looked up first.
+    /// `CACHE.JOIN` with a host name, which has to be resolved first.
     JoinNamed(&'a str),
-    /// Begins a connection of another node: the name of its cluster, and the members it knows.
+    /// `CACHE.MEET`, the handshake of another node, with its cluster name and its member list.
     Meet(&'a [u8], Members),
-    /// Comes from another node.
+    /// A request from another node.
     Peer(Peer<'a>),
 }
 
 /// A command that affects only the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Session<'a> {
-    /// Answer `PONG`, or this.
+    /// Reply with the argument, or with `PONG` if there is none.
     Ping(Option<&'a [u8]>),
-    /// Answer this.
+    /// Reply with the argument.
     Echo(&'a [u8]),
     /// Switch to this protocol version, and describe the server.
     Hello(Option<Protocol>),
     /// Return the connection's id.
     Id,
-    /// Answer `OK`.
+    /// Reply `OK`, and do nothing.
     Ignored,
-    /// Answer that there is nothing.
+    /// Reply with an empty map.
     Nothing,
     /// Close the connection.
     Quit,
 }
 
-/// A question about commands.
+/// A subcommand of `COMMAND`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Describe<'a> {
     /// Return the table rows of these commands, or of all if none is named.
     Rows(Args<'a>),
     /// Return the documentation of these commands, or of all if none is named.
     Docs(Args<'a>),
-    /// How many there are.
+    /// Return the number of commands.
     Count,
 }
 
 /// A command about this server or the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Server {
-    /// Facts for people and for monitoring.
+    /// Return this node's statistics.
     Info,
-    /// How many values are here.
+    /// Return the number of values on this node.
     DbSize,
     /// Remove all values from all nodes.
     FlushAll,
-    /// Which nodes there are.
+    /// List the members and their status.
     Nodes,
     /// Join the cluster of the node at this address.
     Join(SocketAddr),

@@ -36,24 +36,29 @@ pub const WAITING_MAX: usize = 256;
 /// Reading pauses while more than this many bytes are buffered for a connection.
 pub const KEPT_BYTES_MAX: usize = 1024 * 1024;
 const BUFFER_BYTES: usize = 16 * 1024;
-/// How long a client may take to take replies before its place is given to others.
+/// A client that accepts no reply bytes for this long is disconnected, which frees its slot.
 const SEND_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// What Redis this is like, for clients that ask.
+/// The Redis version that `HELLO` reports.
 const REDIS_VERSION: &str = "7.0.0";
 
 struct Connection {
     node: Rc<Node>,
+    /// The id that `CLIENT ID` and `HELLO` report.
     number: u64,
     from: SocketAddr,
+    /// `Some` until the first valid command arrives.
     unproven: Option<Unproven>,
-    /// Whether it has passed `CACHE.MEET`.
+    /// Whether the other end has passed the `CACHE.MEET` handshake.
     has_met: bool,
     protocol: Protocol,
+    /// The started requests whose replies are not in `out` yet, oldest first.
     waiting: VecDeque<Waiting>,
-    /// The keys that these write to, in their order.
+    /// The keys that the requests in `waiting` write to, in the same order.
     writing: VecDeque<Key>,
+    /// Encoded replies. The buffer is cleared only when all of it has been sent.
     out: Vec<u8>,
+    /// No more requests are read, and the connection closes after the pending replies.
     is_closing: bool,
 }
 
@@ -80,75 +85,85 @@ pub async fn run(
         out: Vec::new(),
         is_closing: false,
     };
+
     let (mut reader, mut writer) = stream.split();
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let mut arrived: Vec<u8> = Vec::with_capacity(BUFFER_BYTES);
     let mut sent = 0;
     loop {
-        let taken = connection.take(&mut decoder, &arrived);
-        arrived.drain(..taken);
+        let consumed = connection.start_requests(&mut decoder, &arrived);
+        arrived.drain(..consumed);
         if arrived.is_empty() {
             arrived.shrink_to(BUFFER_BYTES);
         }
+
         if sent == connection.out.len() {
             connection.out.clear();
             connection.out.shrink_to(KEPT_BYTES_MAX);
             sent = 0;
         }
-        let has_written = connection.write_known();
+
+        let has_written = connection.encode_ready_replies();
         if has_written && !arrived.is_empty() {
-            // There is room for more of them.
+            // Finished requests may have made room for those that are still buffered.
             continue;
         }
+
+        // Until a connection has sent a valid command, the growth of its buffers counts against a
+        // shared budget.
         let held = arrived.capacity() + connection.out.capacity();
         if let Some(unproven) = &mut connection.unproven
             && !unproven.hold(held.saturating_sub(2 * BUFFER_BYTES))
         {
             let text = b"-ERR too much memory is held for new connections; send PING first\r\n";
-            // If it cannot be told, closing says it too.
+            // Best effort: the client also notices that the connection closes.
             let _ = writer.try_write(text);
             return Err(io::ErrorKind::OutOfMemory.into());
         }
+
         let can_read = !connection.is_closing && connection.has_room();
-        let is_waiting = |first: &Waiting| !first.answers.is_known();
-        let is_waiting = connection.waiting.front().is_some_and(is_waiting);
+        let is_pending = |first: &Waiting| !first.answers.is_known();
+        let is_waiting = connection.waiting.front().is_some_and(is_pending);
         let unsent = connection.out.get(sent..).unwrap_or_default();
         tokio::select! {
             biased;
             written = timeout(SEND_TIME_MAX, writer.write(unsent)), if !unsent.is_empty() => {
                 sent += written??;
             }
-            () = settle(connection.waiting.front_mut()), if is_waiting => {}
+            () = wait_for_answers(connection.waiting.front_mut()), if is_waiting => {}
             read = reader.read_buf(&mut arrived), if can_read => {
                 connection.is_closing = read? == 0;
             }
+            // There is nothing left to send, to wait for or to read.
             else => return Ok(()),
         }
     }
 }
 
-/// A request that is begun.
+/// A request that has been started, and whose reply has not been encoded yet.
 struct Waiting {
+    /// The protocol version of the reply. A later `HELLO` must not change it.
     protocol: Protocol,
     answers: Answers,
-    /// How many keys it writes to.
+    /// The number of its entries in `Connection::writing`.
     writes: usize,
 }
 
-/// Waits until the answers to the first request are there.
-async fn settle(first: Option<&mut Waiting>) {
+/// Waits until all answers to the oldest request have arrived.
+async fn wait_for_answers(first: Option<&mut Waiting>) {
     if let Some(first) = first {
         poll_fn(|context| first.answers.poll(context)).await;
     }
 }
 
 impl Connection {
+    /// Whether another request may be started.
     fn has_room(&self) -> bool {
         self.waiting.len() < WAITING_MAX && self.out.len() < KEPT_BYTES_MAX
     }
 
-    /// Writes the replies that are known, in order. Says whether there was any.
-    fn write_known(&mut self) -> bool {
+    /// Encodes the replies that are ready, in request order. Returns whether there were any.
+    fn encode_ready_replies(&mut self) -> bool {
         let before = self.waiting.len();
         while self.out.len() < KEPT_BYTES_MAX
             && let Some(first) = self.waiting.pop_front_if(|first| first.answers.is_known())
@@ -159,11 +174,12 @@ impl Connection {
         self.waiting.len() < before
     }
 
-    /// Begins what has arrived whole. Says how many bytes that took.
-    fn take(&mut self, decoder: &mut Decoder, arrived: &[u8]) -> usize {
-        let mut taken = 0;
+    /// Starts the complete requests in `arrived` while there is room. Returns the number of bytes
+    /// consumed.
+    fn start_requests(&mut self, decoder: &mut Decoder, arrived: &[u8]) -> usize {
+        let mut consumed = 0;
         while self.has_room() && !self.is_closing {
-            let rest = arrived.get(taken..).unwrap_or_default();
+            let rest = arrived.get(consumed..).unwrap_or_default();
             let writes = self.writing.len();
             let answers = match decoder.decode(rest) {
                 Ok(None) => break,
@@ -172,21 +188,23 @@ impl Connection {
                     break;
                 }
                 Ok(Some(request)) => {
-                    taken += request.consumed;
+                    consumed += request.consumed;
                     if request.args.is_empty() {
                         continue;
                     }
                     let command = command::parse(request.args);
-                    if command.as_ref().is_ok_and(|it| self.is_foreign(it)) {
-                        // An earlier release would take any reply for that of a member.
+                    if command.as_ref().is_ok_and(|parsed| self.is_foreign(parsed)) {
+                        // Close without a reply: an earlier release would take any reply as a sign
+                        // that this node is a live member of its cluster.
                         self.is_closing = true;
                         break;
                     }
-                    self.begin(command)
+                    self.start(command)
                 }
                 Err(error) => {
+                    // After a protocol error, the start of the next request is unknown.
                     self.is_closing = true;
-                    refusal(&error.to_string())
+                    error_reply(&error.to_string())
                 }
             };
             self.waiting.push_back(Waiting {
@@ -195,10 +213,10 @@ impl Connection {
                 writes: self.writing.len() - writes,
             });
         }
-        taken
+        consumed
     }
 
-    /// Whether this comes from a node of another cluster that has not sent `CACHE.MEET`.
+    /// Whether `command` comes from a node of another cluster that has not sent `CACHE.MEET`.
     fn is_foreign(&self, command: &Command<'_>) -> bool {
         let members = match command {
             _ if self.has_met => return false,
@@ -206,19 +224,22 @@ impl Connection {
             Command::Peer(_) => &Members::default(),
             _ => return false,
         };
+        // Earlier releases have no handshake, and count as nodes without a cluster name.
         self.node.admit(self.from, b"", members).is_err()
     }
 
+    /// Handles `CACHE.MEET`. A node of another cluster gets an error, and is disconnected.
     fn meet(&mut self, name: &[u8], members: &Members) -> Answers {
         let admitted = self.node.admit(self.from, name, members);
-        (self.has_met, self.is_closing) = (admitted.is_ok(), admitted.is_err());
+        self.has_met = admitted.is_ok();
+        self.is_closing = admitted.is_err();
         match admitted {
             Ok(()) => Answers::One(Answer::Now(Outcome::Ok)),
-            Err(text) => refusal(&text),
+            Err(text) => error_reply(&text),
         }
     }
 
-    fn begin(&mut self, command: Result<Command<'_>, CommandError>) -> Answers {
+    fn start(&mut self, command: Result<Command<'_>, CommandError>) -> Answers {
         if command.is_ok() {
             self.unproven = None;
         }
@@ -230,16 +251,18 @@ impl Connection {
                 Answers::Many(gather, answers.collect())
             }
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
-            Ok(Command::Server(command)) => self.operate(command),
+            Ok(Command::Server(command)) => self.server_command(command),
             Ok(Command::JoinNamed(name)) => self.join(name.to_owned()),
-            Ok(Command::Session(command)) => self.answer(command),
+            Ok(Command::Session(command)) => self.session_command(command),
             Ok(Command::Describe(question)) => {
-                self.written(|encoder| table::answer(question, encoder))
+                self.encode(|encoder| table::answer(question, encoder))
             }
-            Err(error) => refusal(&error.to_string()),
+            Err(error) => error_reply(&error.to_string()),
         }
     }
 
+    /// Starts a task. The key of a write is recorded, so that a pipelined read of that key is not
+    /// answered with an older, leased value.
     fn execute(&mut self, task: &Task<'_>) -> Answer {
         let answer = self.node.execute(task, &self.writing);
         if task.operation.is_write() {
@@ -248,10 +271,11 @@ impl Connection {
         answer
     }
 
-    fn written(&self, write: impl FnOnce(&mut Encoder<'_>)) -> Answers {
+    /// Encodes a reply that is known at once.
+    fn encode(&self, write: impl FnOnce(&mut Encoder<'_>)) -> Answers {
         let mut out = Vec::new();
         write(&mut Encoder::new(&mut out, self.protocol));
-        Answers::Written(out)
+        Answers::Encoded(out)
     }
 
     fn join(&self, host: String) -> Answers {
@@ -264,57 +288,63 @@ impl Connection {
         })))
     }
 
-    fn operate(&self, command: Server) -> Answers {
+    fn server_command(&self, command: Server) -> Answers {
         let node = &self.node;
         match command {
-            Server::Info => self.written(|encoder| encoder.text(&info::text(node))),
-            Server::Nodes => self.written(|encoder| encoder.text(&info::nodes(node))),
-            Server::DbSize => self.written(|encoder| encoder.count(node.len())),
+            Server::Info => self.encode(|encoder| encoder.text(&info::text(node))),
+            Server::Nodes => self.encode(|encoder| encoder.text(&info::nodes(node))),
+            Server::DbSize => self.encode(|encoder| encoder.count(node.len())),
             Server::FlushAll => Answers::One(node.flush()),
             Server::Join(address) => self.join(address.to_string()),
-            Server::Leave(id) => match node.release(id.unwrap_or(node.settings().id)) {
-                true => Answers::One(Answer::Now(Outcome::Ok)),
-                false => refusal("no such node takes part, or it is the last one"),
-            },
+            Server::Leave(id) => {
+                if node.remove_member(id.unwrap_or(node.settings().id)) {
+                    Answers::One(Answer::Now(Outcome::Ok))
+                } else {
+                    error_reply("no such node takes part, or it is the last one")
+                }
+            }
         }
     }
 
-    fn answer(&mut self, command: Session<'_>) -> Answers {
+    fn session_command(&mut self, command: Session<'_>) -> Answers {
         match command {
-            Session::Ping(None) => self.written(|encoder| encoder.simple("PONG")),
+            Session::Ping(None) => self.encode(|encoder| encoder.simple("PONG")),
             Session::Ping(Some(text)) | Session::Echo(text) => {
-                self.written(|encoder| encoder.bulk(text))
+                self.encode(|encoder| encoder.bulk(text))
             }
-            Session::Ignored => self.written(|encoder| encoder.ok()),
-            Session::Nothing => self.written(|encoder| encoder.map(0)),
+            Session::Ignored => self.encode(|encoder| encoder.ok()),
+            Session::Nothing => self.encode(|encoder| encoder.map(0)),
             Session::Id => {
                 let number = i64::try_from(self.number).unwrap_or(i64::MAX);
-                self.written(|encoder| encoder.integer(number))
+                self.encode(|encoder| encoder.integer(number))
             }
             Session::Hello(protocol) => {
                 self.protocol = protocol.unwrap_or(self.protocol);
                 let number = i64::try_from(self.number).unwrap_or(i64::MAX);
-                self.written(|encoder| hello(encoder, number))
+                self.encode(|encoder| hello(encoder, number))
             }
             Session::Quit => {
                 self.is_closing = true;
-                self.written(|encoder| encoder.ok())
+                self.encode(|encoder| encoder.ok())
             }
         }
     }
 }
 
-fn refusal(text: &str) -> Answers {
+/// An error reply. `ERR` is prepended unless `text` begins with an upper-case error code.
+fn error_reply(text: &str) -> Answers {
     let has_code = text.split(' ').next().is_some_and(|word| {
         word.len() > 2 && word.bytes().all(|letter| letter.is_ascii_uppercase())
     });
-    let text = match has_code {
-        true => text.into(),
-        false => format!("ERR {text}").into(),
+    let text = if has_code {
+        text.into()
+    } else {
+        format!("ERR {text}").into()
     };
     Answers::One(Answer::Now(Outcome::Error(text)))
 }
 
+/// Writes the reply to `HELLO`, which presents this node as a standalone Redis.
 fn hello(encoder: &mut Encoder<'_>, number: i64) {
     let protocol = encoder.protocol().number();
     encoder.map(7);

@@ -28,17 +28,17 @@ use crate::placement::View;
 
 const CLIENTS: usize = 8;
 const REPLICAS: usize = 2;
-/// What a value of the clients takes in a node, about.
+/// The approximate memory that one of the clients' values takes in a node.
 const RECORD_BYTES: usize = 440;
 
-/// How long and how large the demonstration is.
+/// The size and duration of the demo.
 #[derive(Clone, Copy, Debug)]
 pub struct Scale {
-    /// How many keys the clients want.
+    /// The number of keys that the clients request.
     pub keys: usize,
     /// The memory of each node, in MiB.
     pub memory: u32,
-    /// How long each state is watched.
+    /// How long each steady phase is measured.
     pub watching: Duration,
 }
 
@@ -49,7 +49,7 @@ impl Scale {
         memory: 8,
         watching: Duration::from_secs(3),
     };
-    /// For tests.
+    /// A smaller scale, for `--quick` and for tests.
     pub const QUICK: Self = Self {
         keys: 20_000,
         memory: 1,
@@ -67,22 +67,24 @@ pub fn run(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
         .build()?;
     LocalSet::new().block_on(&runtime, async {
         tokio::select! {
-            told = tell(program, scale) => told,
+            result = run_scenario(program, scale) => result,
             _ = tokio::signal::ctrl_c() => Ok(false),
         }
     })
 }
 
-struct Story {
+/// The running demo: its nodes, its clients, and the rows measured so far.
+struct Scenario {
     scale: Scale,
     cluster: Cluster,
     load: Load,
-    /// A node that still runs and has no part in anything any more.
+    /// A node that has left the cluster, but whose process still runs.
     leaving: Option<u16>,
     rows: Vec<Row>,
 }
 
-async fn tell(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
+/// Starts the cluster, takes it through all phases, and returns whether all guarantees held.
+async fn run_scenario(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
     let mut cluster = Cluster::new(program, &format!("{}MiB", scale.memory));
     for id in 1..=4 {
         cluster.start(id).await?;
@@ -94,12 +96,15 @@ async fn tell(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
         scale.memory,
         scale.keys
     )?;
+
+    // Warm the cache with as many of the most popular keys as fit.
     let room = 4 * ((scale.memory as usize) << 20);
     let filling = (room / REPLICAS / RECORD_BYTES).min(scale.keys);
     let load = Load::start(CLIENTS, scale.keys, filling, cluster.addresses(None));
     load.fill().await;
     sleep(scale.watching / 2).await;
-    let mut story = Story {
+
+    let mut scenario = Scenario {
         scale,
         cluster,
         load,
@@ -107,44 +112,44 @@ async fn tell(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
         rows: Vec::new(),
     };
     table::head()?;
-    story.watch("steady").await?;
+    scenario.watch("steady").await?;
 
-    let before = story.begin().await?;
-    story.cluster.kill(2).await?;
-    story.settle("node 2 is killed", before, 3).await?;
-    story.watch("it stays away").await?;
+    let before = scenario.begin().await?;
+    scenario.cluster.kill(2).await?;
+    scenario.settle("node 2 is killed", before, 3).await?;
+    scenario.watch("it stays away").await?;
 
-    let before = story.begin().await?;
-    story.cluster.start(2).await?;
-    story.settle("it comes back, empty", before, 4).await?;
-    story.watch("four again").await?;
+    let before = scenario.begin().await?;
+    scenario.cluster.start(2).await?;
+    scenario.settle("it comes back, empty", before, 4).await?;
+    scenario.watch("four again").await?;
 
-    let before = story.begin().await?;
-    story.cluster.start(5).await?;
-    story.settle("node 5 joins", before, 5).await?;
-    story.watch("five").await?;
+    let before = scenario.begin().await?;
+    scenario.cluster.start(5).await?;
+    scenario.settle("node 5 joins", before, 5).await?;
+    scenario.watch("five").await?;
 
-    let before = story.begin().await?;
-    story.leaving = Some(3);
-    story.cluster.ask(3, &["CACHE.LEAVE"]).await?;
-    story.settle("node 3 leaves", before, 4).await?;
-    // By now its clients have turned to others.
-    story.cluster.kill(3).await?;
-    story.leaving = None;
-    story.watch("it is switched off").await?;
+    let before = scenario.begin().await?;
+    scenario.leaving = Some(3);
+    scenario.cluster.ask(3, &["CACHE.LEAVE"]).await?;
+    scenario.settle("node 3 leaves", before, 4).await?;
+    // By now its clients have moved to other nodes.
+    scenario.cluster.kill(3).await?;
+    scenario.leaving = None;
+    scenario.watch("it is switched off").await?;
 
-    story.load.heat(0.5);
-    let loans = story.wait_for_loans().await;
-    story.watch("half want one key").await?;
-    let has_held = table::conclude(&story.rows, &story.load.tally())?;
+    scenario.load.set_hot_share(0.5);
+    let leases = scenario.wait_for_leases().await;
+    scenario.watch("half want one key").await?;
+    let has_held = table::conclude(&scenario.rows, &scenario.load.tally())?;
     // The table is worth reading even if the hot key did not spread.
-    loans.map(|()| has_held)
+    leases.map(|()| has_held)
 }
 
-/// How often something is looked at again that has to come.
+/// The most measurement periods to wait for an expected effect.
 const ATTEMPTS_MAX: usize = 60;
 
-/// The state before a change.
+/// The state at the start of a phase, against which its row is measured.
 struct Before {
     since: Instant,
     tally: Tally,
@@ -152,11 +157,12 @@ struct Before {
     view: View,
 }
 
-impl Story {
-    /// Who holds what, as the nodes should see it.
+impl Scenario {
+    /// The placement that the nodes should arrive at.
     fn view(&self) -> View {
         let mut members = Members::default();
         for id in self.cluster.ids() {
+            // Placement ignores addresses, so any will do.
             let address = ([127, 0, 0, 1], id).into();
             let takes_part = self.leaving != Some(id);
             members.declare(id, address, self.scale.memory, takes_part);
@@ -173,8 +179,8 @@ impl Story {
         })
     }
 
-    /// Watches for a while in which nothing changes. If the hit rate takes longer to recover, as on
-    /// a busy machine, that time gets rows of its own.
+    /// Measures a phase in which the cluster does not change. If the hit rate takes longer to
+    /// recover, as on a busy machine, that time gets rows of its own.
     async fn watch(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.load.direct(self.cluster.addresses(self.leaving));
         for attempt in 1..=ATTEMPTS_MAX {
@@ -182,7 +188,7 @@ impl Story {
             sleep(self.scale.watching).await;
             let row = self.row(name, &before, None).await?;
             if attempt == ATTEMPTS_MAX || table::has_recovered(&self.rows, &row.tally) {
-                return self.note(row);
+                return self.record(row);
             }
             let name = "the cache refills";
             Row { name, ..row }.print()?;
@@ -190,26 +196,27 @@ impl Story {
         Ok(())
     }
 
-    /// Waits until all nodes but one answer for keys that they have borrowed.
-    async fn wait_for_loans(&self) -> anyhow::Result<()> {
+    /// Waits until all nodes but one, the hot key's owner, answer reads under a lease.
+    async fn wait_for_leases(&self) -> anyhow::Result<()> {
         let before = self.begin().await?.facts;
         let lent = |facts: &Facts| facts.number("cache_lent_reads");
         for _ in 0..ATTEMPTS_MAX {
             sleep(self.scale.watching).await;
             let now = self.cluster.facts().await?;
-            let lending = now.iter().filter(|(id, facts)| {
+            let lease_holders = now.iter().filter(|(id, facts)| {
                 before
                     .get(id)
                     .is_some_and(|before| lent(facts) > lent(before))
             });
-            if lending.count() + 1 >= now.len() {
+            if lease_holders.count() + 1 >= now.len() {
                 return Ok(());
             }
         }
         anyhow::bail!("the hot key was not copied to all nodes; is this machine overloaded?")
     }
 
-    /// Watches from before a change until all nodes have acted on it.
+    /// Measures the phase from `before` a change until all nodes have acted on it, and see `up`
+    /// nodes.
     async fn settle(
         &mut self,
         name: &'static str,
@@ -218,21 +225,26 @@ impl Story {
     ) -> anyhow::Result<()> {
         self.load.direct(self.cluster.addresses(self.leaving));
         self.cluster.settle(up).await?;
+
+        // The share of all copies that has to move according to the ring.
         let view = self.view();
         let ids = self.cluster.ids().into_iter();
         let gains = ids.map(|id| view.gains(&before.view, id));
         let shares = gains.map(|gains| gains.values().map(|ranges| ranges.share()).sum::<f64>());
         let planned = shares.sum::<f64>() / REPLICAS as f64;
         let row = self.row(name, &before, Some(planned)).await?;
-        self.note(row)
+        self.record(row)
     }
 
-    fn note(&mut self, row: Row) -> anyhow::Result<()> {
+    /// Prints a row, and keeps it for the conclusions.
+    fn record(&mut self, row: Row) -> anyhow::Result<()> {
         row.print()?;
         self.rows.push(row);
         Ok(())
     }
 
+    /// Builds the row for the time since `before`. `planned` is the share of all copies that was
+    /// expected to move.
     async fn row(
         &self,
         name: &'static str,
@@ -240,7 +252,8 @@ impl Story {
         planned: Option<f64>,
     ) -> anyhow::Result<Row> {
         let facts = self.cluster.facts().await.context("a node is gone")?;
-        let gained = |name: &str| {
+        // The increase of a counter on each node that has not left.
+        let increases = |name: &str| {
             let taking_part = facts.iter().filter(|(id, _)| self.leaving != Some(**id));
             let numbers = taking_part.map(|(id, facts)| {
                 let old = before.facts.get(id).map_or(0, |facts| facts.number(name));
@@ -250,16 +263,18 @@ impl Story {
             });
             numbers.collect::<Vec<u64>>()
         };
-        let done = gained("cache_done")
+
+        let done = increases("cache_done")
             .into_iter()
-            .zip(gained("cache_lent_reads"));
+            .zip(increases("cache_lent_reads"));
+
         let copies = |facts: &BTreeMap<u16, Facts>| {
             let copies = facts.values().map(|facts| facts.number("cache_keys"));
             copies.sum::<u64>()
         };
-        // While the cache is not full there are more at the end than at the beginning.
+        // The number of copies grows until the cache is full, so take the larger count.
         let copies = copies(&before.facts).max(copies(&facts)).max(1) as f64;
-        let moved = gained("cache_moved_keys").iter().sum::<u64>() as f64;
+        let moved = increases("cache_moved_keys").iter().sum::<u64>() as f64;
         Ok(Row {
             name,
             seconds: before.since.elapsed().as_secs_f64(),

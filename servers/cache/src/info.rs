@@ -2,55 +2,57 @@
 
 use std::fmt::Write;
 
-use crate::node::Node;
+use crate::node::{MemberStatus, Node};
 
-/// Facts about this node, in the form of Redis: `name:value`, a line each.
+/// The reply to `INFO`, in Redis's format of one `name:value` per line.
 pub fn text(node: &Node) -> String {
-    let gone = node.gone();
+    let removals = node.removals();
     let counters = &node.counters;
     let settings = node.settings();
     let mut text = String::from("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n");
-    let facts = [
+    let fields = [
         ("# Memory\r\nused_memory", node.bytes() as u64),
         ("maxmemory", settings.memory as u64),
         ("# Stats\r\nkeyspace_hits", counters.hits.get()),
         ("keyspace_misses", counters.misses.get()),
-        ("expired_keys", gone.expired),
-        ("evicted_keys", gone.evicted),
+        ("expired_keys", removals.expired),
+        ("evicted_keys", removals.evicted),
         ("# Cache\r\ncache_id", settings.id.into()),
         ("cache_epoch", node.epoch()),
         ("cache_replicas", settings.replicas as u64),
         ("cache_keys", node.len() as u64),
-        // Tasks that clients gave to this node, and tasks that it did, for them or for others.
+        // Tasks received from clients, and tasks executed here for clients or for other nodes.
         ("cache_asked", counters.asked.get()),
         ("cache_done", counters.done.get()),
-        // Reads that it answered with a value that another node lent, and keys that it lends.
+        // Reads answered under a lease from another node, and keys leased to other nodes.
         ("cache_lent_reads", counters.lent.get()),
-        ("cache_lent_keys", node.lent_len() as u64),
+        ("cache_lent_keys", node.leased_keys() as u64),
         ("cache_moved_keys", counters.moved.get()),
         ("cache_is_moving", node.is_moving().into()),
     ];
-    for (name, value) in facts {
+    for (name, value) in fields {
         // Writing to a string cannot fail.
         let _ = write!(text, "{name}:{value}\r\n");
     }
     text
 }
 
-/// A line for each node that this one knows.
+/// The reply to `CACHE.NODES`: a heading, and a line for each node in the member list.
+///
+/// Other nodes parse this text to detect a duplicate id.
 pub fn nodes(node: &Node) -> String {
     let mut text = format!(
         "epoch {}, seen by node {}\n",
         node.epoch(),
         node.settings().id
     );
-    for standing in node.standings() {
-        let crate::node::Standing {
+    for status in node.statuses() {
+        let MemberStatus {
             id,
             address,
             memory,
             state,
-        } = standing;
+        } = status;
         let _ = writeln!(text, "{id} {address} {memory}MiB {state}");
     }
     text

@@ -10,6 +10,9 @@
 //!                                   placement ─┘  link ── RESP ──▶ the owner of the key, and its copies
 //! ```
 //!
+//! The *owners* of a key are the nodes that hold a copy of it. The first owner orders all
+//! operations on the key.
+//!
 //! [`store`], [`operation`], [`command`], [`members`] and [`placement`] are sans-IO: they have no
 //! sockets, and the caller passes the time. [`demo`] starts nodes, kills some, and shows the effect
 //! on clients.

@@ -22,14 +22,14 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use crate::operation::Outcome;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
-/// Between two tries to connect, and between two looks whether an answer is overdue.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// With more than this on its way to a node, it is too busy to be asked.
+/// The time between connection attempts, and between checks for an overdue answer.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// With more unsent bytes than this, the node counts as overloaded, and new requests fail.
 const UNSENT_BYTES_MAX: usize = 16 * 1024 * 1024;
 const UNANSWERED_MAX: usize = 64 * 1024;
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// There will be no answer.
+/// Why a request will get no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lost {
     /// The request was not sent.
@@ -46,31 +46,33 @@ pub trait Handshake {
     /// Checks the reply of the node at `address`.
     ///
     /// # Errors
-    /// Why that node must not be used.
+    /// The reason why that node must not be used.
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String>;
 }
 
 /// A pending answer.
-pub type Asked = oneshot::Receiver<Result<Outcome, Lost>>;
+pub type PendingAnswer = oneshot::Receiver<Result<Outcome, Lost>>;
 
 /// Waits for an answer.
 ///
 /// # Errors
-/// There will be none.
-pub async fn answer(asked: Asked) -> Result<Outcome, Lost> {
-    asked.await.unwrap_or(Err(Lost::Unanswered))
+/// The request was lost, or the link was dropped.
+pub async fn answer(pending: PendingAnswer) -> Result<Outcome, Lost> {
+    pending.await.unwrap_or(Err(Lost::Unanswered))
 }
 
+/// A request that has not been answered yet.
 struct Waiting {
     answer: oneshot::Sender<Result<Outcome, Lost>>,
-    until: Instant,
+    deadline: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// For the first time: requests wait for it.
+    /// The first connection attempt is running. Requests are queued until it ends.
     Connecting,
     Open,
+    /// The link is down or reconnecting. Requests fail immediately.
     Closed,
 }
 
@@ -79,14 +81,18 @@ pub struct Link {
     /// Where the node listens.
     pub address: SocketAddr,
     answer_time_max: Duration,
+    /// When the last answer arrived. It starts at the link's creation, so a new node counts as up.
     heard_at: Cell<Instant>,
-    /// Whether a request was not answered since somebody asked for this.
+    /// Whether a request was lost since the last call of `take_lost`.
     has_lost: Cell<bool>,
     /// Why the handshake has failed, if it has.
     refusal: Cell<Option<String>>,
     state: Cell<State>,
+    /// Encoded requests that the connection's task has not picked up yet.
     unsent: RefCell<Vec<u8>>,
+    /// All unanswered requests, sent or not, oldest first.
     waiting: RefCell<VecDeque<Waiting>>,
+    /// Tells the connection's task that `unsent` has grown.
     wake: Notify,
 }
 
@@ -112,12 +118,12 @@ impl Link {
         }
     }
 
-    /// For how long the node has not answered.
+    /// The time since the node last answered.
     pub fn silence(&self) -> Duration {
         self.heard_at.get().elapsed()
     }
 
-    /// Whether a request has not been answered since the last call.
+    /// Whether a request was lost since the last call.
     pub fn take_lost(&self) -> bool {
         self.has_lost.take()
     }
@@ -128,22 +134,24 @@ impl Link {
     }
 
     /// Sends a request, which is already encoded as RESP.
-    pub fn ask(&self, request: &[u8]) -> Asked {
-        let (answer, asked) = oneshot::channel();
+    pub fn ask(&self, request: &[u8]) -> PendingAnswer {
+        let (answer, pending) = oneshot::channel();
         let mut unsent = self.unsent.borrow_mut();
         let mut waiting = self.waiting.borrow_mut();
+
         let is_busy = unsent.len() > UNSENT_BYTES_MAX || waiting.len() > UNANSWERED_MAX;
         if self.state.get() == State::Closed || is_busy {
             self.has_lost.set(true);
-            // Who asked still has the other end.
+            // Cannot fail: the receiver is still here.
             let _ = answer.send(Err(Lost::Unsent));
-            return asked;
+            return pending;
         }
+
         unsent.extend_from_slice(request);
-        let until = Instant::now() + self.answer_time_max;
-        waiting.push_back(Waiting { answer, until });
+        let deadline = Instant::now() + self.answer_time_max;
+        waiting.push_back(Waiting { answer, deadline });
         self.wake.notify_one();
-        asked
+        pending
     }
 
     /// Connects, and connects again whenever the connection breaks.
@@ -153,24 +161,29 @@ impl Link {
             let mut lost = Lost::Unsent;
             if let Ok(Ok(stream)) = connecting.await {
                 self.state.set(State::Open);
-                // Why it ended makes no difference to anybody.
-                let _ = self.converse(stream).await;
+                // The link reconnects however the connection ended, so the error is not needed.
+                let _ = self.exchange(stream).await;
                 lost = Lost::Unanswered;
             }
+
+            // Fail all pending requests. If the connection was open, any of them may have been
+            // executed.
             self.state.set(State::Closed);
             self.unsent.borrow_mut().clear();
             for waiting in self.waiting.take() {
                 self.has_lost.set(true);
                 let _ = waiting.answer.send(Err(lost));
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(CHECK_INTERVAL).await;
         }
     }
 
+    /// Opens a connection, and performs the handshake.
     async fn connect(&self, handshake: &impl Handshake) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
         stream.write_all(&handshake.request()).await?;
+
         let mut arrived = Vec::new();
         while arrived.len() < BUFFER_BYTES && stream.read_buf(&mut arrived).await? > 0 {
             if let Some((reply, _)) = reply::parse(&arrived).map_err(io::Error::other)? {
@@ -184,27 +197,31 @@ impl Link {
         Err(io::ErrorKind::InvalidData.into())
     }
 
-    async fn converse(&self, mut stream: TcpStream) -> io::Result<()> {
+    /// Sends requests and delivers answers, until the connection ends or an answer is overdue.
+    async fn exchange(&self, mut stream: TcpStream) -> io::Result<()> {
         let (mut reader, mut writer) = stream.split();
         let mut arrived = Vec::with_capacity(BUFFER_BYTES);
         let mut sending = Vec::new();
         let mut sent = 0;
-        let mut look = interval(LOOK_INTERVAL);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticker = interval(CHECK_INTERVAL);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            // Requests are moved to a local buffer, so that `unsent` is not borrowed across an
+            // await.
             if sent == sending.len() {
                 sending.clear();
                 sending.shrink_to(BUFFER_BYTES);
                 core::mem::swap(&mut sending, &mut self.unsent.borrow_mut());
                 sent = 0;
             }
+
             let rest = sending.get(sent..).unwrap_or_default();
             tokio::select! {
                 read = reader.read_buf(&mut arrived) => {
                     if read? == 0 {
                         return Ok(());
                     }
-                    let parsed = self.take(&arrived)?;
+                    let parsed = self.deliver_replies(&arrived)?;
                     arrived.drain(..parsed);
                     if arrived.is_empty() {
                         arrived.shrink_to(BUFFER_BYTES);
@@ -213,9 +230,10 @@ impl Link {
                 }
                 written = writer.write(rest), if !rest.is_empty() => sent += written?,
                 () = self.wake.notified(), if rest.is_empty() => {}
-                _ = look.tick() => {
+                _ = ticker.tick() => {
+                    // All requests have the same timeout, so the oldest one expires first.
                     let waiting = self.waiting.borrow();
-                    if waiting.front().is_some_and(|front| front.until < Instant::now()) {
+                    if waiting.front().is_some_and(|front| front.deadline < Instant::now()) {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
                 }
@@ -223,8 +241,8 @@ impl Link {
         }
     }
 
-    /// Hands out the answers that have arrived whole. Says how many bytes they took.
-    fn take(&self, arrived: &[u8]) -> io::Result<usize> {
+    /// Delivers the complete replies in `arrived`. Returns the number of bytes consumed.
+    fn deliver_replies(&self, arrived: &[u8]) -> io::Result<usize> {
         let mut parsed = 0;
         loop {
             let rest = arrived.get(parsed..).unwrap_or_default();
@@ -234,7 +252,7 @@ impl Link {
             parsed += len;
             self.heard_at.set(Instant::now());
             match self.waiting.borrow_mut().pop_front() {
-                // Who asked may have lost interest.
+                // The caller may have stopped waiting.
                 Some(waiting) => drop(waiting.answer.send(Ok(outcome(&reply)))),
                 None => return Err(io::ErrorKind::InvalidData.into()),
             }

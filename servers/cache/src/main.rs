@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cache::demo::{self, Scale};
-use cache::members::choose;
+use cache::members::choose_address;
 use cache::node::Settings;
 use cache::server::{self, Options};
 use clap::{Args, Parser, Subcommand};
@@ -78,7 +78,7 @@ struct Serve {
     exit_with_stdin: bool,
 }
 
-/// A size such as 64MiB.
+/// Parses a size such as `64MiB` into bytes.
 fn size(text: &str) -> Result<usize, String> {
     let digits = text.trim_end_matches(|letter: char| !letter.is_ascii_digit());
     let unit: usize = match text.get(digits.len()..) {
@@ -92,14 +92,14 @@ fn size(text: &str) -> Result<usize, String> {
     size.ok_or_else(|| "expected a size such as 64MiB".into())
 }
 
-/// Another node, such as 2=127.0.0.1:7002.
+/// Parses another node's id and address, such as `2=127.0.0.1:7002`.
 fn node(text: &str) -> Result<(u16, String), String> {
     let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
     let id = id.parse().map_err(|_| "the number is from 0 to 65535")?;
     Ok((id, host(address)?))
 }
 
-/// A name or an address, and a port.
+/// Checks that `text` has the form `HOST:PORT`. The host is resolved later.
 fn host(text: &str) -> Result<String, String> {
     let port = text
         .rsplit_once(':')
@@ -108,12 +108,12 @@ fn host(text: &str) -> Result<String, String> {
         .ok_or_else(|| "expected HOST:PORT".into())
 }
 
-/// The address of `HOST:PORT`; if there are several, one like `own`.
+/// Resolves `HOST:PORT`. Of several addresses, it prefers one with the IP version of `own`.
 fn resolve(host: &str, own: SocketAddr) -> anyhow::Result<SocketAddr> {
     let found = host
         .to_socket_addrs()
         .ok()
-        .and_then(|found| choose(found, own));
+        .and_then(|found| choose_address(found, own));
     found.with_context(|| format!("{host} has no address"))
 }
 
@@ -142,16 +142,17 @@ fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             server::serve(&options)?;
             Ok(ExitCode::SUCCESS)
         }
-        Command::Completions(it) => {
-            it.print::<Arguments>()?;
+        Command::Completions(completions) => {
+            completions.print::<Arguments>()?;
             Ok(ExitCode::SUCCESS)
         }
         Command::Demo { quick } => {
             let program = std::env::current_exe()?;
             let scale = if quick { Scale::QUICK } else { Scale::FULL };
-            match demo::run(program, scale)? {
-                true => Ok(ExitCode::SUCCESS),
-                false => Ok(ExitCode::FAILURE),
+            if demo::run(program, scale)? {
+                Ok(ExitCode::SUCCESS)
+            } else {
+                Ok(ExitCode::FAILURE)
             }
         }
     }
@@ -161,7 +162,7 @@ fn main() -> ExitCode {
     tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into()))
         .with_writer(std::io::stderr)
-        // A node outlives its terminal, and reporting that the log is gone would panic.
+        // A node may outlive its terminal. Reporting a failed log write there would panic.
         .log_internal_errors(false)
         .init();
     run(Arguments::parse()).unwrap_or_else(|error| {

@@ -13,21 +13,23 @@ use std::collections::BTreeMap;
 use crate::record::{VERSION_ZERO, Version};
 use crate::wire;
 
-/// The most nodes that a list can name, those that have left included.
+/// The most entries in a list, including those of nodes that have left.
 pub const MEMBERS_MAX: usize = 64;
 /// The cap on a node's memory as its weight on the ring, in MiB.
 pub const MEMORY_MAX: u32 = 1024;
 
-/// One node.
+/// One node's entry in the member list.
+///
+/// Entries are ordered by their fields, epoch first, and the greater one wins a merge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
     /// The epoch in which this entry was written.
     pub epoch: u64,
-    /// Whether it is a member, or has left.
+    /// `false` if the node has left the cluster.
     pub is_in: bool,
     /// Where it listens.
     pub address: SocketAddr,
-    /// Its budget in MiB, 1 to [`MEMORY_MAX`]: the more, the more keys it gets.
+    /// Its memory budget in MiB, 1 to [`MEMORY_MAX`]. It gets keys in proportion.
     pub memory: u32,
 }
 
@@ -35,6 +37,7 @@ pub struct Member {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Members {
     nodes: BTreeMap<u16, Member>,
+    /// The version of the latest `FLUSHALL`. It is gossiped, so a node that was down learns of it.
     flushed: Version,
 }
 
@@ -59,7 +62,7 @@ impl Members {
         self.nodes.get(&id)
     }
 
-    /// All entries in the order of their numbers.
+    /// All entries, in order of node id.
     pub fn iter(&self) -> impl Iterator<Item = (u16, &Member)> {
         self.nodes.iter().map(|(id, member)| (*id, member))
     }
@@ -97,7 +100,7 @@ impl Members {
     }
 
     /// Marks a node as departed. Returns `false` if it is not a member, or is the last one.
-    pub fn release(&mut self, id: u16) -> bool {
+    pub fn mark_left(&mut self, id: u16) -> bool {
         let others = self
             .iter()
             .filter(|(other, member)| *other != id && member.is_in);
@@ -115,11 +118,12 @@ impl Members {
     pub fn merge(&mut self, others: &Self) {
         self.flush(others.flushed);
         for (id, member) in &others.nodes {
-            let is_room = self.nodes.len() < MEMBERS_MAX;
+            let has_room = self.nodes.len() < MEMBERS_MAX;
             match self.nodes.get_mut(id) {
-                // Entries of the same epoch are compared too, so that all nodes choose the same.
+                // Within one epoch the other fields break the tie, so all nodes choose the same
+                // entry.
                 Some(known) => *known = (*known).max(*member),
-                None if is_room => {
+                None if has_room => {
                     self.nodes.insert(*id, *member);
                 }
                 None => {}
@@ -127,27 +131,31 @@ impl Members {
         }
     }
 
-    /// Whether `others` is the list of another cluster, which once had a member at the address
-    /// `own` of this node: both have had members elsewhere, and none of those is in both lists.
+    /// Whether `others` is the list of another cluster, which once had a member at this node's
+    /// address, `own`.
     ///
-    /// A node that joins has not heard from `own` yet, and one that has restarted has heard from no
-    /// other node, so neither is apart.
-    pub fn is_apart(&self, others: &Self, own: SocketAddr) -> bool {
+    /// That is the case if `others` has a declared entry at `own`, this list has one at another
+    /// address, and the lists share no member apart from `own`.
+    ///
+    /// A joining node has no declared entry at `own` yet, and a restarted node has none at another
+    /// address, so neither is mistaken for another cluster.
+    pub fn is_other_cluster(&self, others: &Self, own: SocketAddr) -> bool {
         let mut elsewhere = self.iter().filter(|(_, member)| member.address != own);
         let is_shared = |(id, member): (u16, &Member)| {
             others
                 .find(id)
-                .is_some_and(|it| it.address == member.address)
+                .is_some_and(|other| other.address == member.address)
         };
-        let has_heard =
+        // An entry with epoch 0 was only assumed, from the command line.
+        let is_declared =
             |member: &Member, is_own| member.epoch > 0 && (member.address == own) == is_own;
-        others.iter().any(|(_, member)| has_heard(member, true))
-            && self.iter().any(|(_, member)| has_heard(member, false))
+        others.iter().any(|(_, member)| is_declared(member, true))
+            && self.iter().any(|(_, member)| is_declared(member, false))
             && !elsewhere.any(is_shared)
     }
 
-    /// Encodes the list: a line for the flush version, then one for each node with its number,
-    /// epoch, in or out, address and memory.
+    /// Encodes the list: a line for the flush version, then one for each node with its id, epoch,
+    /// `in` or `out`, address and memory.
     pub fn text(&self) -> String {
         let Version { time, id } = self.flushed;
         let mut text = format!("{} {id}\n", time.bits());
@@ -170,6 +178,7 @@ impl Members {
         let mut lines = str::from_utf8(text).ok()?.lines();
         let (time, id) = lines.next()?.split_once(' ')?;
         let flushed = wire::version(time.parse().ok()?, id.parse().ok()?);
+
         let mut nodes = BTreeMap::new();
         for line in lines {
             let mut words = line.split(' ');
@@ -185,6 +194,7 @@ impl Members {
             if !(1..=MEMORY_MAX).contains(&memory) || nodes.len() == MEMBERS_MAX {
                 return None;
             }
+
             let member = Member {
                 epoch,
                 is_in,
@@ -197,8 +207,8 @@ impl Members {
     }
 }
 
-/// One of the addresses of a name: if possible, one of the same version of IP as `own`.
-pub fn choose(
+/// Picks one of a host's addresses, preferring one with the same IP version as `own`.
+pub fn choose_address(
     addresses: impl IntoIterator<Item = SocketAddr>,
     own: SocketAddr,
 ) -> Option<SocketAddr> {
@@ -226,12 +236,14 @@ mod tests {
     #[test]
     fn lists_merge_to_the_same_in_any_order() {
         let base = list(&[1, 2, 3]);
-        let (mut a, mut b) = (base.clone(), base);
-        // In the same epoch, at different nodes.
-        assert!(a.release(2));
+        let mut a = base.clone();
+        let mut b = base;
+        // Two nodes change the same entry in the same epoch.
+        assert!(a.mark_left(2));
         b.declare(2, address(9), 64, true);
         b.declare(4, address(4), 64, true);
-        let (before_a, before_b) = (a.clone(), b.clone());
+        let before_a = a.clone();
+        let before_b = b.clone();
         a.merge(&before_b);
         b.merge(&before_a);
         assert_eq!(a, b);
@@ -239,25 +251,32 @@ mod tests {
     }
 
     #[test]
-    fn who_left_does_not_come_back_with_an_old_list() {
+    fn old_list_does_not_bring_back_a_departed_node() {
         let old = list(&[1, 2]);
         let mut members = old.clone();
-        assert!(members.release(2));
+        assert!(members.mark_left(2));
         members.merge(&old);
         assert!(members.find(2).is_some_and(|member| !member.is_in));
-        assert!(!members.release(1), "somebody has to stay");
+        assert!(!members.mark_left(1), "somebody has to stay");
     }
 
     #[test]
     fn only_a_list_that_shares_nothing_but_a_reused_address_is_apart() {
-        let (ours, own) = (list(&[1, 2]), address(1));
-        assert!(ours.is_apart(&list(&[1, 8, 9]), own));
-        assert!(!ours.is_apart(&list(&[1, 2, 9]), own), "a new member");
-        assert!(!list(&[1]).is_apart(&list(&[1, 8]), own), "a restart");
+        let ours = list(&[1, 2]);
+        let own = address(1);
+        assert!(ours.is_other_cluster(&list(&[1, 8, 9]), own));
+        assert!(
+            !ours.is_other_cluster(&list(&[1, 2, 9]), own),
+            "a new member"
+        );
+        assert!(
+            !list(&[1]).is_other_cluster(&list(&[1, 8]), own),
+            "a restart"
+        );
         let mut joining = list(&[8, 9]);
-        assert!(!ours.is_apart(&joining, own), "--join");
+        assert!(!ours.is_other_cluster(&joining, own), "--join");
         joining.assume(1, own, 64);
-        assert!(!ours.is_apart(&joining, own), "--node");
+        assert!(!ours.is_other_cluster(&joining, own), "--node");
     }
 
     proptest::proptest! {

@@ -28,28 +28,28 @@ use tokio::sync::Notify;
 
 use crate::answer::Answer;
 use crate::command::Task;
-use crate::link::{self, Asked, Lost};
+use crate::link::{self, Lost, PendingAnswer};
 use crate::members::Members;
 use crate::now;
 use crate::operation::{Operation, Outcome};
 use crate::placement::View;
 use crate::record::{VERSION_ZERO, Version};
-use crate::store::{Gone, Store};
+use crate::store::{Removals, Store};
 
 pub use cluster::OtherCluster;
-use lend::Loans;
-use transfer::Part;
+use lend::Leases;
+use transfer::Transfer;
 use twin::Displacements;
 pub use twin::Twin;
 use watch::Peer;
-pub use watch::{DOWN_AFTER, Standing};
+pub use watch::{DOWN_AFTER, MemberStatus};
 
 /// The settings of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Its number, which no other node has.
+    /// Its id, which is unique in the cluster.
     pub id: u16,
-    /// Its budget in bytes.
+    /// Its memory budget in bytes.
     pub memory: usize,
     /// How many nodes hold each value, itself included.
     pub replicas: usize,
@@ -57,12 +57,12 @@ pub struct Settings {
     pub transfer_rate: u64,
 }
 
-/// What a node has done since it started.
+/// A node's statistics since it started.
 #[derive(Debug, Default)]
 pub struct Counters {
-    /// Tasks that clients gave to this node.
+    /// Tasks that this node received from its clients.
     pub asked: Cell<u64>,
-    /// Tasks that this node did, for its own clients and for others.
+    /// Tasks that this node executed, for its own clients and for other nodes.
     pub done: Cell<u64>,
     /// Reads that found a value.
     pub hits: Cell<u64>,
@@ -70,7 +70,7 @@ pub struct Counters {
     pub misses: Cell<u64>,
     /// Reads that were answered with a value leased from another node.
     pub lent: Cell<u64>,
-    /// Records that were fetched because this node has to hold them now.
+    /// Values that were fetched because this node became one of their owners.
     pub moved: Cell<u64>,
 }
 
@@ -78,30 +78,34 @@ pub(crate) fn count(counter: &Cell<u64>) {
     counter.set(counter.get().saturating_add(1));
 }
 
-/// One node.
+/// The state of one cache node, which all its connections and background tasks share.
 pub struct Node {
     settings: Settings,
     /// The name of its cluster, which may be empty.
     cluster: String,
-    /// The ids and addresses in the lists that it has admitted, the latest first. A node that has
-    /// moved is here before the members have its new address.
+    /// The ids and addresses in the member lists of admitted nodes, the latest first. A node that
+    /// has moved appears here before `members` has its new address.
     met: RefCell<Vec<(u16, SocketAddr)>>,
+    /// Rate-limits the warnings about nodes of other clusters.
     complaints: Complaints,
     clock: RefCell<Clock>,
     store: RefCell<Store>,
     members: RefCell<Members>,
+    /// The current placement, derived from `members` and from which peers are up.
     view: RefCell<Rc<View>>,
     peers: RefCell<BTreeMap<u16, Peer>>,
-    /// What is still to be fetched.
-    parts: RefCell<Vec<Part>>,
-    parts_came: Notify,
-    loans: RefCell<Loans>,
-    /// The version up to which clients have flushed this node.
+    /// The ranges that are still to be fetched.
+    transfers: RefCell<Vec<Transfer>>,
+    /// Wakes the task that fetches them.
+    transfers_added: Notify,
+    leases: RefCell<Leases>,
+    /// The version of the latest `FLUSHALL` that this node has applied.
     flushed: Cell<Version>,
-    /// When it begins to fetch everything that it has to hold, or has begun to.
+    /// When the latest refetch of all ranges starts, or started.
     refetch_from: Cell<WallTime>,
-    /// Whether another node has told whom it knows.
-    is_acquainted: Cell<bool>,
+    /// Whether it has merged another node's member list since it started.
+    has_merged_members: Cell<bool>,
+    /// When the view last changed.
     changed_at: Cell<Instant>,
     displacements: Displacements,
     /// Its statistics.
@@ -111,11 +115,13 @@ pub struct Node {
 impl Node {
     /// A node that knows of these members, itself among them.
     pub fn new(settings: Settings, cluster: &str, members: Members) -> Rc<Self> {
-        // A node whose clock is wrong by more than this cannot write here; a clock that is set back by less is no trouble.
+        // Writes from a node whose clock is more than `accept_ahead` ahead are refused. This node's
+        // own clock may be set back by up to `mint_ahead` without harm.
         let limits = hybrid::Limits {
             accept_ahead: ClockDuration::from_secs(10),
             mint_ahead: ClockDuration::from_secs(3600),
         };
+        // Start with an empty view. `update_view` below builds the real one.
         let view = View::new(&Members::default(), |_| false, settings.replicas);
         let node = Rc::new(Self {
             settings,
@@ -127,18 +133,19 @@ impl Node {
             members: RefCell::new(members),
             view: RefCell::new(Rc::new(view)),
             peers: RefCell::default(),
-            parts: RefCell::default(),
-            parts_came: Notify::new(),
-            loans: RefCell::default(),
+            transfers: RefCell::default(),
+            transfers_added: Notify::new(),
+            leases: RefCell::default(),
             flushed: Cell::new(VERSION_ZERO),
             refetch_from: Cell::new(WallTime::from_micros(0)),
-            is_acquainted: Cell::new(false),
+            has_merged_members: Cell::new(false),
             changed_at: Cell::new(Instant::now()),
             displacements: Displacements::default(),
             counters: Counters::default(),
         });
-        node.look_around();
-        // Whatever it held before it started is gone.
+
+        node.update_view();
+        // Nothing survives a restart, so all of the node's ranges have to be fetched.
         node.refetch_all();
         node
     }
@@ -148,24 +155,24 @@ impl Node {
         &self.settings
     }
 
-    /// How many values are here, copies included.
+    /// The number of values on this node, including replicas.
     pub fn len(&self) -> usize {
         self.store.borrow().len()
     }
 
-    /// Whether there is no value here.
+    /// Whether this node holds no value.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How much of the budget is taken.
+    /// The number of bytes of the memory budget that are in use.
     pub fn bytes(&self) -> usize {
         self.store.borrow().bytes()
     }
 
     /// The counts of evicted and expired values.
-    pub fn gone(&self) -> Gone {
-        self.store.borrow().gone()
+    pub fn removals(&self) -> Removals {
+        self.store.borrow().removals()
     }
 
     fn view(&self) -> Rc<View> {
@@ -179,108 +186,122 @@ impl Node {
         let key = Key::of(task.key);
         let view = self.view();
         let Some(first) = view.owners(key).first() else {
-            return Answer::Now(nobody());
+            return Answer::Now(no_owner());
         };
+
         let is_read = task.operation == Operation::Get;
         if is_read {
-            self.loans.borrow_mut().count(key);
+            // Count the read, to detect hot keys.
+            self.leases.borrow_mut().count(key);
         }
         if first == self.settings.id {
             return self.perform(task, key);
         }
+
         let request = task.request();
+        // A hot key is read under a lease, which takes load off its owner.
         if is_read && !writing.contains(&key) {
-            let loans = self.loans.borrow();
-            if let Some(value) = loans.value(task.key, now()) {
+            let leases = self.leases.borrow();
+            if let Some(value) = leases.value(task.key, now()) {
                 count(&self.counters.lent);
                 return Answer::Now(Outcome::Value(value));
             }
-            if loans.is_busy(key, view.up().count()) {
-                return self.borrow_or_pass_on(first, task.key, request);
+            if leases.is_hot(key, view.up().count()) {
+                return self.lease_or_forward(first, task.key, request);
             }
         }
-        let asked = self.send(first, &request);
+
+        let pending = self.forward(first, &request);
         let is_repeatable = task.operation.is_repeatable();
         let node = Rc::clone(self);
         Answer::Later(Box::pin(async move {
-            node.pass_on(key, &request, is_repeatable, asked, vec![first])
+            node.await_with_failover(key, &request, is_repeatable, pending, vec![first])
                 .await
         }))
     }
 
-    fn borrow_or_pass_on(self: &Rc<Self>, owner: u16, name: &[u8], request: Vec<u8>) -> Answer {
-        let (node, name) = (Rc::clone(self), name.to_vec());
+    /// Reads a hot key by leasing it from `owner`. If that yields no value, forwards `request` as
+    /// usual.
+    fn lease_or_forward(self: &Rc<Self>, owner: u16, name: &[u8], request: Vec<u8>) -> Answer {
+        let node = Rc::clone(self);
+        let name = name.to_vec();
         Answer::Later(Box::pin(async move {
-            if let Some(value) = node.borrow_key(owner, &name).await {
+            if let Some(value) = node.request_lease(owner, &name).await {
                 return Outcome::Value(value);
             }
-            let asked = node.send(owner, &request);
-            node.pass_on(Key::of(&name), &request, true, asked, vec![owner])
+            let pending = node.forward(owner, &request);
+            node.await_with_failover(Key::of(&name), &request, true, pending, vec![owner])
                 .await
         }))
     }
 
-    /// Waits for the node that was asked, and turns to others as long as there is no answer.
-    async fn pass_on(
+    /// Waits for the answer to a forwarded request. If the request is lost, tries the key's next
+    /// owner that is not in `tried`, which may be this node.
+    async fn await_with_failover(
         self: &Rc<Self>,
         key: Key,
         request: &[u8],
         is_repeatable: bool,
-        mut asked: Asked,
+        mut pending: PendingAnswer,
         mut tried: Vec<u16>,
     ) -> Outcome {
         loop {
-            match link::answer(asked).await {
+            match link::answer(pending).await {
                 Ok(outcome) => return outcome,
+                // The node may have executed the request, so a retry could apply it twice.
                 Err(Lost::Unanswered) if !is_repeatable => {
                     let text = "UNCERTAIN the node that was asked is gone; it may have done it";
                     return Outcome::Error(text.into());
                 }
                 Err(_) => {}
             }
+
             let Some(next) = self.view().owners_without(key, &tried).first() else {
-                return nobody();
+                return no_owner();
             };
             if next == self.settings.id {
                 return self.perform_request(request).await;
             }
             tried.push(next);
-            asked = self.send(next, request);
+            pending = self.forward(next, request);
         }
     }
 
-    /// Lets another node do what a client wants.
-    fn send(&self, node: u16, request: &[u8]) -> Asked {
+    /// Forwards a client's task to another node, which may need further nodes to answer it.
+    fn forward(&self, node: u16, request: &[u8]) -> PendingAnswer {
         match self.peers.borrow().get(&node) {
-            Some(peer) => peer.errands.ask(request),
+            Some(peer) => peer.forwarding.ask(request),
+            // The sender is dropped at once, so the request counts as lost.
             None => tokio::sync::oneshot::channel().1,
         }
     }
 
-    /// Asks another node for something that it can answer by itself.
-    fn ask(&self, node: u16, request: &[u8]) -> Asked {
+    /// Sends another node a request that it can answer by itself.
+    fn ask(&self, node: u16, request: &[u8]) -> PendingAnswer {
         match self.peers.borrow().get(&node) {
             Some(peer) => peer.link.ask(request),
-            // The other end is gone already, which is answer enough.
+            // The sender is dropped at once, so the request counts as lost.
             None => tokio::sync::oneshot::channel().1,
         }
     }
 
-    /// A version later than all that this node has seen, or `None` while its clock cannot give any.
+    /// A version later than all that this node has seen, or `None` if its clock was set back too
+    /// far to issue one.
     fn stamp(&self) -> Option<Version> {
         let time = self.clock.borrow_mut().tick(wall()).ok()?;
         let id = self.settings.id;
         Some(Version { time, id })
     }
 
-    /// Sees to it that what is written from now on is later. Says whether the version can be believed.
+    /// Advances the clock, so that future writes get a later version than `version`. Returns
+    /// `false` if `version` is too far ahead to be trusted.
     fn observe(&self, version: Version) -> bool {
         let mut clock = self.clock.borrow_mut();
         version.time <= clock.last() || clock.observe(wall(), version.time).is_ok()
     }
 }
 
-fn nobody() -> Outcome {
+fn no_owner() -> Outcome {
     Outcome::Error("TRYAGAIN no node that could hold the key answers".into())
 }
 

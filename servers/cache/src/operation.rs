@@ -1,4 +1,4 @@
-//! What a command does to one key, as a function of what the key holds.
+//! Operations on one key, as pure functions of the key's current value and expiry.
 
 use core::str;
 
@@ -9,7 +9,7 @@ use crate::record::{Bytes, Millis};
 pub enum Operation<'a> {
     /// Read the value.
     Get,
-    /// Say whether there is a value.
+    /// Return whether there is a value.
     Exists,
     /// Return the value's time to live.
     Lifetime(Unit),
@@ -18,16 +18,16 @@ pub enum Operation<'a> {
         /// The value.
         value: &'a [u8],
         /// Its expiry.
-        stay: Stay,
+        expiry: Expiry,
         /// The condition for writing it.
-        only: Only,
+        condition: Condition,
     },
     /// Remove the value.
     Delete,
     /// Set the value's expiry to this time.
     ExpireAt(Millis),
-    /// The same on a condition.
-    ExpireAtIf(Millis, ExpireOnly),
+    /// Set the value's expiry to this time, if the condition holds.
+    ExpireAtIf(Millis, ExpireCondition),
     /// Remove the value's expiry.
     Persist,
     /// Add to the value, which must be an integer.
@@ -45,18 +45,18 @@ pub enum Unit {
 
 /// When a value expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stay {
+pub enum Expiry {
     /// No expiry: it stays until it is evicted.
-    Forever,
+    Never,
     /// It expires at this time.
-    Until(Millis),
+    At(Millis),
     /// It keeps the expiry of the previous value.
-    AsBefore,
+    Keep,
 }
 
-/// On what condition a value is written.
+/// The condition under which a value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Only {
+pub enum Condition {
     /// Unconditionally.
     Always,
     /// If there is no value.
@@ -68,18 +68,19 @@ pub enum Only {
 /// The conditions for changing a value's expiry. A value without one counts as expiring infinitely
 /// late.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ExpireOnly {
-    /// If it has none yet (`NX`).
+pub struct ExpireCondition {
+    /// Only if the value has no expiry (`NX`).
     pub if_persistent: bool,
-    /// If it has one (`XX`).
+    /// Only if the value has an expiry (`XX`).
     pub if_expiring: bool,
-    /// If the new one is later (`GT`).
+    /// Only if the new expiry is later (`GT`).
     pub if_later: bool,
-    /// If the new one is earlier (`LT`).
+    /// Only if the new expiry is earlier (`LT`).
     pub if_earlier: bool,
 }
 
-impl ExpireOnly {
+impl ExpireCondition {
+    /// Whether the expiry may change from `before` to `at`.
     fn allows(self, before: Option<Millis>, at: Millis) -> bool {
         match before {
             None => !self.if_expiring && !self.if_later,
@@ -95,9 +96,9 @@ impl ExpireOnly {
 /// The result of an operation, for a client or another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// Success, without a value.
     Ok,
-    /// There is nothing, or nothing was done.
+    /// There is no value, or the condition of a write did not hold.
     Null,
     /// A value.
     Value(Bytes),
@@ -105,32 +106,35 @@ pub enum Outcome {
     Integer(i64),
     /// An error: its code and message.
     Error(Box<str>),
-    /// Several of them; only between nodes.
+    /// A list of outcomes. It is used only between nodes.
     Array(Vec<Outcome>),
 }
 
 /// The effect of an operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It gets this value and expiry.
+    /// The key gets this value and expiry.
     Value(Bytes, Option<Millis>),
-    /// It is deleted.
+    /// The key is deleted.
     Deleted,
 }
 
-/// A key's current value and expiry.
+/// A key's current value and expiry, or `None` if it has no value.
 pub type Held<'a> = Option<(&'a Bytes, Option<Millis>)>;
 
 impl Operation<'_> {
-    /// Whether it can be done without knowing what the key holds.
+    /// Whether it is a blind write: neither its effect nor its reply depends on the current value.
     pub fn is_blind(&self) -> bool {
-        let Self::Set { stay, only, .. } = self else {
+        let Self::Set {
+            expiry, condition, ..
+        } = self
+        else {
             return false;
         };
-        *only == Only::Always && *stay != Stay::AsBefore
+        *condition == Condition::Always && *expiry != Expiry::Keep
     }
 
-    /// Whether it can change what the key holds.
+    /// Whether it can change the key's value or expiry.
     pub fn is_write(&self) -> bool {
         !matches!(self, Self::Get | Self::Exists | Self::Lifetime(_))
     }
@@ -139,12 +143,12 @@ impl Operation<'_> {
     pub fn is_repeatable(&self) -> bool {
         match self {
             Self::Get | Self::Exists | Self::Lifetime(_) | Self::ExpireAt(_) => true,
-            Self::Set { only, .. } => *only != Only::IfAbsent,
+            Self::Set { condition, .. } => *condition != Condition::IfAbsent,
             Self::Delete | Self::Persist | Self::ExpireAtIf(..) | Self::Add(_) => false,
         }
     }
 
-    /// What to answer, and what changes.
+    /// Returns the reply, and the change that the caller must make to the key, if any.
     pub fn apply(&self, held: Held<'_>, now: Millis) -> (Outcome, Option<Change>) {
         match *self {
             Self::Get => (
@@ -153,9 +157,14 @@ impl Operation<'_> {
             ),
             Self::Exists => (Outcome::Integer(held.is_some().into()), None),
             Self::Lifetime(unit) => (Outcome::Integer(lifetime(held, unit, now)), None),
-            Self::Set { value, stay, only } => set(held, value, stay, only),
+            Self::Set {
+                value,
+                expiry,
+                condition,
+            } => set(held, value, expiry, condition),
             Self::Add(step) => add(held, step),
-            // Also where there is nothing: another node may hold a value that this one has lost.
+            // Write a tombstone even if there is no value: another node may hold one that this node
+            // has lost.
             Self::Delete => (
                 Outcome::Integer(held.is_some().into()),
                 Some(Change::Deleted),
@@ -168,8 +177,8 @@ impl Operation<'_> {
                     Some(Change::Value(value.clone(), Some(at))),
                 ),
             },
-            Self::ExpireAtIf(at, only) => {
-                let held = held.filter(|(_, before)| only.allows(*before, at));
+            Self::ExpireAtIf(at, condition) => {
+                let held = held.filter(|(_, before)| condition.allows(*before, at));
                 Self::ExpireAt(at).apply(held, now)
             }
             Self::Persist => match held {
@@ -183,6 +192,7 @@ impl Operation<'_> {
     }
 }
 
+/// The reply to `TTL` or `PTTL`. As in Redis, it is -2 without a value, and -1 without an expiry.
 fn lifetime(held: Held<'_>, unit: Unit, now: Millis) -> i64 {
     match held {
         None => -2,
@@ -197,15 +207,22 @@ fn lifetime(held: Held<'_>, unit: Unit, now: Millis) -> i64 {
     }
 }
 
-fn set(held: Held<'_>, value: &[u8], stay: Stay, only: Only) -> (Outcome, Option<Change>) {
-    match (only, held) {
-        (Only::IfAbsent, Some(_)) | (Only::IfPresent, None) => return (Outcome::Null, None),
+fn set(
+    held: Held<'_>,
+    value: &[u8],
+    expiry: Expiry,
+    condition: Condition,
+) -> (Outcome, Option<Change>) {
+    match (condition, held) {
+        (Condition::IfAbsent, Some(_)) | (Condition::IfPresent, None) => {
+            return (Outcome::Null, None);
+        }
         _ => {}
     }
-    let expires_at = match stay {
-        Stay::Forever => None,
-        Stay::Until(at) => Some(at),
-        Stay::AsBefore => held.and_then(|(_, at)| at),
+    let expires_at = match expiry {
+        Expiry::Never => None,
+        Expiry::At(at) => Some(at),
+        Expiry::Keep => held.and_then(|(_, at)| at),
     };
     (Outcome::Ok, Some(Change::Value(value.into(), expires_at)))
 }
@@ -223,6 +240,7 @@ fn add(held: Held<'_>, step: i64) -> (Outcome, Option<Change>) {
         let text = "ERR increment or decrement would overflow";
         return (Outcome::Error(text.into()), None);
     };
+
     let value = sum.to_string().into_bytes().into();
     let expires_at = held.and_then(|(_, at)| at);
     (
@@ -252,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn lifetimes_are_told_as_redis_tells_them() {
+    fn ttl_replies_match_redis() {
         let seconds = Operation::Lifetime(Unit::Seconds);
         check(seconds, None, Outcome::Integer(-2));
         check(seconds, Some(&held("v", None)), Outcome::Integer(-1));
@@ -266,17 +284,17 @@ mod tests {
     }
 
     #[test]
-    fn conditions_look_at_what_is_there() {
-        let set = |only| Operation::Set {
+    fn conditional_set_depends_on_the_current_value() {
+        let set = |condition| Operation::Set {
             value: b"new",
-            stay: Stay::Forever,
-            only,
+            expiry: Expiry::Never,
+            condition,
         };
         let old = held("old", None);
-        check(set(Only::IfAbsent), Some(&old), Outcome::Null);
-        check(set(Only::IfAbsent), None, Outcome::Ok);
-        check(set(Only::IfPresent), None, Outcome::Null);
-        check(set(Only::IfPresent), Some(&old), Outcome::Ok);
+        check(set(Condition::IfAbsent), Some(&old), Outcome::Null);
+        check(set(Condition::IfAbsent), None, Outcome::Ok);
+        check(set(Condition::IfPresent), None, Outcome::Null);
+        check(set(Condition::IfPresent), Some(&old), Outcome::Ok);
     }
 
     #[test]

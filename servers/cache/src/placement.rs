@@ -17,7 +17,8 @@ use crate::ranges::Ranges;
 
 /// The most copies of a value.
 pub const REPLICAS_MAX: usize = 4;
-/// Points on the ring for each MiB: with 8 MiB and more the busiest of equal nodes has about 1.15 times the average.
+/// The virtual nodes on the ring for each MiB. With 8 MiB or more, the busiest of equal nodes gets
+/// about 1.15 times the average share.
 const POINTS: NonZeroU16 = NonZeroU16::new(16).unwrap();
 
 type Ring = ring::Ring<u16, Vec<Point<u16>>>;
@@ -30,45 +31,46 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// These nodes.
+    /// The node ids, in order.
     pub fn as_slice(&self) -> &[u16] {
         self.nodes.get(..self.len).unwrap_or_default()
     }
 
-    /// The first one.
+    /// The most preferred node.
     pub fn first(&self) -> Option<u16> {
         self.as_slice().first().copied()
     }
 
-    /// Takes the first one away.
+    /// Removes the first node.
     pub fn drop_first(&mut self) {
         self.nodes.rotate_left(1);
         self.len = self.len.saturating_sub(1);
     }
 
-    /// Whether this node is among them.
+    /// Whether `node` is in the list.
     pub fn contains(&self, node: u16) -> bool {
         self.as_slice().contains(&node)
     }
 }
 
 impl FromIterator<u16> for Nodes {
-    /// The first [`REPLICAS_MAX`] of them.
+    /// Collects the first [`REPLICAS_MAX`] nodes, and ignores the rest.
     fn from_iter<T: IntoIterator<Item = u16>>(nodes: T) -> Self {
-        let mut few = Self::default();
-        for (slot, node) in few.nodes.iter_mut().zip(nodes) {
+        let mut list = Self::default();
+        for (slot, node) in list.nodes.iter_mut().zip(nodes) {
             *slot = node;
-            few.len += 1;
+            list.len += 1;
         }
-        few
+        list
     }
 }
 
 /// The live members and the resulting placement. It is immutable: a change creates a new view.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// `None` if nobody answers.
+    /// `None` if no member is up.
     ring: Option<Ring>,
+    /// The id and the memory in MiB of each live member, in order of id.
     up: Vec<(u16, u32)>,
     replicas: usize,
 }
@@ -77,13 +79,13 @@ impl View {
     /// The placement for `members`, of which `is_up` selects the live ones, with `replicas` copies
     /// of each value.
     pub fn new(members: &Members, is_up: impl Fn(u16) -> bool, replicas: usize) -> Self {
-        let up = answering(members, is_up).collect();
+        let up = live_members(members, is_up).collect();
         Self::of(up, replicas.clamp(1, REPLICAS_MAX))
     }
 
     /// Whether this view is still current. The check is cheap.
-    pub fn holds(&self, members: &Members, is_up: impl Fn(u16) -> bool) -> bool {
-        answering(members, is_up).eq(self.up.iter().copied())
+    pub fn is_current(&self, members: &Members, is_up: impl Fn(u16) -> bool) -> bool {
+        live_members(members, is_up).eq(self.up.iter().copied())
     }
 
     fn of(up: Vec<(u16, u32)>, replicas: usize) -> Self {
@@ -97,7 +99,7 @@ impl View {
         }
     }
 
-    /// What this node would see if `node` did not answer.
+    /// The view that this node would have if `node` were down.
     pub fn without(&self, node: u16) -> Self {
         let others = self.up.iter().filter(|(id, _)| *id != node);
         Self::of(others.copied().collect(), self.replicas)
@@ -108,7 +110,7 @@ impl View {
         self.up == other.up
     }
 
-    /// The members that answer.
+    /// The ids of the live members.
     pub fn up(&self) -> impl Iterator<Item = u16> {
         self.up.iter().map(|(id, _)| *id)
     }
@@ -118,11 +120,12 @@ impl View {
         self.owners_without(key, &[])
     }
 
-    /// The owners of a key if these nodes were down.
+    /// The owners of a key if the nodes in `silent` were down.
     pub fn owners_without(&self, key: Key, silent: &[u16]) -> Nodes {
         let Some(ring) = &self.ring else {
             return Nodes::default();
         };
+
         let candidates = Candidates::new(ring, key, |_| []);
         let mut slots = [0; REPLICAS_MAX];
         // A search for more nodes than there are would go all round the ring.
@@ -132,13 +135,15 @@ impl View {
         if silent.is_empty() {
             return preferred.iter().copied().collect();
         }
+
         let mut acting = [None; REPLICAS_MAX];
         let is_up = |node| !silent.contains(&node);
         candidates.acting(preferred, is_up, &mut acting);
-        // Who stands in comes after those who have held the key all the time.
+        // Substitutes come last, because the remaining owners already have the key.
         let acting = acting.iter().take(preferred.len()).flatten().copied();
-        let (held, stand_ins): (Vec<u16>, Vec<u16>) = acting.partition(|id| preferred.contains(id));
-        held.into_iter().chain(stand_ins).collect()
+        let (held, substitutes): (Vec<u16>, Vec<u16>) =
+            acting.partition(|id| preferred.contains(id));
+        held.into_iter().chain(substitutes).collect()
     }
 
     /// The ranges that `node` has gained since the view `before`, grouped by their former holders.
@@ -156,10 +161,12 @@ impl View {
         let (Some(new), Some(old)) = (&self.ring, &before.ring) else {
             return gains;
         };
+
         let plan = Plan::new(old, new).copies::<COPIES>();
         for moved in plan.moves().filter(|moved| moved.to == node) {
             let is_up = |id: &u16| self.up().any(|up| up == *id);
-            // Who has gone may still answer, if it went on purpose.
+            // Prefer live sources. The others are worth trying too: a node that left on purpose may
+            // still answer.
             let (up, gone): (Vec<u16>, Vec<u16>) = plan.sources(moved).partition(is_up);
             let sources = up.into_iter().chain(gone).collect();
             let ranges = gains.entry(sources).or_default();
@@ -169,11 +176,14 @@ impl View {
     }
 }
 
-/// The members that answer, with their memory.
-fn answering(members: &Members, is_up: impl Fn(u16) -> bool) -> impl Iterator<Item = (u16, u32)> {
+/// The id and memory of each member that is up and has not left.
+fn live_members(
+    members: &Members,
+    is_up: impl Fn(u16) -> bool,
+) -> impl Iterator<Item = (u16, u32)> {
     let members = members.iter();
-    let answering = members.filter(move |(id, member)| member.is_in && is_up(*id));
-    answering.map(|(id, member)| (id, member.memory))
+    let live = members.filter(move |(id, member)| member.is_in && is_up(*id));
+    live.map(|(id, member)| (id, member.memory))
 }
 
 #[cfg(test)]
@@ -194,8 +204,9 @@ mod tests {
     }
 
     #[test]
-    fn who_stands_in_is_who_would_hold_the_key_without_the_node() {
-        let (all, less) = (view(&[1, 2, 3, 4], &[]), view(&[1, 2, 4], &[]));
+    fn substitutes_match_the_ring_without_the_node() {
+        let all = view(&[1, 2, 3, 4], &[]);
+        let less = view(&[1, 2, 4], &[]);
         for key in keys() {
             assert_eq!(all.owners_without(key, &[3]), less.owners(key));
             assert_eq!(all.without(3).owners(key), less.owners(key));
@@ -211,7 +222,8 @@ mod tests {
             (&[1], &[1, 2]),
             (&[1, 2], &[3, 4]),
         ] {
-            let (before, after) = (view(before, &[]), view(after, &[]));
+            let before = view(before, &[]);
+            let after = view(after, &[]);
             for node in 1..=4 {
                 let gains = after.gains(&before, node);
                 for key in keys() {
@@ -237,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_holds_anything_where_nobody_is_up() {
+    fn key_has_no_owner_if_no_node_is_up() {
         let key = Key::number(1);
         assert_eq!(view(&[1], &[1]).owners(key), Nodes::default());
         assert_eq!(view(&[], &[]).owners(key), Nodes::default());

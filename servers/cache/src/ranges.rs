@@ -1,4 +1,4 @@
-//! Sets of keys, as ranges of their positions.
+//! Sets of keys, represented as ranges of positions on the hash ring.
 
 use hashring::Key;
 
@@ -10,7 +10,8 @@ pub const RANGES_MAX: usize = 64 * 1024;
 pub struct Ranges(Vec<(u32, u32)>);
 
 impl Ranges {
-    /// Appends a range that follows all others.
+    /// Appends a range, which must follow all others. It is merged with the last one if they are
+    /// adjacent.
     pub fn push(&mut self, first: u32, last: u32) {
         match self.0.last_mut() {
             Some((_, end)) if end.checked_add(1) == Some(first) => *end = last,
@@ -28,20 +29,21 @@ impl Ranges {
         union
     }
 
-    /// Whether there is no key in them.
+    /// Whether there are no ranges.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether this key is in one of them.
+    /// Whether the key's position is in one of the ranges.
     pub fn contains(&self, key: Key) -> bool {
         let position = key.position();
+        // Only the last range that starts at or before the position can contain it.
         let after = self.0.partition_point(|(first, _)| *first <= position);
         let range = after.checked_sub(1).and_then(|index| self.0.get(index));
         range.is_some_and(|(_, last)| position <= *last)
     }
 
-    /// Which share of all keys is in them, from 0 to 1.
+    /// The fraction of the ring that the ranges cover, from 0 to 1.
     pub fn share(&self) -> f64 {
         let lens = self
             .0
@@ -50,7 +52,7 @@ impl Ranges {
         lens.sum::<f64>() / 4_294_967_296.0
     }
 
-    /// Eight bytes for each range.
+    /// Encodes each range as its first and last position, in four big-endian bytes each.
     pub fn to_bytes(&self) -> Vec<u8> {
         let ends = self.0.iter().flat_map(|(first, last)| [first, last]);
         ends.flat_map(|position| position.to_be_bytes()).collect()
@@ -67,10 +69,12 @@ impl Ranges {
         if pairs.len() > RANGES_MAX {
             return None;
         }
+
         let pairs = pairs.iter();
         let ranges =
             pairs.map(|[first, last]| (u32::from_be_bytes(*first), u32::from_be_bytes(*last)));
         let ranges: Vec<(u32, u32)> = ranges.collect();
+        // `contains` does a binary search, which needs sorted and disjoint ranges.
         let is_ordered = ranges.iter().all(|(first, last)| first <= last)
             && ranges.windows(2).all(|pair| pair[0].1 < pair[1].0);
         is_ordered.then_some(Self(ranges))

@@ -13,7 +13,7 @@ pub type Millis = u64;
 /// When and where a record was written. On all nodes, the later version of a key wins.
 pub type Version = Stamp<u16>;
 
-/// Before every version that a clock gives.
+/// A version that is earlier than any that a clock issues.
 pub const VERSION_ZERO: Version = Version {
     time: Time::ZERO,
     id: 0,
@@ -22,15 +22,15 @@ pub const VERSION_ZERO: Version = Version {
 /// How long a tombstone is kept: far longer than a copy of the old value can be in flight.
 pub const TOMBSTONE_TTL: Millis = 60_000;
 
-/// The latest that a node knows of a key.
+/// The latest state of a key that a node knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The value, or `None` for a tombstone, which keeps an older copy from restoring a deleted
     /// value.
     pub value: Option<Bytes>,
-    /// Its version.
+    /// The version of the write that created the record.
     pub version: Version,
-    /// When it expires.
+    /// When the record expires, if ever.
     pub expires_at: Option<Millis>,
 }
 
@@ -44,12 +44,12 @@ impl Record {
         }
     }
 
-    /// Whether it has expired.
+    /// Whether the record has expired by `now`.
     pub fn is_expired(&self, now: Millis) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// The value, if there is one at this time.
+    /// The value, unless the record is a tombstone or has expired by `now`.
     pub fn value_at(&self, now: Millis) -> Option<&Bytes> {
         self.value.as_ref().filter(|_| !self.is_expired(now))
     }

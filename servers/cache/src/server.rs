@@ -20,7 +20,8 @@ use crate::node::{Node, OtherCluster, Settings, Twin};
 
 /// The most connections, those of other nodes included.
 pub const CONNECTIONS_MAX: usize = 4096;
-/// Two connections to each other node, and a few more files.
+/// The file descriptors that the node reserves for itself: two connections to each other node, and
+/// a few more.
 const OWN_FILES: usize = 2 * MEMBERS_MAX + 32;
 const JOIN_TRIES: usize = 20;
 const JOIN_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,15 +33,15 @@ pub struct Options {
     pub settings: Settings,
     /// The name of its cluster, which may be empty.
     pub cluster: String,
-    /// Where it listens for clients and for other nodes; port 0 is any that is free.
+    /// Where it listens for clients and for other nodes. Port 0 picks a free port.
     pub listen: SocketAddr,
     /// A node of the cluster to join.
     pub join: Option<SocketAddr>,
-    /// Nodes that are known from the beginning.
+    /// The ids and addresses of other nodes that are known from the start.
     pub nodes: Vec<(u16, SocketAddr)>,
     /// Whether other machines may reach it, although it has no authentication.
     pub is_open: bool,
-    /// End when the standard input is closed.
+    /// Whether it exits when its standard input is closed.
     pub exits_with_stdin: bool,
 }
 
@@ -71,10 +72,11 @@ impl Options {
     }
 }
 
-/// Runs a node until it is told to end.
+/// Runs a node until it gets SIGTERM or SIGINT, or its standard input closes if the options ask for
+/// that.
 ///
 /// # Errors
-/// One line that says why it cannot run.
+/// The node cannot start, or another node has its id. The message is a single line.
 pub fn serve(options: &Options) -> anyhow::Result<()> {
     options.check()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -94,11 +96,12 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
     })
 }
 
+/// Waits until the standard input is closed.
 async fn input_ends() {
     let (end, ended) = oneshot::channel::<()>();
-    // A thread of its own, for nobody waits for that when the process ends otherwise.
+    // A plain thread, because the runtime would wait for a blocking task when it shuts down.
     std::thread::spawn(move || {
-        // A read that fails is an end as well.
+        // A read error counts as the end of the input.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         drop(end);
     });
@@ -106,26 +109,30 @@ async fn input_ends() {
 }
 
 async fn run(options: &Options) -> anyhow::Result<()> {
-    let farewell = b"-ERR max number of clients reached\r\n";
+    let refusal = b"-ERR max number of clients reached\r\n";
     let port = Port::open(
         options.listen,
         "clients and nodes",
         connections_max(),
-        farewell,
+        refusal,
     )
     .await?;
     let address = port.address()?;
+
     let settings = options.settings;
     let memory = u32::try_from(settings.memory >> 20)?;
     let mut members = Members::default();
+    // The memory of the other nodes is unknown until they gossip, so assume that it equals ours.
     for (id, address) in &options.nodes {
         members.assume(*id, *address, memory);
     }
     members.declare(settings.id, address, memory, true);
+
     let node = Node::new(settings, &options.cluster, members);
     if let Some(seed) = options.join {
         join(&node, seed).await?;
     }
+
     spawn_local(Rc::clone(&node).watch());
     println!("node {} serves {address}", settings.id);
     tokio::select! {
@@ -134,15 +141,17 @@ async fn run(options: &Options) -> anyhow::Result<()> {
     }
 }
 
-/// Before anybody is served, or this node would answer for all keys as if it were alone.
+/// Joins the cluster of `seed`, with retries. This must happen before clients are served, or the
+/// node would answer for all keys as if it were alone.
 async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
     for _ in 0..JOIN_TRIES {
         match node.join(seed).await {
             Ok(()) => {
-                // Now that it knows who holds what.
+                // Only now does the node know which ranges it owns, and which nodes hold them.
                 node.refetch_all();
                 return Ok(());
             }
+            // A retry cannot fix a wrong id or a wrong cluster.
             Err(error) if error.is::<Twin>() || error.is::<OtherCluster>() => return Err(error),
             Err(error) => warn!("{error}"),
         }
@@ -151,24 +160,28 @@ async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
     bail!("{seed} does not answer")
 }
 
-/// Raises the limit of open files as far as it is needed and allowed, and returns the number of
-/// connections that leaves room for this node's own.
+/// Raises the limit of open files as far as is needed and allowed. Returns how many connections the
+/// port may accept, leaving room for the node's own files.
 fn connections_max() -> usize {
     let mut limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(u64::MAX);
     let wanted = wanted.min((CONNECTIONS_MAX + OWN_FILES) as u64);
     if limit.current.is_some_and(|current| current < wanted) {
         limit.current = Some(wanted);
-        // If this fails, the present limit counts.
+        // If this fails, the current limit applies.
         let _ = setrlimit(Resource::Nofile, limit);
     }
+
     let files = getrlimit(Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| files.try_into().unwrap_or(usize::MAX));
-    (files.saturating_sub(OWN_FILES).max(files / 2)).min(CONNECTIONS_MAX)
+    // Under a very low limit, the port still gets half of the descriptors.
+    let available = files.saturating_sub(OWN_FILES).max(files / 2);
+    available.min(CONNECTIONS_MAX)
 }
 
 async fn accept(node: Rc<Node>, port: Port) {
-    let (count, budget) = (Cell::new(0), Budget::default());
+    let count = Cell::new(0);
+    let budget = Budget::default();
     let serve = move |stream, peer, ticket| {
         count.set(count.get() + 1);
         let unproven = budget.admit(ticket);

@@ -13,16 +13,18 @@ use crate::record::{Bytes, Millis, Record, VERSION_ZERO, Version};
 /// The memory overhead of a record: its slot, its map entry and the allocator's share.
 pub const OVERHEAD: usize = 160;
 
-/// There is no slot there.
+/// The slot index that marks an end of the LRU list.
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug)]
 struct Slot {
     key: Bytes,
     record: Record,
-    /// When it was last asked for or written.
+    /// When the record was last read or written.
     used_at: Millis,
+    /// The next more recently used slot, or `NONE`.
     newer: u32,
+    /// The next less recently used slot, or `NONE`.
     older: u32,
 }
 
@@ -34,10 +36,10 @@ impl Slot {
 
 /// The counts of removed records, by cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Gone {
-    /// Evicted to make room.
+pub struct Removals {
+    /// Values that were evicted to make room.
     pub evicted: u64,
-    /// Expired.
+    /// Values that were freed because they had expired.
     pub expired: u64,
 }
 
@@ -46,15 +48,19 @@ pub struct Gone {
 pub struct Store {
     bytes_max: usize,
     bytes: usize,
-    places: HashMap<Bytes, u32>,
+    /// The slot index of each key.
+    indices: HashMap<Bytes, u32>,
     slots: Vec<Option<Slot>>,
+    /// The indices of the empty slots.
     free: Vec<u32>,
     newest: u32,
     oldest: u32,
+    /// The number of records that are not tombstones.
     values: usize,
-    /// What is not known here and not later than this is not taken: it may have been deleted.
+    /// A record for an unknown key is refused unless it is later than this version. The key may
+    /// have been deleted, by a flush or by a tombstone that has been evicted since.
     floor: Version,
-    gone: Gone,
+    removals: Removals,
 }
 
 /// How many bytes of the budget a record takes.
@@ -69,18 +75,18 @@ impl Store {
         Self {
             bytes_max,
             bytes: 0,
-            places: HashMap::new(),
+            indices: HashMap::new(),
             slots: Vec::new(),
             free: Vec::new(),
             newest: NONE,
             oldest: NONE,
             values: 0,
             floor: VERSION_ZERO,
-            gone: Gone::default(),
+            removals: Removals::default(),
         }
     }
 
-    /// How many values there are, expired ones included until they are swept.
+    /// The number of values, including expired ones that have not been swept yet.
     pub fn len(&self) -> usize {
         self.values
     }
@@ -90,29 +96,29 @@ impl Store {
         self.values == 0
     }
 
-    /// How many bytes of the budget are taken.
+    /// The number of bytes of the budget that are in use.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// The counts of evicted and expired records so far.
-    pub fn gone(&self) -> Gone {
-        self.gone
+    pub fn removals(&self) -> Removals {
+        self.removals
     }
 
-    /// What is known of a key, deletions included. Does not count as a use.
+    /// The record of a key, even if it is a tombstone or has expired. It does not count as a use.
     pub fn peek(&self, key: &[u8]) -> Option<&Record> {
-        let place = self.places.get(key)?;
-        self.slot(*place).map(|slot| &slot.record)
+        let index = self.indices.get(key)?;
+        self.slot(*index).map(|slot| &slot.record)
     }
 
     /// The record of a key that has a live value. It becomes the most recently used.
     pub fn get(&mut self, key: &[u8], now: Millis) -> Option<&Record> {
-        let place = *self.places.get(key)?;
-        self.slot(place)?.record.value_at(now)?;
-        self.unlink(place);
-        self.link_newest(place);
-        let slot = self.slot_mut(place)?;
+        let index = *self.indices.get(key)?;
+        self.slot(index)?.record.value_at(now)?;
+        self.unlink(index);
+        self.link_newest(index);
+        let slot = self.slot_mut(index)?;
         slot.used_at = now;
         Some(&slot.record)
     }
@@ -120,26 +126,30 @@ impl Store {
     /// Stores a record unless a later one is known, and returns whether it did. `used_at` is its
     /// last use, so that a transferred record does not evict more recently used ones.
     pub fn put(&mut self, key: &[u8], record: Record, used_at: Millis) -> bool {
-        let known = self.places.get(key).copied();
+        let known = self.indices.get(key).copied();
         let latest = known
-            .and_then(|place| self.slot(place))
+            .and_then(|index| self.slot(index))
             .map_or(self.floor, |slot| slot.record.version);
         if record.version <= latest {
             return false;
         }
+
         let needed = size(key, &record);
         if needed > self.bytes_max {
-            // What is known is out of date all the same.
-            known.map(|place| self.remove(place));
+            // The new record can never fit, but it still makes the old one stale.
+            known.map(|index| self.remove(index));
             return false;
         }
+
+        // A full store does not take a new key that was used less recently than its own LRU record.
         let oldest_use = self.slot(self.oldest).map_or(0, |slot| slot.used_at);
         if known.is_none() && self.bytes + needed > self.bytes_max && oldest_use > used_at {
             return false;
         }
-        // The key is shared between the map and the slot.
+
+        // Reuse the allocation of a known key, which the map and the slot share.
         let key = match known {
-            Some(place) => match self.remove(place) {
+            Some(index) => match self.remove(index) {
                 Some(slot) => slot.key,
                 None => key.into(),
             },
@@ -152,35 +162,36 @@ impl Store {
         true
     }
 
-    /// Forgets what is known of a key.
+    /// Removes a key's record, without leaving a tombstone.
     pub fn forget(&mut self, key: &[u8]) {
-        if let Some(place) = self.places.get(key) {
-            self.remove(*place);
+        if let Some(index) = self.indices.get(key) {
+            self.remove(*index);
         }
     }
 
     /// Removes everything, and from now on refuses records up to `version`.
     pub fn clear(&mut self, version: Version) {
         let floor = self.floor.max(version);
-        let gone = self.gone;
+        let removals = self.removals;
         *self = Self::new(self.bytes_max);
-        (self.floor, self.gone) = (floor, gone);
+        self.floor = floor;
+        self.removals = removals;
     }
 
-    /// Passes the records in `count` slots from `cursor` on to `look`, with their key and last use,
-    /// while it returns `true`. Returns the next cursor, or `None` at the end. A record that exists
-    /// throughout the scan is visited exactly once.
+    /// Passes the records in `count` slots from `cursor` on to `visit`, with their key and last
+    /// use, while it returns `true`. Returns the next cursor, or `None` at the end. A record that
+    /// exists throughout the scan is visited exactly once.
     pub fn scan(
         &self,
         cursor: u32,
         count: usize,
-        mut look: impl FnMut(&Bytes, &Record, Millis) -> bool,
+        mut visit: impl FnMut(&Bytes, &Record, Millis) -> bool,
     ) -> Option<u32> {
         let mut next = cursor;
         for slot in self.slots.get(cursor as usize..)?.iter().take(count) {
             next += 1;
             if let Some(slot) = slot
-                && !look(&slot.key, &slot.record, slot.used_at)
+                && !visit(&slot.key, &slot.record, slot.used_at)
             {
                 break;
             }
@@ -197,29 +208,30 @@ impl Store {
         now: Millis,
         keep: impl Fn(&[u8]) -> bool,
     ) -> u32 {
-        for place in cursor..cursor.saturating_add(count) {
-            if place as usize >= self.slots.len() {
+        for index in cursor..cursor.saturating_add(count) {
+            if index as usize >= self.slots.len() {
                 return 0;
             }
-            let Some(slot) = self.slot(place) else {
+            let Some(slot) = self.slot(index) else {
                 continue;
             };
             let is_expired = slot.record.is_expired(now);
             if is_expired || !keep(&slot.key) {
-                self.gone.expired += u64::from(is_expired && slot.record.value.is_some());
-                self.remove(place);
+                self.removals.expired += u64::from(is_expired && slot.record.value.is_some());
+                self.remove(index);
             }
         }
         cursor.saturating_add(count)
     }
 
+    /// Removes the least recently used record.
     fn evict(&mut self) {
         let Some(slot) = self.remove(self.oldest) else {
             return;
         };
         match slot.record.value {
-            Some(_) => self.gone.evicted += 1,
-            // From here on nobody can say any more whether an old copy of this key was deleted.
+            Some(_) => self.removals.evicted += 1,
+            // Without the tombstone, only the floor keeps an old copy from restoring the key.
             None => self.floor = self.floor.max(slot.record.version),
         }
     }
@@ -234,42 +246,45 @@ impl Store {
             newer: NONE,
             older: NONE,
         });
-        let place = match self.free.pop() {
-            Some(place) => {
-                self.slots[place as usize] = slot;
-                place
+
+        let index = match self.free.pop() {
+            Some(index) => {
+                self.slots[index as usize] = slot;
+                index
             }
             None => {
                 self.slots.push(slot);
-                // A slot takes more than 64 bytes: there is no memory for as many as 32 bits can count.
+                // Cannot fail: a slot takes more than 64 bytes, so memory runs out before the
+                // indices do.
                 u32::try_from(self.slots.len() - 1).unwrap_or(NONE)
             }
         };
-        self.places.insert(key, place);
-        self.link_newest(place);
+        self.indices.insert(key, index);
+        self.link_newest(index);
     }
 
-    fn remove(&mut self, place: u32) -> Option<Slot> {
-        self.slot(place)?;
-        self.unlink(place);
-        let slot = self.slots.get_mut(place as usize)?.take()?;
-        self.free.push(place);
-        self.places.remove(&slot.key);
+    fn remove(&mut self, index: u32) -> Option<Slot> {
+        self.slot(index)?;
+        self.unlink(index);
+        let slot = self.slots.get_mut(index as usize)?.take()?;
+        self.free.push(index);
+        self.indices.remove(&slot.key);
         self.bytes -= slot.size();
         self.values -= usize::from(slot.record.value.is_some());
         Some(slot)
     }
 
-    fn slot(&self, place: u32) -> Option<&Slot> {
-        self.slots.get(place as usize)?.as_ref()
+    fn slot(&self, index: u32) -> Option<&Slot> {
+        self.slots.get(index as usize)?.as_ref()
     }
 
-    fn slot_mut(&mut self, place: u32) -> Option<&mut Slot> {
-        self.slots.get_mut(place as usize)?.as_mut()
+    fn slot_mut(&mut self, index: u32) -> Option<&mut Slot> {
+        self.slots.get_mut(index as usize)?.as_mut()
     }
 
-    fn unlink(&mut self, place: u32) {
-        let Some((newer, older)) = self.slot(place).map(|slot| (slot.newer, slot.older)) else {
+    /// Takes a slot out of the LRU list.
+    fn unlink(&mut self, index: u32) {
+        let Some((newer, older)) = self.slot(index).map(|slot| (slot.newer, slot.older)) else {
             return;
         };
         match self.slot_mut(newer) {
@@ -282,14 +297,16 @@ impl Store {
         }
     }
 
-    fn link_newest(&mut self, place: u32) {
-        let older = core::mem::replace(&mut self.newest, place);
-        if let Some(slot) = self.slot_mut(place) {
-            (slot.newer, slot.older) = (NONE, older);
+    /// Puts an unlinked slot at the most recently used end of the LRU list.
+    fn link_newest(&mut self, index: u32) {
+        let older = core::mem::replace(&mut self.newest, index);
+        if let Some(slot) = self.slot_mut(index) {
+            slot.newer = NONE;
+            slot.older = older;
         }
         match self.slot_mut(older) {
-            Some(slot) => slot.newer = place,
-            None => self.oldest = place,
+            Some(slot) => slot.newer = index,
+            None => self.oldest = index,
         }
     }
 }

@@ -7,7 +7,8 @@ use clocks::hybrid::Time;
 use crate::operation::Outcome;
 use crate::record::{Bytes, Millis, Record, Version};
 
-/// Encodes a record's header: version, expiry, idle time, and whether there is a value.
+/// Encodes a record's header: version, expiry (0 for none), idle time, and whether there is a
+/// value.
 pub fn header(record: &Record, idle: Millis) -> String {
     let Version { time, id } = record.version;
     let expires_at = record.expires_at.unwrap_or(0);
@@ -15,11 +16,16 @@ pub fn header(record: &Record, idle: Millis) -> String {
     format!("{} {id} {expires_at} {idle} {has_value}", time.bits())
 }
 
-/// Decodes a record and its idle time.
+/// Decodes a record and its idle time from its header and value.
 pub fn record(header: &[u8], value: &[u8]) -> Option<(Record, Millis)> {
     let mut numbers = str::from_utf8(header).ok()?.split(' ');
     let mut next = || numbers.next()?.parse::<u64>().ok();
-    let (time, id, expires_at, idle, has_value) = (next()?, next()?, next()?, next()?, next()?);
+    let time = next()?;
+    let id = next()?;
+    let expires_at = next()?;
+    let idle = next()?;
+    let has_value = next()?;
+
     let record = Record {
         value: (has_value == 1).then(|| value.into()),
         version: version(time, u16::try_from(id).ok()?),
@@ -36,8 +42,8 @@ pub fn version(time: u64, id: u16) -> Version {
     }
 }
 
-/// Encodes the answer to a request for one record.
-pub fn known(record: Option<&Record>) -> Outcome {
+/// Encodes the answer to a request for one record, which is null if there is none.
+pub fn encode_record(record: Option<&Record>) -> Outcome {
     let Some(record) = record else {
         return Outcome::Null;
     };
@@ -47,8 +53,8 @@ pub fn known(record: Option<&Record>) -> Outcome {
     ])
 }
 
-/// Decodes the record in such an answer.
-pub fn answered(outcome: &Outcome) -> Option<Record> {
+/// Decodes the output of [`encode_record`].
+pub fn decode_record(outcome: &Outcome) -> Option<Record> {
     match outcome {
         Outcome::Array(items) => match items.as_slice() {
             [Outcome::Value(header), Outcome::Value(value)] => {
@@ -63,8 +69,8 @@ pub fn answered(outcome: &Outcome) -> Option<Record> {
 /// One record of a range transfer, with its key and idle time.
 pub type Moved = (Bytes, Record, Millis);
 
-/// Encodes the answer to a request for a range: the next cursor and the records.
-pub fn batch(next: u32, moved: &[Moved]) -> Outcome {
+/// Encodes the answer to `CACHE.PULL`: the next cursor, or 0 at the end, and the records.
+pub fn encode_batch(next: u32, moved: &[Moved]) -> Outcome {
     let mut items = Vec::with_capacity(1 + 3 * moved.len());
     items.push(Outcome::Integer(next.into()));
     for (key, record, idle) in moved {
@@ -75,8 +81,8 @@ pub fn batch(next: u32, moved: &[Moved]) -> Outcome {
     Outcome::Array(items)
 }
 
-/// Decodes the next cursor and the records in such an answer.
-pub fn unpack(outcome: Outcome) -> Option<(u32, Vec<Moved>)> {
+/// Decodes the output of [`encode_batch`].
+pub fn decode_batch(outcome: Outcome) -> Option<(u32, Vec<Moved>)> {
     let Outcome::Array(items) = outcome else {
         return None;
     };
@@ -87,6 +93,7 @@ pub fn unpack(outcome: Outcome) -> Option<(u32, Vec<Moved>)> {
     let (triples, []) = rest.as_chunks::<3>() else {
         return None;
     };
+
     let moved = triples.iter().map(|triple| match triple {
         [
             Outcome::Value(key),
@@ -115,9 +122,12 @@ mod tests {
                     version,
                     expires_at,
                 };
-                assert_eq!(answered(&known(Some(&sent))), Some(sent.clone()));
+                assert_eq!(
+                    decode_record(&encode_record(Some(&sent))),
+                    Some(sent.clone())
+                );
                 let moved = vec![(Bytes::from(b"key".as_slice()), sent, 5)];
-                assert_eq!(unpack(batch(9, &moved)), Some((9, moved)));
+                assert_eq!(decode_batch(encode_batch(9, &moved)), Some((9, moved)));
             }
         }
     }
@@ -130,11 +140,14 @@ mod tests {
             version: version(77, 3),
             expires_at: Some(1234),
         };
-        let answer = ["77 3 1234 0 1", "value"].map(|it| Outcome::Value(text(it)));
-        assert_eq!(known(Some(&record)), Outcome::Array(answer.into()));
+        let answer = ["77 3 1234 0 1", "value"].map(|item| Outcome::Value(text(item)));
+        assert_eq!(encode_record(Some(&record)), Outcome::Array(answer.into()));
         let mut items = vec![Outcome::Integer(9)];
-        items.extend(["key", "77 3 1234 5 1", "value"].map(|it| Outcome::Value(text(it))));
-        assert_eq!(batch(9, &[(text("key"), record, 5)]), Outcome::Array(items));
+        items.extend(["key", "77 3 1234 5 1", "value"].map(|item| Outcome::Value(text(item))));
+        assert_eq!(
+            encode_batch(9, &[(text("key"), record, 5)]),
+            Outcome::Array(items)
+        );
     }
 
     proptest::proptest! {

@@ -3,7 +3,7 @@
 use core::error::Error;
 use core::fmt;
 
-/// How much of a wrong word is shown back to its sender.
+/// The most bytes of an invalid argument that an error message quotes.
 const SHOWN_LEN_MAX: usize = 128;
 
 /// Why a request is not a valid command. Nothing has changed, and the connection stays open.
@@ -13,13 +13,13 @@ pub enum CommandError {
     Unknown(Box<str>),
     /// The command has no such subcommand.
     Subcommand(Box<str>),
-    /// Too few or too many arguments of this command.
+    /// The named command got too few or too many arguments.
     Arity(&'static str),
     /// Options that do not exist or contradict each other.
     Syntax,
     /// A number was expected.
     NotAnInteger,
-    /// An expiry that is not positive or too far away, of this command.
+    /// The named command got an expiry that is not positive, or is too far away.
     ExpireTime(&'static str),
     /// `EXPIRE` with an option that it does not know.
     ExpireOption(Box<str>),
@@ -33,7 +33,7 @@ pub enum CommandError {
     NoPassword,
     /// A key of more than [`KEY_LEN_MAX`](super::table::KEY_LEN_MAX) bytes.
     KeyLength,
-    /// An address or a node's number was expected.
+    /// An address or a node id was expected.
     Node,
 }
 

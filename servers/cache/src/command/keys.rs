@@ -1,34 +1,37 @@
-//! Commands about keys.
+//! Parsers for the commands on keys. The command table has already checked the number of arguments.
 
 use resp::decode::Args;
 
 use super::table::KEY_LEN_MAX;
 use super::{Command, CommandError, Gather, Task, Words};
 use crate::now;
-use crate::operation::{ExpireOnly, Only, Operation, Stay, Unit, number};
+use crate::operation::{Condition, ExpireCondition, Expiry, Operation, Unit, number};
 use crate::record::Millis;
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 
-/// Expiry beyond this, in milliseconds since 1970, is refused: the year 10889.
+/// A time to live of this many milliseconds or more, about 8,900 years, is refused.
 const EXPIRES_AT_MAX: i64 = 1 << 48;
 
-fn checked(key: &[u8]) -> Result<&[u8], CommandError> {
+fn checked_key(key: &[u8]) -> Result<&[u8], CommandError> {
     match key.len() {
         0..=KEY_LEN_MAX => Ok(key),
         _ => Err(CommandError::KeyLength),
     }
 }
 
-fn one<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
+/// A command whose only key is its first argument.
+fn single_key<'a>(args: Args<'a>, operation: Operation<'a>) -> Parsed<'a> {
     Ok(Command::One(Task {
         operation,
-        key: checked(args.at(1).unwrap_or_default())?,
+        key: checked_key(args.at(1).unwrap_or_default())?,
         words: Words::All(args),
     }))
 }
 
-fn each<'a>(
+/// A command whose arguments are all keys. Each key becomes a task, which is forwarded as the
+/// single-key command `word`.
+fn multi_key<'a>(
     args: Args<'a>,
     gather: Gather,
     word: &'static [u8],
@@ -37,7 +40,7 @@ fn each<'a>(
     let tasks = args.iter().skip(1).map(|key| {
         Ok(Task {
             operation,
-            key: checked(key)?,
+            key: checked_key(key)?,
             words: Words::One([word, key]),
         })
     });
@@ -45,44 +48,51 @@ fn each<'a>(
 }
 
 pub(super) fn get(args: Args<'_>) -> Parsed<'_> {
-    one(args, Operation::Get)
+    single_key(args, Operation::Get)
 }
 
 pub(super) fn get_many(args: Args<'_>) -> Parsed<'_> {
-    each(args, Gather::Array, b"GET", Operation::Get)
+    multi_key(args, Gather::Array, b"GET", Operation::Get)
 }
 
 pub(super) fn delete(args: Args<'_>) -> Parsed<'_> {
     match args.len() {
-        2 => one(args, Operation::Delete),
-        _ => each(args, Gather::Sum, b"DEL", Operation::Delete),
+        2 => single_key(args, Operation::Delete),
+        _ => multi_key(args, Gather::Sum, b"DEL", Operation::Delete),
     }
 }
 
 pub(super) fn exists(args: Args<'_>) -> Parsed<'_> {
     match args.len() {
-        2 => one(args, Operation::Exists),
-        _ => each(args, Gather::Sum, b"EXISTS", Operation::Exists),
+        2 => single_key(args, Operation::Exists),
+        _ => multi_key(args, Gather::Sum, b"EXISTS", Operation::Exists),
     }
 }
 
 pub(super) fn set(args: Args<'_>) -> Parsed<'_> {
-    let mut stay = Stay::Forever;
-    let mut only = Only::Always;
+    let mut expiry = Expiry::Never;
+    let mut condition = Condition::Always;
     let mut words = args.iter().skip(3);
     while let Some(word) = words.next() {
         let word = word.to_ascii_uppercase();
-        match (word.as_slice(), stay, only) {
-            (b"NX", _, Only::Always) => only = Only::IfAbsent,
-            (b"XX", _, Only::Always) => only = Only::IfPresent,
-            (b"KEEPTTL", Stay::Forever, _) => stay = Stay::AsBefore,
-            (b"EX", Stay::Forever, _) => stay = until(words.next(), 1000, "set")?,
-            (b"PX", Stay::Forever, _) => stay = until(words.next(), 1, "set")?,
+        // An option is valid only if no other option of its kind came before it.
+        match (word.as_slice(), expiry, condition) {
+            (b"NX", _, Condition::Always) => condition = Condition::IfAbsent,
+            (b"XX", _, Condition::Always) => condition = Condition::IfPresent,
+            (b"KEEPTTL", Expiry::Never, _) => expiry = Expiry::Keep,
+            (b"EX", Expiry::Never, _) => expiry = parse_expiry(words.next(), 1000, "set")?,
+            (b"PX", Expiry::Never, _) => expiry = parse_expiry(words.next(), 1, "set")?,
             _ => return Err(CommandError::Syntax),
         }
     }
+
     let value = args.at(2).unwrap_or_default();
-    one(args, Operation::Set { value, stay, only })
+    let operation = Operation::Set {
+        value,
+        expiry,
+        condition,
+    };
+    single_key(args, operation)
 }
 
 pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
@@ -93,10 +103,10 @@ pub(super) fn set_many(args: Args<'_>) -> Parsed<'_> {
         tasks.push(Task {
             operation: Operation::Set {
                 value,
-                stay: Stay::Forever,
-                only: Only::Always,
+                expiry: Expiry::Never,
+                condition: Condition::Always,
             },
-            key: checked(key)?,
+            key: checked_key(key)?,
             words: Words::Pair([b"SET", key, value]),
         });
     }
@@ -111,27 +121,32 @@ pub(super) fn set_millis(args: Args<'_>) -> Parsed<'_> {
     set_for(args, 1, "psetex")
 }
 
+/// Parses `SETEX` or `PSETEX`. `unit` is in milliseconds, and `name` is for error messages.
 fn set_for<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
-    let stay = until(args.at(2), unit, name)?;
+    let expiry = parse_expiry(args.at(2), unit, name)?;
     let operation = Operation::Set {
         value: args.at(3).unwrap_or_default(),
-        stay,
-        only: Only::Always,
+        expiry,
+        condition: Condition::Always,
     };
-    one(args, operation)
+    single_key(args, operation)
 }
 
-/// So long from now, which must be in the future.
-fn until(word: Option<&[u8]>, unit: i64, name: &'static str) -> Result<Stay, CommandError> {
+/// Parses a time to live, which must be positive, in units of `unit` milliseconds.
+fn parse_expiry(
+    word: Option<&[u8]>,
+    unit: i64,
+    name: &'static str,
+) -> Result<Expiry, CommandError> {
     let span = number(word.ok_or(CommandError::Syntax)?).ok_or(CommandError::NotAnInteger)?;
     match span {
-        1.. => Ok(Stay::Until(moment(span, unit, name)?)),
+        1.. => Ok(Expiry::At(time_from_now(span, unit, name)?)),
         _ => Err(CommandError::ExpireTime(name)),
     }
 }
 
-/// So long from now, or ago.
-fn moment(span: i64, unit: i64, name: &'static str) -> Result<Millis, CommandError> {
+/// The time that is `span` units of `unit` milliseconds from now. A negative span is in the past.
+fn time_from_now(span: i64, unit: i64, name: &'static str) -> Result<Millis, CommandError> {
     let span = span.checked_mul(unit).filter(|span| *span < EXPIRES_AT_MAX);
     let span = span.ok_or(CommandError::ExpireTime(name))?;
     Ok(now().saturating_add_signed(span))
@@ -147,50 +162,56 @@ pub(super) fn expire_millis(args: Args<'_>) -> Parsed<'_> {
 
 fn expire<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
     let span = number(args.at(2).unwrap_or_default()).ok_or(CommandError::NotAnInteger)?;
-    let at = moment(span, unit, name)?;
-    let mut only = ExpireOnly::default();
+    let at = time_from_now(span, unit, name)?;
+
+    let mut condition = ExpireCondition::default();
     for word in args.iter().skip(3) {
         match word.to_ascii_uppercase().as_slice() {
-            b"NX" => only.if_persistent = true,
-            b"XX" => only.if_expiring = true,
-            b"GT" => only.if_later = true,
-            b"LT" => only.if_earlier = true,
+            b"NX" => condition.if_persistent = true,
+            b"XX" => condition.if_expiring = true,
+            b"GT" => condition.if_later = true,
+            b"LT" => condition.if_earlier = true,
             _ => return Err(CommandError::expire_option(word)),
         }
     }
-    if only.if_persistent && (only.if_expiring || only.if_later || only.if_earlier) {
+
+    if condition.if_persistent
+        && (condition.if_expiring || condition.if_later || condition.if_earlier)
+    {
         return Err(CommandError::ExpireOptions("NX and XX, GT or LT"));
     }
-    if only.if_later && only.if_earlier {
+    if condition.if_later && condition.if_earlier {
         return Err(CommandError::ExpireOptions("GT and LT"));
     }
-    match only == ExpireOnly::default() {
-        true => one(args, Operation::ExpireAt(at)),
-        false => one(args, Operation::ExpireAtIf(at, only)),
+
+    if condition == ExpireCondition::default() {
+        single_key(args, Operation::ExpireAt(at))
+    } else {
+        single_key(args, Operation::ExpireAtIf(at, condition))
     }
 }
 
 pub(super) fn persist(args: Args<'_>) -> Parsed<'_> {
-    one(args, Operation::Persist)
+    single_key(args, Operation::Persist)
 }
 
 pub(super) fn lifetime_seconds(args: Args<'_>) -> Parsed<'_> {
-    one(args, Operation::Lifetime(Unit::Seconds))
+    single_key(args, Operation::Lifetime(Unit::Seconds))
 }
 
 pub(super) fn lifetime_millis(args: Args<'_>) -> Parsed<'_> {
-    one(args, Operation::Lifetime(Unit::Millis))
+    single_key(args, Operation::Lifetime(Unit::Millis))
 }
 
 pub(super) fn increment(args: Args<'_>) -> Parsed<'_> {
-    one(args, Operation::Add(1))
+    single_key(args, Operation::Add(1))
 }
 
 pub(super) fn decrement(args: Args<'_>) -> Parsed<'_> {
-    one(args, Operation::Add(-1))
+    single_key(args, Operation::Add(-1))
 }
 
 pub(super) fn increment_by(args: Args<'_>) -> Parsed<'_> {
     let step = number(args.at(2).unwrap_or_default()).ok_or(CommandError::NotAnInteger)?;
-    one(args, Operation::Add(step))
+    single_key(args, Operation::Add(step))
 }

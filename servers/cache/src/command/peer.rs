@@ -29,7 +29,7 @@ pub enum Peer<'a> {
     },
     /// Mark this key as recently used.
     Touch(&'a [u8]),
-    /// Request a read lease on this key.
+    /// Grant the sender a read lease on this key.
     Borrow {
         /// The key.
         key: &'a [u8],
@@ -45,16 +45,17 @@ pub enum Peer<'a> {
     },
     /// Return the records in these ranges.
     Pull {
-        /// Where the call before ended, 0 at first.
+        /// The cursor from the previous reply, or 0 in the first request.
         cursor: u32,
-        /// Which keys, by their positions.
+        /// The ring positions of the wanted keys.
         ranges: Ranges,
     },
     /// A heartbeat.
     Beat {
         /// The sender.
         from: u16,
-        /// Whether the sender has recently heard from the receiver.
+        /// Whether the sender has recently heard from the receiver, and has lost no request to it.
+        /// If not, the receiver may have missed a write.
         is_heard: bool,
         /// The sender's member list.
         members: Members,
@@ -63,7 +64,7 @@ pub enum Peer<'a> {
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 
-fn at(args: Args<'_>, index: usize) -> &[u8] {
+fn argument(args: Args<'_>, index: usize) -> &[u8] {
     args.at(index).unwrap_or_default()
 }
 
@@ -73,7 +74,8 @@ fn number<T: str::FromStr>(word: &[u8]) -> Result<T, CommandError> {
     number.ok_or(CommandError::NotAnInteger)
 }
 
-pub(super) fn pass(args: Args<'_>) -> Parsed<'_> {
+/// Parses `CACHE.DO`, whose arguments are a single-key command.
+pub(super) fn forwarded(args: Args<'_>) -> Parsed<'_> {
     match parse(args.skip(1))? {
         Command::One(task) => Ok(Command::Peer(Peer::Do(task))),
         _ => Err(CommandError::Syntax),
@@ -81,40 +83,43 @@ pub(super) fn pass(args: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn read(args: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Peer(Peer::Read(at(args, 1))))
+    Ok(Command::Peer(Peer::Read(argument(args, 1))))
 }
 
 pub(super) fn touch(args: Args<'_>) -> Parsed<'_> {
-    Ok(Command::Peer(Peer::Touch(at(args, 1))))
+    Ok(Command::Peer(Peer::Touch(argument(args, 1))))
 }
 
 pub(super) fn put(args: Args<'_>) -> Parsed<'_> {
-    let (record, idle) = wire::record(at(args, 2), at(args, 3)).ok_or(CommandError::Syntax)?;
-    let key = at(args, 1);
+    let (record, idle) =
+        wire::record(argument(args, 2), argument(args, 3)).ok_or(CommandError::Syntax)?;
+    let key = argument(args, 1);
     Ok(Command::Peer(Peer::Put { key, record, idle }))
 }
 
 pub(super) fn lend(args: Args<'_>) -> Parsed<'_> {
-    let (record, _) = wire::record(at(args, 2), at(args, 3)).ok_or(CommandError::Syntax)?;
-    let key = at(args, 1);
+    let (record, _) =
+        wire::record(argument(args, 2), argument(args, 3)).ok_or(CommandError::Syntax)?;
+    let key = argument(args, 1);
     Ok(Command::Peer(Peer::Lend { key, record }))
 }
 
 pub(super) fn borrow(args: Args<'_>) -> Parsed<'_> {
-    let (key, by) = (at(args, 1), number(at(args, 2))?);
+    let key = argument(args, 1);
+    let by = number(argument(args, 2))?;
     Ok(Command::Peer(Peer::Borrow { key, by }))
 }
 
 pub(super) fn pull(args: Args<'_>) -> Parsed<'_> {
-    let cursor = number(at(args, 1))?;
-    let ranges = Ranges::from_bytes(at(args, 2)).ok_or(CommandError::Syntax)?;
+    let cursor = number(argument(args, 1))?;
+    let ranges = Ranges::from_bytes(argument(args, 2)).ok_or(CommandError::Syntax)?;
     Ok(Command::Peer(Peer::Pull { cursor, ranges }))
 }
 
 pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
-    let from = number(at(args, 1))?;
-    let is_heard = number::<u8>(at(args, 2))? != 0;
-    let members = Members::parse(at(args, 3)).ok_or(CommandError::Syntax)?;
+    let from = number(argument(args, 1))?;
+    let is_heard = number::<u8>(argument(args, 2))? != 0;
+    let members = Members::parse(argument(args, 3)).ok_or(CommandError::Syntax)?;
     Ok(Command::Peer(Peer::Beat {
         from,
         is_heard,
@@ -123,6 +128,6 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
-    let members = Members::parse(at(args, 2)).ok_or(CommandError::Syntax)?;
-    Ok(Command::Meet(at(args, 1), members))
+    let members = Members::parse(argument(args, 2)).ok_or(CommandError::Syntax)?;
+    Ok(Command::Meet(argument(args, 1), members))
 }

@@ -1,4 +1,4 @@
-//! Commands about the connection, the server and the nodes.
+//! Parsers for the commands about the connection, the server and the cluster.
 
 use core::str;
 
@@ -9,7 +9,8 @@ use super::{Command, CommandError, Describe, Server, Session};
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 
-fn word(args: Args<'_>, index: usize) -> Vec<u8> {
+/// The argument at `index` in upper case. It is empty if there is no such argument.
+fn keyword(args: Args<'_>, index: usize) -> Vec<u8> {
     args.at(index).unwrap_or_default().to_ascii_uppercase()
 }
 
@@ -29,7 +30,7 @@ pub(super) fn hello(args: Args<'_>) -> Parsed<'_> {
         Some(b"3") => Some(Protocol::Resp3),
         Some(_) => return Err(CommandError::Protocol),
     };
-    match args.at(2).map(|_| word(args, 2)).as_deref() {
+    match args.at(2).map(|_| keyword(args, 2)).as_deref() {
         None | Some(b"SETNAME") => Ok(Command::Session(Session::Hello(protocol))),
         Some(b"AUTH") => Err(CommandError::NoPassword),
         Some(_) => Err(CommandError::Syntax),
@@ -51,9 +52,9 @@ pub(super) fn quit(_: Args<'_>) -> Parsed<'_> {
     Ok(Command::Session(Session::Quit))
 }
 
-/// Names of clients are taken and forgotten.
+/// `CLIENT`. Names and options are accepted, but not stored.
 pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
-    let session = match word(args, 1).as_slice() {
+    let session = match keyword(args, 1).as_slice() {
         b"SETNAME" | b"SETINFO" | b"NO-EVICT" | b"NO-TOUCH" => Session::Ignored,
         b"GETNAME" => Session::Nothing,
         b"ID" => Session::Id,
@@ -63,7 +64,7 @@ pub(super) fn client(args: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
-    let question = match (args.len(), word(args, 1).as_slice()) {
+    let question = match (args.len(), keyword(args, 1).as_slice()) {
         (1, _) => Describe::Rows(args.skip(1)),
         (_, b"INFO") => Describe::Rows(args.skip(2)),
         (_, b"DOCS") => Describe::Docs(args.skip(2)),
@@ -73,9 +74,9 @@ pub(super) fn describe(args: Args<'_>) -> Parsed<'_> {
     Ok(Command::Describe(question))
 }
 
-/// There are no settings, which is a fine answer for who asks.
+/// `CONFIG`. There are no settings, but `GET` succeeds with an empty reply for clients that ask.
 pub(super) fn config(args: Args<'_>) -> Parsed<'_> {
-    match word(args, 1).as_slice() {
+    match keyword(args, 1).as_slice() {
         b"GET" => Ok(Command::Session(Session::Nothing)),
         _ => Err(CommandError::subcommand(args.at(1).unwrap_or_default())),
     }

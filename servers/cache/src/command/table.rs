@@ -1,14 +1,14 @@
-//! All commands, one row each, and what `COMMAND` says about them.
+//! The command table: each command's name, arity and parser, and its description for `COMMAND`.
 
 use resp::decode::Args;
 use resp::encode::Encoder;
 
 use super::{Command, CommandError, Describe, keys, peer, server};
 
-/// The longest key.
+/// The maximum length of a key, in bytes.
 pub const KEY_LEN_MAX: usize = 4096;
 
-/// What a command does, in the words `COMMAND` uses.
+/// The flag that `COMMAND` reports for a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Access {
     Fast,
@@ -28,14 +28,15 @@ impl Access {
     }
 }
 
-/// Where among its arguments a command has keys: the first, the last (negative: from the end), the step between them.
+/// The positions of a command's keys among its arguments: the first, the last (counted from the end
+/// if negative), and the step between them.
 type Keys = (i64, i64, i64);
 const NONE: Keys = (0, 0, 0);
 const FIRST: Keys = (1, 1, 1);
 const ALL: Keys = (1, -1, 1);
 const EVERY_OTHER: Keys = (1, -1, 2);
 
-/// One command.
+/// One row of the command table.
 pub struct Specification {
     /// Its name in lower case.
     pub name: &'static str,
@@ -57,7 +58,8 @@ impl Specification {
         }
     }
 
-    /// The row as `COMMAND` shows it: the first six columns, and four that newer clients expect.
+    /// Writes the row for `COMMAND INFO`: six columns, and four empty ones that newer clients
+    /// expect.
     fn describe(&self, encoder: &mut Encoder<'_>) {
         let (first, last, step) = self.keys;
         encoder.array(10);
@@ -74,6 +76,7 @@ impl Specification {
         encoder.array(0);
     }
 
+    /// Writes the command's entry for `COMMAND DOCS`.
     fn document(&self, encoder: &mut Encoder<'_>) {
         encoder.bulk(self.name.as_bytes());
         encoder.map(3);
@@ -92,7 +95,7 @@ impl Specification {
 
 macro_rules! commands {
     ($($name:literal $arity:literal $access:ident $keys:ident $parse:path, $summary:literal;)*) => {
-        /// Every command; the busiest first, since they are looked for in this order.
+        /// Every command. The lookup is linear, so the most frequent ones come first.
         static COMMANDS: &[Specification] = &[$(Specification {
             name: $name,
             arity: $arity,
@@ -107,7 +110,7 @@ macro_rules! commands {
 commands! {
     "get" 2 ReadOnly FIRST keys::get, "Returns the value of a key.";
     "set" -3 Write FIRST keys::set, "Sets the value of a key.";
-    "cache.do" -3 Admin NONE peer::pass, "Internal: executes a forwarded command.";
+    "cache.do" -3 Admin NONE peer::forwarded, "Internal: executes a forwarded command.";
     "cache.put" 4 Admin NONE peer::put, "Internal: stores a record.";
     "cache.read" 2 Admin NONE peer::read, "Internal: returns the local copy of a record.";
     "cache.touch" 2 Admin NONE peer::touch, "Internal: marks a key as recently used.";
@@ -155,7 +158,7 @@ pub fn find(name: &[u8]) -> Option<&'static Specification> {
     COMMANDS.iter().find(is_named)
 }
 
-/// Answers a question about commands.
+/// Writes the reply to `COMMAND`.
 pub fn answer(question: Describe<'_>, encoder: &mut Encoder<'_>) {
     match question {
         Describe::Count => encoder.count(COMMANDS.len()),
@@ -171,13 +174,13 @@ pub fn answer(question: Describe<'_>, encoder: &mut Encoder<'_>) {
             });
         }
         Describe::Docs(names) => {
-            let is_meant = |row: &&Specification| {
+            let is_requested = |row: &&Specification| {
                 let is_named = |name| row.name.as_bytes().eq_ignore_ascii_case(name);
                 names.is_empty() || names.iter().any(is_named)
             };
-            let meant = COMMANDS.iter().filter(is_meant);
-            encoder.map(meant.clone().count());
-            meant.for_each(|row| row.document(encoder));
+            let requested = COMMANDS.iter().filter(is_requested);
+            encoder.map(requested.clone().count());
+            requested.for_each(|row| row.document(encoder));
         }
     }
 }

@@ -3,41 +3,50 @@ use resp::decode::{Decoder, Limits};
 use resp::encode;
 
 use super::*;
-use crate::operation::{Only, Stay, Unit};
+use crate::operation::{Condition, Expiry, Unit};
 
-fn with<T>(words: &[&str], look: impl FnOnce(Result<Command<'_>, CommandError>) -> T) -> T {
+/// Parses `words` as a request, and passes the result to `inspect`.
+fn with_parsed<T>(
+    words: &[&str],
+    inspect: impl FnOnce(Result<Command<'_>, CommandError>) -> T,
+) -> T {
     let mut bytes = Vec::new();
     encode::request(&mut bytes, words.iter().map(|word| word.as_bytes()));
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let request = decoder.decode(&bytes).unwrap().unwrap();
-    look(parse(request.args))
+    inspect(parse(request.args))
 }
 
 #[track_caller]
-fn operation(words: &[&str], expected: Operation<'_>) {
-    with(words, |command| match command {
+fn assert_operation(words: &[&str], expected: Operation<'_>) {
+    with_parsed(words, |command| match command {
         Ok(Command::One(task)) => assert_eq!((task.operation, task.key), (expected, &b"k"[..])),
         other => panic!("{words:?}: {other:?}"),
     });
 }
 
 #[track_caller]
-fn refusal(words: &[&str], text: &str) {
-    with(words, |command| {
+fn assert_refused(words: &[&str], text: &str) {
+    with_parsed(words, |command| {
         assert_eq!(command.unwrap_err().to_string(), text, "{words:?}");
     });
 }
 
 #[test]
 fn commands_about_one_key_are_understood_in_any_case() {
-    operation(&["GeT", "k"], Operation::Get);
-    operation(&["incrby", "k", "-3"], Operation::Add(-3));
-    operation(&["PTTL", "k"], Operation::Lifetime(Unit::Millis));
-    let (value, stay) = (&b"v"[..], Stay::Forever);
-    let only = Only::IfAbsent;
-    operation(
+    assert_operation(&["GeT", "k"], Operation::Get);
+    assert_operation(&["incrby", "k", "-3"], Operation::Add(-3));
+    assert_operation(&["PTTL", "k"], Operation::Lifetime(Unit::Millis));
+    let value = &b"v"[..];
+    let expiry = Expiry::Never;
+    let condition = Condition::IfAbsent;
+    assert_operation(
         &["SET", "k", "v", "nx"],
-        Operation::Set { value, stay, only },
+        Operation::Set {
+            value,
+            expiry,
+            condition,
+        },
     );
 }
 
@@ -48,16 +57,16 @@ fn expiry_is_a_time_from_now_on() {
         &["SETEX", "k", "10", "v"],
     ] {
         let before = crate::now();
-        with(words, |command| {
+        with_parsed(words, |command| {
             let Ok(Command::One(Task {
-                operation: Operation::Set { value, stay, .. },
+                operation: Operation::Set { value, expiry, .. },
                 ..
             })) = command
             else {
                 panic!("{command:?}");
             };
-            let Stay::Until(at) = stay else {
-                panic!("{stay:?}");
+            let Expiry::At(at) = expiry else {
+                panic!("{expiry:?}");
             };
             assert_eq!(value, b"v");
             assert!((before + 10_000..=crate::now() + 10_000).contains(&at));
@@ -67,53 +76,53 @@ fn expiry_is_a_time_from_now_on() {
 
 #[test]
 fn wrong_requests_are_refused_in_the_words_of_redis() {
-    refusal(&["NOPE"], "ERR unknown command 'NOPE'");
-    refusal(&["GET"], "ERR wrong number of arguments for 'get' command");
-    refusal(
+    assert_refused(&["NOPE"], "ERR unknown command 'NOPE'");
+    assert_refused(&["GET"], "ERR wrong number of arguments for 'get' command");
+    assert_refused(
         &["MSET", "a", "1", "b"],
         "ERR wrong number of arguments for 'mset' command",
     );
-    refusal(&["SET", "k", "v", "NX", "XX"], "ERR syntax error");
-    refusal(&["SET", "k", "v", "EX"], "ERR syntax error");
-    refusal(
+    assert_refused(&["SET", "k", "v", "NX", "XX"], "ERR syntax error");
+    assert_refused(&["SET", "k", "v", "EX"], "ERR syntax error");
+    assert_refused(
         &["SET", "k", "v", "EX", "x"],
         "ERR value is not an integer or out of range",
     );
-    refusal(
+    assert_refused(
         &["SET", "k", "v", "PX", "0"],
         "ERR invalid expire time in 'set' command",
     );
-    refusal(
+    assert_refused(
         &["EXPIRE", "k", "9223372036854775807"],
         "ERR invalid expire time in 'expire' command",
     );
-    refusal(&["EXPIRE", "k", "1", "x"], "ERR Unsupported option x");
-    refusal(
+    assert_refused(&["EXPIRE", "k", "1", "x"], "ERR Unsupported option x");
+    assert_refused(
         &["EXPIRE", "k", "1", "NX", "GT"],
         "ERR NX and XX, GT or LT options at the same time are not compatible",
     );
-    refusal(
+    assert_refused(
         &["EXPIRE", "k", "1", "LT", "GT"],
         "ERR GT and LT options at the same time are not compatible",
     );
-    refusal(&["SELECT", "1"], "ERR DB index is out of range");
-    refusal(
+    assert_refused(&["SELECT", "1"], "ERR DB index is out of range");
+    assert_refused(
         &["GET", &"k".repeat(table::KEY_LEN_MAX + 1)],
         "ERR the key is too long",
     );
-    refusal(&["CACHE.DO", "MGET", "a", "b"], "ERR syntax error");
-    refusal(&["CACHE.DO", "CACHE.DO", "GET", "a"], "ERR syntax error");
+    assert_refused(&["CACHE.DO", "MGET", "a", "b"], "ERR syntax error");
+    assert_refused(&["CACHE.DO", "CACHE.DO", "GET", "a"], "ERR syntax error");
 }
 
 #[test]
-fn what_is_passed_on_means_the_same_there() {
+fn forwarded_task_parses_to_the_same_operation() {
     for words in [
         &["SET", "k", "v", "KEEPTTL"][..],
         &["DEL", "k"],
         &["MGET", "k"],
         &["MSET", "k", "v"],
     ] {
-        with(words, |command| {
+        with_parsed(words, |command| {
             let task = match command {
                 Ok(Command::One(task)) => task,
                 Ok(Command::Many(_, tasks)) => tasks[0],
@@ -122,10 +131,13 @@ fn what_is_passed_on_means_the_same_there() {
             let request = task.request();
             let mut decoder = Decoder::new(Limits::TRUSTED);
             let request = decoder.decode(&request).unwrap().unwrap();
-            let Ok(Command::Peer(Peer::Do(passed))) = parse(request.args) else {
+            let Ok(Command::Peer(Peer::Do(forwarded))) = parse(request.args) else {
                 panic!("{request:?}");
             };
-            assert_eq!((passed.operation, passed.key), (task.operation, task.key));
+            assert_eq!(
+                (forwarded.operation, forwarded.key),
+                (task.operation, task.key)
+            );
         });
     }
 }
@@ -140,7 +152,7 @@ fn commands_describe_themselves() {
             "*2\r\n*10\r\n$3\r\nget",
         ),
     ] {
-        with(words, |command| {
+        with_parsed(words, |command| {
             let Ok(Command::Describe(question)) = command else {
                 panic!("{command:?}");
             };
@@ -165,6 +177,6 @@ proptest! {
     ) {
         let mut all = vec![name.as_str()];
         all.extend(words.iter().map(String::as_str));
-        with(&all, |command| drop(command));
+        with_parsed(&all, |command| drop(command));
     }
 }

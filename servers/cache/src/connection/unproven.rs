@@ -1,28 +1,30 @@
-//! Connections that have not sent a valid command yet. They give way to new connections when the
-//! port is full, and share one budget of memory.
+//! Unproven connections: those that have not sent a valid command yet.
+//!
+//! They are evicted for new connections when the port is full, and share one memory budget.
 
 use core::cell::Cell;
 use std::rc::Rc;
 
 use server_kit::port::Ticket;
 
-/// What all of them may hold beyond their first buffers.
+/// The most bytes that all unproven connections together may hold beyond their initial buffers.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The bytes that these connections hold in total.
+/// The bytes that all unproven connections hold in total.
 #[derive(Clone, Debug, Default)]
 pub struct Budget(Rc<Cell<usize>>);
 
-/// One such connection, until it is dropped.
+/// Marks a connection as unproven. Dropping it returns the connection's bytes to the budget.
 #[derive(Debug)]
 pub struct Unproven {
     budget: Budget,
     bytes: usize,
+    /// The port may evict the connection while this ticket exists.
     _ticket: Ticket,
 }
 
 impl Budget {
-    /// Counts a new connection.
+    /// Registers a new connection, which holds no bytes yet.
     pub fn admit(&self, ticket: Ticket) -> Unproven {
         Unproven {
             budget: self.clone(),
@@ -33,7 +35,8 @@ impl Budget {
 }
 
 impl Unproven {
-    /// Notes what the connection holds now. Says whether it may.
+    /// Records that the connection now holds `bytes`. Returns `false` if it has grown and the total
+    /// exceeds the budget.
     pub(super) fn hold(&mut self, bytes: usize) -> bool {
         let total = self.budget.0.get() - self.bytes + bytes;
         let has_grown = bytes > self.bytes;

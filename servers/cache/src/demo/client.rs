@@ -1,4 +1,4 @@
-//! A client that sends many requests before it reads the answers.
+//! A pipelining client: it can send many requests before it reads their replies.
 
 use core::net::SocketAddr;
 use std::io;
@@ -27,7 +27,7 @@ impl Client {
         self.0.push(words.iter().copied());
     }
 
-    /// Sends what is queued.
+    /// Sends the queued requests.
     ///
     /// # Errors
     /// The connection broke.
@@ -35,12 +35,12 @@ impl Client {
         self.0.send().await.map_err(io::Error::other)
     }
 
-    /// Waits for the next answer and hands it to `look`.
+    /// Waits for the next reply, and passes it to `inspect`.
     ///
     /// # Errors
     /// The connection broke, or no answer came.
-    pub async fn receive<T>(&mut self, look: impl FnOnce(&Reply<'_>) -> T) -> io::Result<T> {
-        self.0.receive(look).await.map_err(io::Error::other)
+    pub async fn receive<T>(&mut self, inspect: impl FnOnce(&Reply<'_>) -> T) -> io::Result<T> {
+        self.0.receive(inspect).await.map_err(io::Error::other)
     }
 
     /// Sends one request and returns the text of its answer.

@@ -12,9 +12,9 @@ use tokio::time::{sleep, timeout};
 
 use super::client::Client;
 
-/// After so long something must be wrong.
+/// The timeout for a node to start, and for the cluster to settle.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running node.
 #[derive(Debug)]
@@ -22,11 +22,11 @@ pub struct Process {
     /// Where it listens.
     pub address: SocketAddr,
     child: Child,
-    /// It ends when this closes.
+    /// The node exits when this pipe closes, so it does not outlive the demo.
     _stdin: Option<ChildStdin>,
 }
 
-/// All running nodes, by their numbers.
+/// All running nodes, by id.
 #[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
@@ -39,7 +39,7 @@ pub struct Cluster {
 pub struct Facts(BTreeMap<String, u64>);
 
 impl Facts {
-    /// One of the numbers, 0 if there is none of that name.
+    /// The statistic with this name, or 0 if there is none.
     pub fn number(&self, name: &str) -> u64 {
         self.0.get(name).copied().unwrap_or(0)
     }
@@ -55,18 +55,18 @@ impl Cluster {
         }
     }
 
-    /// Where the nodes listen, apart from one.
+    /// The addresses of all nodes except `without`.
     pub fn addresses(&self, without: Option<u16>) -> Vec<SocketAddr> {
         let nodes = self.nodes.iter().filter(|(id, _)| without != Some(**id));
         nodes.map(|(_, node)| node.address).collect()
     }
 
-    /// The numbers of the nodes.
+    /// The ids of the running nodes.
     pub fn ids(&self) -> Vec<u16> {
         self.nodes.keys().copied().collect()
     }
 
-    /// Starts a node, which joins those that run.
+    /// Starts a node, which joins the running ones.
     ///
     /// # Errors
     /// It cannot be started, or does not begin to serve.
@@ -78,8 +78,10 @@ impl Cluster {
         if let Some(node) = self.nodes.values().next() {
             command.args(["--join", &node.address.to_string()]);
         }
+
         let started = timeout(WAIT_TIME_MAX, spawn_and_read_line(&mut command)).await;
         let (mut child, line) = started.context("a node does not start")??;
+        // The node's first line of output ends with the address that it has bound.
         let address = line.as_deref().and_then(|line| line.rsplit(' ').next());
         let Some(address) = address else {
             bail!("node {id} ended before it served a client");
@@ -96,7 +98,7 @@ impl Cluster {
     /// Kills a node with SIGKILL.
     ///
     /// # Errors
-    /// There is none, or it cannot be killed.
+    /// There is no such node, or it cannot be killed.
     pub async fn kill(&mut self, id: u16) -> anyhow::Result<()> {
         let mut node = self.nodes.remove(&id).context("no such node")?;
         node.child.kill().await.context("cannot kill a node")
@@ -115,7 +117,7 @@ impl Cluster {
     /// The statistics of each node.
     ///
     /// # Errors
-    /// One does not answer.
+    /// A node does not answer.
     pub async fn facts(&self) -> anyhow::Result<BTreeMap<u16, Facts>> {
         let mut all = BTreeMap::new();
         for id in self.nodes.keys() {
@@ -132,14 +134,14 @@ impl Cluster {
     /// Waits until all nodes agree that `up` nodes are up, and none has anything left to fetch.
     ///
     /// # Errors
-    /// That does not happen.
+    /// They do not settle within a minute, or a node does not answer.
     pub async fn settle(&self, up: usize) -> anyhow::Result<()> {
         let settling = async {
             loop {
                 if self.is_settled(up).await? {
                     return anyhow::Ok(());
                 }
-                sleep(LOOK_INTERVAL).await;
+                sleep(CHECK_INTERVAL).await;
             }
         };
         let settled = timeout(WAIT_TIME_MAX, settling).await;

@@ -6,52 +6,55 @@
 
 use hashring::hash::mix64;
 
-/// How long a value is, to make the cache smaller than what is wanted.
+/// The padding in each value, which makes the working set larger than the cache.
 const VALUE_LEN: usize = 256;
 
 /// A deterministic pseudo-random number generator.
 #[derive(Debug)]
-pub struct Dice(u64);
+pub struct Rng(u64);
 
-impl Dice {
-    /// Different seeds give different numbers.
+impl Rng {
+    /// A generator whose sequence is determined by `seed`.
     pub fn new(seed: u64) -> Self {
         Self(mix64(seed))
     }
 
-    /// A number from 0 to 1.
-    pub fn roll(&mut self) -> f64 {
+    /// A uniformly distributed number, at least 0 and below 1.
+    pub fn next_f64(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        // The 53 bits that such a number has room for.
+        // An `f64` has 53 bits of precision.
         (mix64(self.0) >> 11) as f64 / (1u64 << 53) as f64
     }
 }
 
-/// What a value that was read says about the cache.
+/// The result of checking a value that a read returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is what it should be.
+    /// The value was current at some time during the read, or its replacement was not acknowledged
+    /// yet.
     Right,
-    /// It had been replaced before the read began.
+    /// The value had been replaced before the read began.
     Old,
-    /// It was never written to this key.
+    /// The value was never written to this key.
     Wrong,
 }
 
+/// The versions of one key. Each change increments the version, and a value contains its own.
 #[derive(Clone, Copy, Debug, Default)]
-struct Truth {
-    /// The number of the value that the key holds.
+struct Versions {
+    /// The version that the database holds.
     written: u32,
-    /// The number of the last value that the cache has acknowledged.
+    /// The latest version that the cache has acknowledged.
     acknowledged: u32,
 }
 
 /// All keys of the workload.
 #[derive(Debug)]
 pub struct Keys {
-    /// For each key which share of all requests is for it and for those before.
+    /// The cumulative distribution: for each key, the share of requests for it and all more popular
+    /// keys.
     shares: Vec<f64>,
-    truths: Vec<Truth>,
+    versions: Vec<Versions>,
 }
 
 impl Keys {
@@ -67,24 +70,24 @@ impl Keys {
         shares.iter_mut().for_each(|share| *share /= sum);
         Self {
             shares,
-            truths: vec![Truth::default(); count],
+            versions: vec![Versions::default(); count],
         }
     }
 
-    /// How many there are.
+    /// The number of keys.
     pub fn len(&self) -> usize {
-        self.truths.len()
+        self.versions.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no keys.
     pub fn is_empty(&self) -> bool {
-        self.truths.is_empty()
+        self.versions.is_empty()
     }
 
     /// Picks a key according to its popularity.
-    pub fn draw(&self, dice: &mut Dice) -> usize {
-        let roll = dice.roll();
-        let key = self.shares.partition_point(|share| *share < roll);
+    pub fn draw(&self, rng: &mut Rng) -> usize {
+        let sample = rng.next_f64();
+        let key = self.shares.partition_point(|share| *share < sample);
         key.min(self.shares.len() - 1)
     }
 
@@ -93,38 +96,41 @@ impl Keys {
         format!("item:{key}")
     }
 
-    /// What the database holds.
+    /// The key's current value in the database: its number, its version and the padding.
     pub fn value(&self, key: usize) -> String {
-        let written = self.truths[key].written;
+        let written = self.versions[key].written;
         format!("{key}:{written}:{}", "x".repeat(VALUE_LEN))
     }
 
-    /// Changes what the database holds.
+    /// Gives the key a new value in the database.
     pub fn change(&mut self, key: usize) {
-        self.truths[key].written += 1;
+        self.versions[key].written += 1;
     }
 
     /// Records that the cache has acknowledged the database's current value.
     pub fn acknowledge(&mut self, key: usize) {
-        self.truths[key].acknowledged = self.truths[key].written;
+        self.versions[key].acknowledged = self.versions[key].written;
     }
 
     /// The oldest version that a read which begins now may return.
     pub fn oldest(&self, key: usize) -> u32 {
-        self.truths[key].acknowledged
+        self.versions[key].acknowledged
     }
 
     /// Checks the result of a read that had to return version `oldest` or a later one.
-    pub fn judge(&self, key: usize, oldest: u32, value: &[u8]) -> Verdict {
+    pub fn check(&self, key: usize, oldest: u32, value: &[u8]) -> Verdict {
         let text = String::from_utf8_lossy(value);
         let mut parts = text.split(':');
         let is_own = parts.next() == Some(&key.to_string());
         let number: Option<u32> = parts.next().and_then(|number| number.parse().ok());
         match number {
-            Some(number) if is_own && number <= self.truths[key].written => match number < oldest {
-                true => Verdict::Old,
-                false => Verdict::Right,
-            },
+            Some(number) if is_own && number <= self.versions[key].written => {
+                if number < oldest {
+                    Verdict::Old
+                } else {
+                    Verdict::Right
+                }
+            }
             _ => Verdict::Wrong,
         }
     }
@@ -137,36 +143,36 @@ mod tests {
     #[test]
     fn first_key_is_wanted_most() {
         let keys = Keys::new(1000);
-        let mut dice = Dice::new(1);
+        let mut rng = Rng::new(1);
         let mut counts = vec![0; 1000];
-        (0..100_000).for_each(|_| counts[keys.draw(&mut dice)] += 1);
+        (0..100_000).for_each(|_| counts[keys.draw(&mut rng)] += 1);
         // 1 / (1 + 1/2 + ... + 1/1000) is 13.4 %.
         assert!((12_500..14_500).contains(&counts[0]), "{}", counts[0]);
         assert!(counts[0] > counts[1] && counts[1] > counts[10]);
     }
 
     #[test]
-    fn judge_knows_right_from_old_and_wrong() {
+    fn check_detects_old_and_wrong_values() {
         let mut keys = Keys::new(3);
         let first = keys.value(1);
         keys.change(1);
         let second = keys.value(1);
         assert_eq!(
-            keys.judge(1, keys.oldest(1), first.as_bytes()),
+            keys.check(1, keys.oldest(1), first.as_bytes()),
             Verdict::Right
         );
         keys.acknowledge(1);
         assert_eq!(
-            keys.judge(1, keys.oldest(1), first.as_bytes()),
+            keys.check(1, keys.oldest(1), first.as_bytes()),
             Verdict::Old
         );
         assert_eq!(
-            keys.judge(1, keys.oldest(1), second.as_bytes()),
+            keys.check(1, keys.oldest(1), second.as_bytes()),
             Verdict::Right
         );
         for wrong in [&keys.value(2), "1:2:x", "1:", ""] {
             assert_eq!(
-                keys.judge(1, 0, wrong.as_bytes()),
+                keys.check(1, 0, wrong.as_bytes()),
                 Verdict::Wrong,
                 "{wrong}"
             );

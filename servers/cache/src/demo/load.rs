@@ -11,18 +11,18 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
 use super::client::Client;
-use super::keys::{Dice, Keys, Verdict};
+use super::keys::{Keys, Rng, Verdict};
 
 /// How many requests a client sends before it reads answers.
 const BATCH: usize = 16;
 /// The fraction of requests that change a value.
 const WRITES: f64 = 0.05;
-/// Before a client whose node is gone tries another.
+/// How long a client whose node has failed waits before it tries another.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// The key that everybody wants when there is one.
+/// The key that gets the extra reads in the hot-key phase.
 const HOT_KEY: usize = 777;
 
-/// What the clients have seen.
+/// The counts of the clients' requests, by result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Requests that were answered.
@@ -58,7 +58,7 @@ impl Tally {
     }
 }
 
-/// All clients, and what they share.
+/// The running clients, which stop when this is dropped.
 #[derive(Debug)]
 pub struct Load {
     shared: Rc<Shared>,
@@ -70,10 +70,10 @@ struct Shared {
     keys: RefCell<Keys>,
     tally: Cell<Tally>,
     nodes: RefCell<Vec<SocketAddr>>,
-    /// Which share of the reads is for one key.
-    heat: Cell<f64>,
+    /// The share of all reads that is directed at `HOT_KEY`.
+    hot_share: Cell<f64>,
     clients: usize,
-    /// How many clients have left in the cache what they should.
+    /// The number of clients that have finished warming the cache.
     filled: Cell<usize>,
 }
 
@@ -85,7 +85,7 @@ impl Load {
             keys: RefCell::new(Keys::new(keys)),
             tally: Cell::default(),
             nodes: RefCell::new(nodes),
-            heat: Cell::new(0.0),
+            hot_share: Cell::new(0.0),
             clients,
             filled: Cell::new(0),
         });
@@ -101,19 +101,19 @@ impl Load {
         }
     }
 
-    /// What was seen so far.
+    /// The counts so far.
     pub fn tally(&self) -> Tally {
         self.shared.tally.get()
     }
 
-    /// Tells the clients which nodes there are; they spread over them evenly, new ones included.
+    /// Replaces the list of nodes. The clients spread evenly over the new list.
     pub fn direct(&self, nodes: Vec<SocketAddr>) {
         self.shared.nodes.replace(nodes);
     }
 
     /// Directs this share of all reads at one hot key.
-    pub fn heat(&self, share: f64) {
-        self.shared.heat.set(share);
+    pub fn set_hot_share(&self, share: f64) {
+        self.shared.hot_share.set(share);
     }
 }
 
@@ -131,10 +131,11 @@ impl Shared {
     }
 }
 
+/// Runs client `number` for ever. It first writes its share of the `filling` most popular keys.
 async fn client(shared: Rc<Shared>, number: usize, filling: usize) {
-    let mut dice = Dice::new(number as u64);
+    let mut rng = Rng::new(number as u64);
     let mut turn = number;
-    // The most wanted ones last, since those that came first have to make room.
+    // `fill` starts at the end, so the most popular keys are written last, and evicted last.
     let mut missing: Vec<usize> = (number..filling).step_by(shared.clients).collect();
     loop {
         let nodes = shared.nodes.borrow().clone();
@@ -147,26 +148,29 @@ async fn client(shared: Rc<Shared>, number: usize, filling: usize) {
                 }
                 shared.filled.set(shared.filled.get() + 1);
             }
-            // Until the node is gone, or the list of nodes changes.
+            // Stay on this node until it fails, or the list of nodes changes.
             while *shared.nodes.borrow() == nodes {
                 let mut unanswered = 0;
-                let done = batch(&shared, number, &mut dice, &mut client, &mut unanswered).await;
+                let done = batch(&shared, number, &mut rng, &mut client, &mut unanswered).await;
                 if done.is_err() {
                     shared.count(|tally| tally.failed += unanswered);
                     break;
                 }
             }
         }
+
         if *shared.nodes.borrow() == nodes {
             sleep(RETRY_INTERVAL).await;
         }
-        // A node that has joined gets clients only if they spread again.
+        // Spread the clients again, or a node that has joined would get none.
         if *shared.nodes.borrow() != nodes {
             turn = number;
         }
     }
 }
 
+/// Writes the keys in `missing` to the cache, in batches from the end, and removes them from the
+/// list.
 async fn fill(shared: &Shared, client: &mut Client, missing: &mut Vec<usize>) -> io::Result<()> {
     while !missing.is_empty() {
         let keys = missing.split_off(missing.len().saturating_sub(BATCH));
@@ -183,35 +187,41 @@ async fn fill(shared: &Shared, client: &mut Client, missing: &mut Vec<usize>) ->
 }
 
 /// One request of a batch.
-enum Asked {
+enum Request {
     Read { key: usize, oldest: u32 },
     Write { key: usize },
 }
 
+/// Sends one batch of random requests, checks the replies, and caches the values that were missed.
+/// If the connection fails, `unanswered` is the number of requests that were lost.
 async fn batch(
     shared: &Shared,
     number: usize,
-    dice: &mut Dice,
+    rng: &mut Rng,
     client: &mut Client,
     unanswered: &mut u64,
 ) -> io::Result<()> {
-    let mut asked = Vec::with_capacity(BATCH);
+    let mut requests = Vec::with_capacity(BATCH);
     for _ in 0..BATCH {
-        asked.push(ask(shared, number, dice, client));
+        requests.push(queue_request(shared, number, rng, client));
     }
+
     let mut missed = Vec::new();
-    *unanswered = asked.len() as u64;
+    *unanswered = requests.len() as u64;
     client.send().await?;
-    for asked in asked {
-        let is_missed = client.receive(|reply| judge(shared, &asked, reply)).await?;
+    for request in requests {
+        let is_missed = client
+            .receive(|reply| check_reply(shared, &request, reply))
+            .await?;
         *unanswered -= 1;
-        if let Asked::Read { key, .. } = asked
+        if let Request::Read { key, .. } = request
             && is_missed
         {
             missed.push(key);
         }
     }
-    // Only if no other client was faster: a writer puts its new value into the cache.
+
+    // Use `NX`, so that a newer value that a writer has cached in the meantime is not overwritten.
     for key in &missed {
         let value = shared.keys.borrow().value(*key);
         client.push(&[b"SET", Keys::name(*key).as_bytes(), value.as_bytes(), b"NX"]);
@@ -222,23 +232,28 @@ async fn batch(
         let is_refused = |reply: &Reply<'_>| matches!(reply, Reply::Error(_));
         let is_refused = client.receive(is_refused).await?;
         *unanswered -= 1;
-        shared.count(if is_refused { refused } else { answered });
+        shared.count(if is_refused {
+            count_refused
+        } else {
+            count_answered
+        });
     }
     Ok(())
 }
 
-fn answered(tally: &mut Tally) {
+fn count_answered(tally: &mut Tally) {
     tally.requests += 1;
 }
 
-fn refused(tally: &mut Tally) {
+fn count_refused(tally: &mut Tally) {
     tally.failed += 1;
 }
 
-fn ask(shared: &Shared, number: usize, dice: &mut Dice, client: &mut Client) -> Asked {
+/// Queues a random read or write.
+fn queue_request(shared: &Shared, number: usize, rng: &mut Rng, client: &mut Client) -> Request {
     let mut keys = shared.keys.borrow_mut();
-    let drawn = keys.draw(dice);
-    if dice.roll() < WRITES {
+    let drawn = keys.draw(rng);
+    if rng.next_f64() < WRITES {
         // Each key is changed by one client, so that the changes come in order.
         let key = drawn / shared.clients * shared.clients + number;
         if key < keys.len() {
@@ -248,33 +263,34 @@ fn ask(shared: &Shared, number: usize, dice: &mut Dice, client: &mut Client) -> 
                 Keys::name(key).as_bytes(),
                 keys.value(key).as_bytes(),
             ]);
-            return Asked::Write { key };
+            return Request::Write { key };
         }
     }
-    let is_hot = dice.roll() < shared.heat.get();
+
+    let is_hot = rng.next_f64() < shared.hot_share.get();
     let key = if is_hot { HOT_KEY } else { drawn };
     client.push(&[b"GET", Keys::name(key).as_bytes()]);
     let oldest = keys.oldest(key);
-    Asked::Read { key, oldest }
+    Request::Read { key, oldest }
 }
 
-/// Counts an answer. Says whether it was a miss.
-fn judge(shared: &Shared, asked: &Asked, reply: &Reply<'_>) -> bool {
+/// Checks and counts a reply. Returns whether it was a miss.
+fn check_reply(shared: &Shared, request: &Request, reply: &Reply<'_>) -> bool {
     let mut keys = shared.keys.borrow_mut();
-    match (asked, reply) {
+    match (request, reply) {
         (_, Reply::Error(_)) => {
-            shared.count(refused);
+            shared.count(count_refused);
             false
         }
-        (Asked::Write { key }, _) => {
+        (Request::Write { key }, _) => {
             keys.acknowledge(*key);
-            shared.count(answered);
+            shared.count(count_answered);
             false
         }
-        (Asked::Read { key, oldest }, Reply::Bulk(value)) => {
-            let verdict = keys.judge(*key, *oldest, value);
+        (Request::Read { key, oldest }, Reply::Bulk(value)) => {
+            let verdict = keys.check(*key, *oldest, value);
             shared.count(|tally| {
-                answered(tally);
+                count_answered(tally);
                 tally.reads += 1;
                 tally.hits += 1;
                 tally.old += u64::from(verdict == Verdict::Old);
@@ -282,9 +298,9 @@ fn judge(shared: &Shared, asked: &Asked, reply: &Reply<'_>) -> bool {
             });
             false
         }
-        (Asked::Read { .. }, _) => {
+        (Request::Read { .. }, _) => {
             shared.count(|tally| {
-                answered(tally);
+                count_answered(tally);
                 tally.reads += 1;
             });
             true

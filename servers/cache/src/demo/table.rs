@@ -10,12 +10,14 @@ pub(super) struct Row {
     pub(super) name: &'static str,
     pub(super) seconds: f64,
     pub(super) tally: Tally,
-    /// How many requests each node has done.
+    /// The number of requests that each node has executed.
     pub(super) work: Vec<u64>,
-    /// Which share of all copies was moved, and which share the plan said.
+    /// The share of all copies that moved, and the share that was planned. `None` in a steady
+    /// phase.
     pub(super) moved: Option<(f64, f64)>,
 }
 
+/// Prints the two lines of the table's heading.
 pub(super) fn head() -> io::Result<()> {
     writeln!(
         stdout(),
@@ -46,7 +48,7 @@ pub(super) fn head() -> io::Result<()> {
 }
 
 impl Row {
-    /// The least, the mean and the most that a node has done, in percent of all.
+    /// The minimum, mean and maximum work of a node, in percent of the total.
     fn load(&self) -> [f64; 3] {
         let total = self.work.iter().sum::<u64>().max(1) as f64;
         let percent = |work: Option<&u64>| work.map_or(0.0, |work| *work as f64 * 100.0 / total);
@@ -79,13 +81,13 @@ impl Row {
     }
 }
 
-/// Whether about as many requests find their key as in the first row.
+/// Whether the hit rate of `tally` is less than 15 points below that of the first row.
 pub(super) fn has_recovered(rows: &[Row], tally: &Tally) -> bool {
     let steady = rows.first().map_or(0.0, |row| row.tally.hit_rate());
     tally.hit_rate() > steady - 0.15
 }
 
-/// Says what was seen, and whether it is what was promised.
+/// Prints whether each guarantee held, and the lessons. Returns whether all of them held.
 pub(super) fn conclude(rows: &[Row], total: &Tally) -> io::Result<bool> {
     let mut settled = rows.iter().filter(|row| row.moved.is_none());
     let has_recovered = settled.all(|row| has_recovered(rows, &row.tally));
@@ -93,7 +95,9 @@ pub(super) fn conclude(rows: &[Row], total: &Tally) -> io::Result<bool> {
     let excess = moves
         .map(|(moved, planned)| moved - planned)
         .fold(0.0, f64::max);
+    // The last row is the hot-key phase.
     let busiest = rows.last().map_or(0.0, |row| row.load()[2]);
+
     let promises = [
         (
             total.wrong == 0,
@@ -112,6 +116,7 @@ pub(super) fn conclude(rows: &[Row], total: &Tally) -> io::Result<bool> {
             "no node did half of the work when half of all wanted one key",
         ),
     ];
+
     let mut out = stdout();
     writeln!(out)?;
     for (is_kept, promise) in promises {

@@ -1,10 +1,10 @@
-//! Tells the nodes of another cluster from those of this one.
+//! Distinguishes the nodes of this cluster from those of another.
 //!
-//! A cache stores nothing, so it has no cluster id that survives a restart. Instead, each
-//! connection between nodes begins with `CACHE.MEET`, which names the sender's `--cluster` and its
-//! members. It is refused if the names differ, or if there are none and the members show that the
-//! sender expects another node at this address, see [`Members::is_apart`]. Earlier releases do not know the
-//! command, and count as nodes without a name.
+//! A cache persists nothing, so it has no cluster id that survives a restart. Instead, each
+//! connection between nodes begins with `CACHE.MEET`, which carries the sender's `--cluster` name
+//! and its member list. It is refused if the names differ, or if there are no names and the list
+//! shows that the sender expects another node at this address, see [`Members::is_other_cluster`].
+//! Earlier releases do not know the command, and count as nodes without a name.
 
 use core::error::Error;
 use core::fmt;
@@ -19,10 +19,10 @@ use crate::link::Handshake;
 use crate::members::{MEMBERS_MAX, Members};
 use crate::operation::Outcome;
 
-/// How the reply to a node of another cluster begins.
+/// The error code in the reply to a node of another cluster.
 const REFUSED: &str = "WRONGCLUSTER ";
 
-/// The node that was asked belongs to another cluster. The text names the cause and the cure.
+/// The node that was asked belongs to another cluster. The text gives the cause and the remedy.
 #[derive(Debug)]
 pub struct OtherCluster(pub(super) String);
 
@@ -35,30 +35,36 @@ impl fmt::Display for OtherCluster {
 impl Error for OtherCluster {}
 
 impl Node {
-    /// Checks a node that has this cluster name, and knows these members.
+    /// Checks that a node with this cluster name and member list belongs to this cluster.
     ///
     /// # Errors
-    /// The reply for a node of another cluster. It is logged here.
+    /// The error reply for a node of another cluster. The refusal is also logged.
     pub fn admit(&self, from: SocketAddr, name: &[u8], members: &Members) -> Result<(), String> {
         let mut met = self.met.borrow_mut();
         let own = self.address();
         let others = members.iter().map(|(id, member)| (id, member.address));
         let others: Vec<_> = others.filter(|(_, at)| Some(*at) != own).collect();
-        let is_apart = |own| self.members.borrow().is_apart(members, own);
+        let is_other_cluster = |own| self.members.borrow().is_other_cluster(members, own);
+
+        // Without names, the member lists decide. A list that shares a node with one that was
+        // admitted before is accepted too, because `self.members` may not have that node's new
+        // address yet.
         let why = if name != self.cluster.as_bytes() {
             "its --cluster differs; correct that, or the address"
         } else if name.is_empty()
-            && own.is_some_and(is_apart)
-            && !others.iter().any(|it| met.contains(it))
+            && own.is_some_and(is_other_cluster)
+            && !others.iter().any(|node| met.contains(node))
         {
             "it has taken over the address of a member; remove that member with CACHE.LEAVE, or, if \
              both are one cluster, send it CACHE.JOIN with this node's address"
         } else {
-            met.retain(|it| !others.contains(it));
+            // Move these nodes to the front, so that truncating drops those not seen for longest.
+            met.retain(|node| !others.contains(node));
             met.splice(..0, others);
             met.truncate(4 * MEMBERS_MAX);
             return Ok(());
         };
+
         let text = "it is a node of another cluster, which has this node's address in its list";
         self.complaints.warn(Instant::now(), from.ip(), text);
         Err(format!("{REFUSED}{why}"))
@@ -67,7 +73,8 @@ impl Node {
 
 impl Handshake for Rc<Node> {
     fn request(&self) -> Vec<u8> {
-        let (members, mut request) = (self.acquaintances().text(), Vec::new());
+        let members = self.member_list().text();
+        let mut request = Vec::new();
         let words = ["CACHE.MEET", &self.cluster, &members];
         encode::request(&mut request, words.iter().map(|word| word.as_bytes()));
         request
@@ -77,11 +84,14 @@ impl Handshake for Rc<Node> {
         let why = match reply {
             Outcome::Error(text) => match text.strip_prefix(REFUSED) {
                 Some(why) => why,
+                // Any other error comes from an earlier release, which does not know `CACHE.MEET`.
                 None if self.cluster.is_empty() => return Ok(()),
                 None => "it knows no --cluster; upgrade it, or correct the address",
             },
             _ => return Ok(()),
         };
+
+        // The text comes from the network, so escape and shorten it for the log.
         let why: String = why.escape_debug().take(200).collect();
         let text = format!("the node at {address} belongs to another cluster: {why}");
         self.complaints.warn(Instant::now(), address.ip(), &text);

@@ -2,7 +2,7 @@
 //!
 //! Each key has one deciding owner, so a key that half of the clients want sends half of all
 //! requests to one node. Every node therefore counts its clients' requests. When one key exceeds a
-//! node's fair share of the load, the node leases it from the owner for [`LOAN`] and answers
+//! node's fair share of the load, the node leases it from the owner for [`LEASE_TIME`] and answers
 //! locally.
 //!
 //! The owner tracks the leases, and acknowledges a write only when every holder has the new value
@@ -19,96 +19,103 @@ use resp::encode;
 use tokio::time::sleep_until;
 
 use super::{Node, count};
-use crate::link::{self, Asked};
+use crate::link::{self, PendingAnswer};
 use crate::now;
 use crate::operation::Outcome;
 use crate::record::{Bytes, Millis, Record};
 use crate::wire;
 
-/// How long a loan lasts.
-const LOAN: Duration = Duration::from_secs(1);
+/// How long a lease lasts.
+const LEASE_TIME: Duration = Duration::from_secs(1);
 /// How often old requests lose half of their weight.
 const FADE_INTERVAL: Duration = Duration::from_secs(1);
-/// With fewer requests for a key it is not worth the trouble.
-const BUSY_MIN: u64 = 200;
-/// The longest value that is lent, and how many a node borrows or lends.
-const LENT_BYTES_MAX: usize = 16 * 1024;
-const LOANS_MAX: usize = 256;
+/// A key with fewer recent requests than this is not worth a lease.
+const HOT_REQUESTS_MIN: u64 = 200;
+/// The size of the largest value that is leased.
+const LEASED_BYTES_MAX: usize = 16 * 1024;
+/// The most keys that a node holds leases on, and the most that it grants leases on.
+const LEASES_MAX: usize = 256;
 
+/// A lease that this node holds, with the latest record that it knows of the key.
 #[derive(Debug)]
-struct Borrowed {
+struct Lease {
     record: Record,
     end: Instant,
 }
 
-/// What is lent, in both directions.
+/// The leases that this node holds and has granted.
 #[derive(Debug)]
-pub(super) struct Loans {
-    wanted: HotKeys<64>,
+pub(super) struct Leases {
+    /// Estimates how often this node's clients read the most popular keys.
+    hot_keys: HotKeys<64>,
     faded_at: Instant,
-    borrowed: HashMap<Bytes, Borrowed>,
-    /// To whom each key is lent, and until when.
-    given: HashMap<Bytes, HashMap<u16, Instant>>,
+    held: HashMap<Bytes, Lease>,
+    /// For each leased key, the nodes that hold a lease and when their leases end.
+    granted: HashMap<Bytes, HashMap<u16, Instant>>,
 }
 
-impl Default for Loans {
+impl Default for Leases {
     fn default() -> Self {
         Self {
-            wanted: HotKeys::new(),
+            hot_keys: HotKeys::new(),
             faded_at: Instant::now(),
-            borrowed: HashMap::new(),
-            given: HashMap::new(),
+            held: HashMap::new(),
+            granted: HashMap::new(),
         }
     }
 }
 
-impl Loans {
-    /// Counts that a client wants this key.
+impl Leases {
+    /// Counts a client's read of this key.
     pub(super) fn count(&mut self, key: Key) {
-        self.wanted.count(key);
+        self.hot_keys.count(key);
     }
 
-    /// The value of a key that is lent to this node.
+    /// The value of a key, if this node holds a valid lease on it.
     pub(super) fn value(&self, name: &[u8], now: Millis) -> Option<Bytes> {
-        let borrowed = self.borrowed.get(name)?;
-        let is_valid = borrowed.end > Instant::now();
-        borrowed.record.value_at(now).filter(|_| is_valid).cloned()
+        let lease = self.held.get(name)?;
+        let is_valid = lease.end > Instant::now();
+        lease.record.value_at(now).filter(|_| is_valid).cloned()
     }
 
     /// Whether this key is hot enough for `nodes` nodes to serve it.
-    pub(super) fn is_busy(&self, key: Key, nodes: usize) -> bool {
-        self.wanted.requests(key).requests_min >= BUSY_MIN && self.wanted.width(key, nodes, 1) > 1
+    pub(super) fn is_hot(&self, key: Key, nodes: usize) -> bool {
+        self.hot_keys.requests(key).requests_min >= HOT_REQUESTS_MIN
+            && self.hot_keys.width(key, nodes, 1) > 1
     }
 
-    /// Keeps what is later. An answer can be overtaken by a newer value, which then is here first.
+    /// Stores a lease, keeping the later record and the later end. An update can overtake the
+    /// answer that grants the lease, and must not be overwritten by it.
     fn keep(&mut self, name: &[u8], record: Record, end: Instant) {
-        if let Some(known) = self.borrowed.get_mut(name) {
+        if let Some(known) = self.held.get_mut(name) {
             known.end = known.end.max(end);
             if record.version > known.record.version {
                 known.record = record;
             }
-        } else if self.borrowed.len() < LOANS_MAX {
-            self.borrowed.insert(name.into(), Borrowed { record, end });
+        } else if self.held.len() < LEASES_MAX {
+            self.held.insert(name.into(), Lease { record, end });
         }
     }
 
-    /// Answers for no key of others any more.
-    pub(super) fn return_all(&mut self) {
-        self.borrowed.clear();
+    /// Gives up all leases that this node holds.
+    pub(super) fn give_up_all(&mut self) {
+        self.held.clear();
     }
 }
 
-/// Borrowers who are being told of a write.
-pub(super) struct Told {
-    asked: Vec<Asked>,
+/// The updates that were sent to a key's lease holders after a write.
+pub(super) struct LeaseUpdates {
+    answers: Vec<PendingAnswer>,
+    /// When the last of their leases ends.
     end: Instant,
 }
 
-impl Told {
-    /// Waits until none of them answers with the old value.
+impl LeaseUpdates {
+    /// Waits until no lease holder can serve the old value any more.
     pub(super) async fn wait(self) {
-        for asked in self.asked {
-            if link::answer(asked).await.is_err() {
+        for pending in self.answers {
+            if link::answer(pending).await.is_err() {
+                // This holder may have missed the update, so wait for the leases to expire.
                 return sleep_until(self.end.into()).await;
             }
         }
@@ -116,89 +123,110 @@ impl Told {
 }
 
 impl Node {
-    /// Asks the owner of a busy key to lend it. The value, or `None` if it does not.
-    pub(super) async fn borrow_key(&self, owner: u16, name: &[u8]) -> Option<Bytes> {
-        let end = Instant::now() + LOAN;
+    /// Asks the owner of a hot key for a lease. Returns the value, or `None` if the owner refuses
+    /// or does not answer.
+    pub(super) async fn request_lease(&self, owner: u16, name: &[u8]) -> Option<Bytes> {
+        // The lease is timed from before the request, so it ends here before it ends at the owner.
+        let end = Instant::now() + LEASE_TIME;
         let mut request = Vec::new();
         let id = self.settings.id.to_string();
         let words = [b"CACHE.BORROW", name, id.as_bytes()];
         encode::request(&mut request, words.into_iter());
+
         let view = self.view();
         let outcome = link::answer(self.ask(owner, &request)).await.ok()?;
-        let record = wire::answered(&outcome)?;
+        let record = wire::decode_record(&outcome)?;
         let value = record.value_at(now()).cloned();
-        // Unless there is another owner by now, or everything was removed.
+
+        // Discard the lease if, while waiting, the key may have changed owners or was flushed.
         if view.is_same(&self.view()) && record.version > self.flushed.get() {
-            self.loans.borrow_mut().keep(name, record, end);
+            self.leases.borrow_mut().keep(name, record, end);
         }
         value
     }
 
-    /// Lends a key, if this node decides about it and knows its value.
-    pub(super) fn lend(&self, name: &[u8], by: u16) -> Outcome {
+    /// Grants the node `by` a lease, and returns the key's record. Returns null unless this node is
+    /// the key's first owner, and has an up-to-date value that is small enough.
+    pub(super) fn grant_lease(&self, name: &[u8], by: u16) -> Outcome {
         let key = Key::of(name);
         let is_owner = self.view().owners(key).first() == Some(self.settings.id);
         if !is_owner || !self.sources(name, key).is_empty() {
             return Outcome::Null;
         }
+
         let mut store = self.store.borrow_mut();
         let record = store.get(name, now()).filter(|record| {
             let value = record.value.as_ref();
-            value.is_some_and(|value| value.len() <= LENT_BYTES_MAX)
+            value.is_some_and(|value| value.len() <= LEASED_BYTES_MAX)
         });
-        let mut loans = self.loans.borrow_mut();
-        if record.is_none() || loans.given.len() >= LOANS_MAX {
+        let mut leases = self.leases.borrow_mut();
+        if record.is_none() || leases.granted.len() >= LEASES_MAX {
             return Outcome::Null;
         }
+
         count(&self.counters.hits);
-        let borrowers = loans.given.entry(name.into()).or_default();
-        borrowers.insert(by, Instant::now() + LOAN);
-        wire::known(record)
+        let holders = leases.granted.entry(name.into()).or_default();
+        holders.insert(by, Instant::now() + LEASE_TIME);
+        wire::encode_record(record)
     }
 
-    /// Tells those who have borrowed the key what it holds now.
-    pub(super) fn tell_borrowers(&self, name: &[u8], record: &Record) -> Option<Told> {
-        let loans = self.loans.borrow();
+    /// Sends a key's new record to the nodes that hold a lease on it. Returns `None` if there are
+    /// none.
+    pub(super) fn update_lease_holders(
+        &self,
+        name: &[u8],
+        record: &Record,
+    ) -> Option<LeaseUpdates> {
+        let leases = self.leases.borrow();
         let now = Instant::now();
-        let borrowers = loans.given.get(name)?.iter().filter(|(_, end)| **end > now);
-        let end = borrowers.clone().map(|(_, end)| *end).max()?;
+        let holders = leases
+            .granted
+            .get(name)?
+            .iter()
+            .filter(|(_, end)| **end > now);
+        let end = holders.clone().map(|(_, end)| *end).max()?;
+
         let header = wire::header(record, 0);
         let value = record.value.as_deref().unwrap_or_default();
         let mut request = Vec::new();
         let words = [b"CACHE.LEND", name, header.as_bytes(), value];
         encode::request(&mut request, words.into_iter());
-        let asked = borrowers.map(|(id, _)| self.ask(*id, &request)).collect();
-        Some(Told { asked, end })
+        let answers = holders.map(|(id, _)| self.ask(*id, &request)).collect();
+        Some(LeaseUpdates { answers, end })
     }
 
-    /// Hears what a borrowed key holds now.
-    pub(super) fn renew(&self, name: &[u8], record: Record) -> Outcome {
-        // If the loan is still on its way, this is no loan yet but has to be remembered.
+    /// Handles the owner's update of a leased key. It does not extend the lease.
+    pub(super) fn on_lease_update(&self, name: &[u8], record: Record) -> Outcome {
+        // The answer that grants the lease may still be in flight. The record is then kept under a
+        // lease that has already ended, so that the older record in that answer does not win.
         let now = Instant::now();
-        self.loans.borrow_mut().keep(name, record, now);
+        self.leases.borrow_mut().keep(name, record, now);
         Outcome::Ok
     }
 
-    /// Forgets what is over.
-    pub(super) fn end_loans(&self) {
+    /// Once per `FADE_INTERVAL`, ages the request counts and drops expired leases.
+    pub(super) fn expire_leases(&self) {
         let now = Instant::now();
-        let mut loans = self.loans.borrow_mut();
-        if now - loans.faded_at < FADE_INTERVAL {
+        let mut leases = self.leases.borrow_mut();
+        if now - leases.faded_at < FADE_INTERVAL {
             return;
         }
-        loans.faded_at = now;
-        loans.wanted.fade();
-        loans
-            .borrowed
-            .retain(|_, borrowed| borrowed.end + 2 * LOAN > now);
-        loans.given.retain(|_, borrowers| {
-            borrowers.retain(|_, end| *end > now);
-            !borrowers.is_empty()
+
+        leases.faded_at = now;
+        leases.hot_keys.fade();
+        // An ended lease is kept a little longer, because its record may have overtaken an answer
+        // that is still in flight.
+        leases
+            .held
+            .retain(|_, lease| lease.end + 2 * LEASE_TIME > now);
+        leases.granted.retain(|_, holders| {
+            holders.retain(|_, end| *end > now);
+            !holders.is_empty()
         });
     }
 
     /// The number of keys that are leased to other nodes.
-    pub fn lent_len(&self) -> usize {
-        self.loans.borrow().given.len()
+    pub fn leased_keys(&self) -> usize {
+        self.leases.borrow().granted.len()
     }
 }

@@ -1,4 +1,8 @@
 //! Executes an operation on a key, as its owner.
+//!
+//! If the local copy may be stale, as during a transfer, the record is first read from the nodes
+//! that held the key. A write is then replicated to the other owners, to those former holders, and
+//! to the nodes that hold a lease on the key.
 
 use std::rc::Rc;
 
@@ -16,7 +20,8 @@ use crate::record::{Millis, Record};
 use crate::store::Store;
 use crate::wire;
 
-const TOUCHED: u64 = 16;
+/// One in this many hits is reported to the key's other owners.
+const TOUCH_EVERY: u64 = 16;
 
 impl Node {
     /// Executes a task locally, regardless of which node owns the key.
@@ -25,15 +30,19 @@ impl Node {
         if sources.is_empty() || task.operation.is_blind() {
             return self.perform_here(task, key);
         }
+
+        // The task borrows the connection's buffer, so it is encoded here and parsed again after
+        // the fetch.
         let node = Rc::clone(self);
-        let (request, name) = (task.request(), task.key.to_vec());
+        let request = task.request();
+        let name = task.key.to_vec();
         Answer::Later(Box::pin(async move {
             node.fetch(&name, &sources).await;
-            node.repeat(&request).await
+            node.perform_after_fetch(&request).await
         }))
     }
 
-    /// Does here what another node was asked for and did not answer.
+    /// Executes an encoded task locally, after the nodes that it was forwarded to did not answer.
     pub(super) async fn perform_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
         let answer = with_task(request, |task| self.perform(task, Key::of(task.key)));
         match answer {
@@ -42,7 +51,8 @@ impl Node {
         }
     }
 
-    async fn repeat(self: &Rc<Self>, request: &[u8]) -> Outcome {
+    /// Executes an encoded task on the local copy, which `fetch` has just brought up to date.
+    async fn perform_after_fetch(self: &Rc<Self>, request: &[u8]) -> Outcome {
         let answer = with_task(request, |task| self.perform_here(task, Key::of(task.key)));
         match answer {
             Some(answer) => answer.wait().await,
@@ -50,62 +60,71 @@ impl Node {
         }
     }
 
-    /// Who may know better than this node what the key holds: nobody, most of the time.
+    /// The nodes that may have a later record of the key than this node. Usually there are none.
     pub(super) fn sources(&self, name: &[u8], key: Key) -> Vec<u16> {
         let id = self.settings.id;
         let owners = self.view().owners(key);
+        // The sender has another view, or could not reach the owners.
         if !owners.contains(id) {
             return owners.as_slice().to_vec();
         }
-        let parts = self.parts.borrow();
-        let part = parts.iter().find(|part| part.ranges.contains(key));
-        let Some(part) = part else {
+
+        let transfers = self.transfers.borrow();
+        let transfer = transfers
+            .iter()
+            .find(|transfer| transfer.ranges.contains(key));
+        let Some(transfer) = transfer else {
             return Vec::new();
         };
+
         let known = self
             .store
             .borrow()
             .peek(name)
             .map(|record| record.version.time);
         match known {
-            // Written since this node holds the key: nobody has anything later.
-            Some(time) if time >= part.since => Vec::new(),
-            _ => part.sources.as_slice().to_vec(),
+            // Written after all nodes knew that this node owns the key, so no other copy is later.
+            Some(time) if time >= transfer.since => Vec::new(),
+            _ => transfer.sources.as_slice().to_vec(),
         }
     }
 
-    /// Takes over what the first of these nodes that knows the key knows of it. If none does, what is here may be old: a value
-    /// less is better than a wrong one.
+    /// Reads the key's record from the first of `sources` that has one. If none has, the local copy
+    /// may be stale and is dropped: a miss is better than a wrong value.
     async fn fetch(&self, name: &[u8], sources: &[u16]) {
         let version = |store: &Store| store.peek(name).map(|record| record.version);
         let before = version(&self.store.borrow());
         let mut request = Vec::new();
         encode::request(&mut request, [b"CACHE.READ", name].into_iter());
         for node in sources {
-            let asked = self.ask(*node, &request);
-            let Ok(outcome) = link::answer(asked).await else {
+            let pending = self.ask(*node, &request);
+            let Ok(outcome) = link::answer(pending).await else {
                 continue;
             };
-            if let Some(record) = wire::answered(&outcome) {
-                self.take(name, record, now());
+            if let Some(record) = wire::decode_record(&outcome) {
+                self.accept_record(name, record, now());
                 return;
             }
         }
+
+        // A record that was written while waiting for the sources is fresh, and stays.
         let mut store = self.store.borrow_mut();
         if version(&store) == before {
             store.forget(name);
         }
     }
 
-    /// Takes a record from elsewhere unless a later one is here. Says whether its version can be believed.
-    pub(super) fn take(&self, name: &[u8], record: Record, used_at: Millis) -> bool {
-        let is_believed = self.observe(record.version);
-        if is_believed {
+    /// Stores a record from another node, unless a later one is here. Returns `false` if its
+    /// version is too far ahead to be trusted.
+    pub(super) fn accept_record(&self, name: &[u8], record: Record, used_at: Millis) -> bool {
+        let is_trusted = self.observe(record.version);
+        if is_trusted {
             self.store.borrow_mut().put(name, record, used_at);
         }
-        is_believed
+        is_trusted
     }
 
+    /// Executes a task on the local copy, and replicates the change, if there is one.
     fn perform_here(self: &Rc<Self>, task: &Task<'_>, key: Key) -> Answer {
         count(&self.counters.done);
         let now = now();
@@ -115,6 +134,7 @@ impl Node {
             let held = held.and_then(|record| Some((record.value.as_ref()?, record.expires_at)));
             task.operation.apply(held, now)
         };
+
         let Some(change) = change else {
             if task.operation == Operation::Get {
                 match outcome {
@@ -124,6 +144,7 @@ impl Node {
             }
             return Answer::Now(outcome);
         };
+
         let Some(version) = self.stamp() else {
             return Answer::Now(clock_is_wrong());
         };
@@ -138,13 +159,14 @@ impl Node {
         self.write(task.key, key, record, outcome, now)
     }
 
-    /// The copies elsewhere are not read. So that they are still there when they are needed, their holders hear of one read in
-    /// [`TOUCHED`].
+    /// Counts a hit, and reports one in [`TOUCH_EVERY`] to the key's other owners. Their copies are
+    /// never read, so they would otherwise be evicted however popular the key is.
     fn count_hit(&self, name: &[u8], key: Key) {
         count(&self.counters.hits);
-        if !self.counters.hits.get().is_multiple_of(TOUCHED) {
+        if !self.counters.hits.get().is_multiple_of(TOUCH_EVERY) {
             return;
         }
+
         let mut request = Vec::new();
         encode::request(&mut request, [b"CACHE.TOUCH", name].into_iter());
         let owners = self.view().owners(key);
@@ -152,11 +174,12 @@ impl Node {
             .as_slice()
             .iter()
             .filter(|id| **id != self.settings.id);
-        // Nobody waits for the answers.
+        // The answers do not matter.
         others.for_each(|id| drop(self.ask(*id, &request)));
     }
 
-    /// Writes a record here and to all who may be asked for the key.
+    /// Writes a record here and on every node that may be asked for the key. The answer is
+    /// `outcome`, once each of them has acknowledged the write or failed.
     fn write(
         &self,
         name: &[u8],
@@ -168,31 +191,35 @@ impl Node {
         let id = self.settings.id;
         let owners = self.view().owners(key);
         let mut holders = owners.as_slice().to_vec();
-        // Who held the key before is still asked for it, and must not answer with an old value.
-        for part in self.parts.borrow().iter() {
-            if part.ranges.contains(key) {
-                holders.extend(part.sources.as_slice());
+        // During a transfer the former holders are still asked for the key, so they must not keep
+        // an old value.
+        for transfer in self.transfers.borrow().iter() {
+            if transfer.ranges.contains(key) {
+                holders.extend(transfer.sources.as_slice());
             }
         }
         holders.sort_unstable();
         holders.dedup();
-        let told = self.tell_borrowers(name, &record);
+
+        let lease_updates = self.update_lease_holders(name, &record);
         let put = put_request(name, &record);
         let others = holders.iter().filter(|holder| **holder != id);
-        let asked: Vec<_> = others.map(|holder| self.ask(*holder, &put)).collect();
+        let acknowledgements: Vec<_> = others.map(|holder| self.ask(*holder, &put)).collect();
         if owners.contains(id) {
             self.store.borrow_mut().put(name, record, now);
         }
-        if asked.is_empty() && told.is_none() {
+
+        if acknowledgements.is_empty() && lease_updates.is_none() {
             return Answer::Now(outcome);
         }
         Answer::Later(Box::pin(async move {
-            for asked in asked {
-                // Who does not answer is told that it has missed something, and asks for it.
-                let _ = link::answer(asked).await;
+            for pending in acknowledgements {
+                // If this fails, the next heartbeat tells that node that it missed a write, and it
+                // refetches its ranges.
+                let _ = link::answer(pending).await;
             }
-            if let Some(told) = told {
-                told.wait().await;
+            if let Some(lease_updates) = lease_updates {
+                lease_updates.wait().await;
             }
             outcome
         }))
@@ -208,12 +235,12 @@ fn put_request(name: &[u8], record: &Record) -> Vec<u8> {
     request
 }
 
-/// The task in a request that was made by [`Task::request`].
-fn with_task<T>(request: &[u8], use_it: impl FnOnce(&Task<'_>) -> T) -> Option<T> {
+/// Parses a request that [`Task::request`] has encoded, and passes its task to `run`.
+fn with_task<T>(request: &[u8], run: impl FnOnce(&Task<'_>) -> T) -> Option<T> {
     let mut decoder = Decoder::new(Limits::TRUSTED);
     let request = decoder.decode(request).ok()??;
     match parse(request.args).ok()? {
-        Command::Peer(Peer::Do(task)) => Some(use_it(&task)),
+        Command::Peer(Peer::Do(task)) => Some(run(&task)),
         _ => None,
     }
 }

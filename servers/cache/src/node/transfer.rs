@@ -27,20 +27,22 @@ use crate::ranges::Ranges;
 use crate::record::Record;
 use crate::wire;
 
-/// How much a node sends of a range at once, and how many records it looks at for that.
+/// A reply to `CACHE.PULL` ends once its records take this many bytes.
 const BATCH_BYTES: usize = 64 * 1024;
+/// The most slots of the store that are scanned for one such reply.
 const BATCH_SLOTS: usize = 16 * 1024;
 
-/// So long after a change all nodes have seen it.
+/// The time after which all nodes are assumed to have seen a membership change.
 const AGREED_AFTER_MICROS: u64 = 1_000_000;
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Ranges that have to be fetched, and from whom.
+/// Ranges that have to be fetched, and the nodes to fetch them from.
 #[derive(Clone, Debug)]
-pub(super) struct Part {
-    /// When all nodes knew that this one is responsible: what was written here later is up to date.
+pub(super) struct Transfer {
+    /// The time by which all nodes know that this node owns the ranges. The fetch starts then, and
+    /// a local record from then on is up to date.
     pub(super) since: Time,
-    /// Who held it, the first to be asked first.
+    /// The former holders, in the order in which they are asked.
     pub(super) sources: Nodes,
     pub(super) ranges: Ranges,
 }
@@ -49,29 +51,32 @@ impl Node {
     /// Whether a range is still to be fetched, or the membership has changed since this node last
     /// updated its view.
     pub fn is_moving(&self) -> bool {
-        !self.parts.borrow().is_empty()
+        !self.transfers.borrow().is_empty()
             || !self
                 .view()
-                .holds(&self.members.borrow(), |id| self.is_up(id))
+                .is_current(&self.members.borrow(), |id| self.is_up(id))
     }
 
     /// Fetches all of this node's ranges again, because it may have missed a write.
     pub fn refetch_all(&self) {
-        let (view, id) = (self.view(), self.settings.id);
+        let view = self.view();
+        let id = self.settings.id;
+        // Compared with a ring without this node, every range that it owns is a gain.
         let gains = view.gains(&view.without(id), id);
-        self.parts.borrow_mut().clear();
+        self.transfers.borrow_mut().clear();
         let refetch_from = wall().as_micros().saturating_add(AGREED_AFTER_MICROS);
         self.refetch_from.set(WallTime::from_micros(refetch_from));
         self.fetch_later(gains);
     }
 
-    /// The same, unless it is about to do so anyway.
+    /// Calls `refetch_all`, unless a refetch is scheduled and has not started yet.
     pub(super) fn catch_up(&self) {
         if wall() >= self.refetch_from.get() {
             self.refetch_all();
         }
     }
 
+    /// Schedules the transfer of `gains`, for when all nodes have seen the change.
     pub(super) fn fetch_later(&self, gains: BTreeMap<Nodes, Ranges>) {
         let Some(version) = self.stamp() else {
             return;
@@ -82,20 +87,21 @@ impl Node {
             .as_micros()
             .saturating_add(AGREED_AFTER_MICROS);
         let since = Time::first_at(WallTime::from_micros(agreed_at)).unwrap_or(version.time);
-        // Where nobody held anything there is nothing to fetch.
+
+        // A range without a former holder has nothing to fetch.
         let gains = gains.into_iter();
-        let parts = gains.filter(|(sources, _)| sources.first().is_some());
-        let parts = parts.map(|(sources, ranges)| Part {
+        let transfers = gains.filter(|(sources, _)| sources.first().is_some());
+        let transfers = transfers.map(|(sources, ranges)| Transfer {
             since,
             sources,
             ranges,
         });
-        self.parts.borrow_mut().extend(parts);
-        self.parts_came.notify_one();
+        self.transfers.borrow_mut().extend(transfers);
+        self.transfers_added.notify_one();
     }
 
-    /// What another node gets that asks for ranges.
-    pub(super) fn batch(&self, cursor: u32, ranges: &Ranges) -> Outcome {
+    /// Answers `CACHE.PULL` with the next batch of unexpired records in `ranges`, from `cursor` on.
+    pub(super) fn serve_pull(&self, cursor: u32, ranges: &Ranges) -> Outcome {
         let now = now();
         let mut moved = Vec::new();
         let mut bytes = 0;
@@ -109,90 +115,112 @@ impl Node {
                 }
                 bytes < BATCH_BYTES
             });
-        wire::batch(next.unwrap_or(0), &moved)
+        wire::encode_batch(next.unwrap_or(0), &moved)
     }
 
-    /// Fetches all ranges that this node held. Says whether it answered to the end.
+    /// Fetches the records in `ranges` from `source`, batch by batch. Returns `false` if the source
+    /// failed before the end.
     async fn pull(&self, source: u16, since: Time, ranges: &Ranges) -> bool {
         let ranges = ranges.to_bytes();
         let mut cursor = 0;
         loop {
             let mut request = Vec::new();
-            let place = cursor.to_string();
-            let words = [b"CACHE.PULL", place.as_bytes(), &ranges];
+            let cursor_text = cursor.to_string();
+            let words = [b"CACHE.PULL", cursor_text.as_bytes(), &ranges];
             encode::request(&mut request, words.into_iter());
             let Ok(outcome) = link::answer(self.ask(source, &request)).await else {
                 return false;
             };
-            let Some((next, moved)) = wire::unpack(outcome) else {
+            let Some((next, moved)) = wire::decode_batch(outcome) else {
                 return false;
             };
+
             let now = now();
             let mut bytes = 0;
             for (name, record, idle) in moved {
                 bytes += crate::store::size(&name, &record);
-                self.arrive(&name, record, now.saturating_sub(idle));
+                self.store_transferred(&name, record, now.saturating_sub(idle));
             }
+
             // Stop if the transfer was restarted in the meantime.
-            if !self.parts.borrow().iter().any(|part| part.since == since) {
+            if !self
+                .transfers
+                .borrow()
+                .iter()
+                .any(|transfer| transfer.since == since)
+            {
                 return true;
             }
             if next == 0 {
                 return true;
             }
             cursor = next;
+
+            // Pause for as long as this batch takes at the configured transfer rate.
             let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
             let micros = bytes.saturating_mul(1_000_000) / self.settings.transfer_rate.max(1);
             sleep(Duration::from_micros(micros)).await;
         }
     }
 
-    fn arrive(&self, name: &[u8], record: Record, used_at: u64) {
+    /// Stores a transferred record, and counts it unless it is a tombstone or is refused as too far
+    /// ahead.
+    fn store_transferred(&self, name: &[u8], record: Record, used_at: u64) {
         let has_value = record.value.is_some();
-        if self.take(name, record, used_at) && has_value {
+        if self.accept_record(name, record, used_at) && has_value {
             count(&self.counters.moved);
         }
     }
 }
 
-/// Fetches what has to be fetched, for ever.
+/// Works through the pending transfers, and waits for new ones. It never returns.
 pub(super) async fn run(node: Rc<Node>) {
     loop {
-        let first = node.parts.borrow().first().cloned();
-        let Some(Part { since, sources, .. }) = first else {
-            node.parts_came.notified().await;
+        let first = node.transfers.borrow().first().cloned();
+        let Some(Transfer { since, sources, .. }) = first else {
+            node.transfers_added.notified().await;
             continue;
         };
+        // Give up on ranges whose sources have all failed.
         let Some(source) = sources.first() else {
-            node.parts
+            node.transfers
                 .borrow_mut()
-                .retain(|part| part.sources != sources);
+                .retain(|transfer| transfer.sources != sources);
             continue;
         };
+        // Until then, some nodes may still write only to the former holder.
         if wall() < since.wall() {
-            sleep(LOOK_INTERVAL).await;
+            sleep(CHECK_INTERVAL).await;
             continue;
         }
-        // All that this source has to give, in one walk through its records.
-        let is_meant = |part: &Part| part.since == since && part.sources.first() == Some(source);
-        let ranges = {
-            let parts = node.parts.borrow();
-            let meant = parts.iter().filter(|part| is_meant(part));
-            Ranges::union(meant.map(|part| &part.ranges))
+
+        // Combine all ranges of this change that come from this source, so that it scans its store
+        // only once.
+        let is_selected = |transfer: &Transfer| {
+            transfer.since == since && transfer.sources.first() == Some(source)
         };
+        let ranges = {
+            let transfers = node.transfers.borrow();
+            let selected = transfers.iter().filter(|transfer| is_selected(transfer));
+            Ranges::union(selected.map(|transfer| &transfer.ranges))
+        };
+
         let share = ranges.share() * 100.0;
         info!(
             "node {} fetches {share:.1} % of all keys from {source}",
             node.settings.id
         );
+
         let is_complete = node.pull(source, since, &ranges).await;
-        let mut parts = node.parts.borrow_mut();
-        match is_complete {
-            true => parts.retain(|part| !is_meant(part)),
-            false => {
-                let meant = parts.iter_mut().filter(|part| is_meant(part));
-                meant.for_each(|part| part.sources.drop_first());
-            }
+        let mut transfers = node.transfers.borrow_mut();
+        if is_complete {
+            transfers.retain(|transfer| !is_selected(transfer));
+        } else {
+            // Try the next source of each range.
+            let selected = transfers
+                .iter_mut()
+                .filter(|transfer| is_selected(transfer));
+            selected.for_each(|transfer| transfer.sources.drop_first());
         }
     }
 }

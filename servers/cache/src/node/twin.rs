@@ -1,9 +1,9 @@
-//! Detects two running nodes with the same number.
+//! Detects twins: two running nodes with the same id.
 //!
-//! A node may return at another address, so an entry with its number and a different address proves
-//! nothing. A joining node therefore probes that address, and does not join if a node with its
-//! number answers. Duplicates that meet in another way keep replacing each other's entry. Both
-//! notice, and the one with the greater address exits.
+//! A node may return at another address, so an entry with its id and a different address proves
+//! nothing. A joining node therefore probes that address, and does not join if a node with its id
+//! answers. Twins that meet in another way keep displacing each other's entry in the member list.
+//! Both notice, and the one with the greater address exits.
 
 use core::cell::Cell;
 use core::error::Error;
@@ -18,10 +18,11 @@ use tracing::warn;
 use super::Node;
 use crate::operation::Outcome;
 
-/// A previous incarnation of a node does not replace its entry this often.
+/// This many displacements in a row prove a running twin. The stale entry of a previous incarnation
+/// does not come back this often.
 const DISPLACEMENTS_MAX: u8 = 3;
 
-/// Another running node has the number of this one.
+/// The error that another running node has this node's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Twin {
     id: u16,
@@ -41,17 +42,21 @@ impl fmt::Display for Twin {
 
 impl Error for Twin {}
 
-/// Which address last took the place of this node's, and how often in a row.
+/// Tracks how often this node's entry in the member list was replaced by one with another address.
 #[derive(Debug, Default)]
 pub(super) struct Displacements {
+    /// The latest suspected twin, and how many times in a row it has displaced this node.
     latest: Cell<Option<(Twin, u8)>>,
-    given_way: Notify,
+    must_exit: Notify,
 }
 
 impl Node {
-    /// The running node with this one's number, if the node at `seed` knows one.
+    /// Finds a running node with this node's id, if the node at `seed` lists one.
     pub(super) async fn find_twin(self: &Rc<Self>, seed: SocketAddr) -> Option<Twin> {
-        let (id, own) = (self.settings.id, self.address()?);
+        let id = self.settings.id;
+        let own = self.address()?;
+
+        // Each line of the reply begins with a node's id and address.
         let known = self.nodes_at(seed).await?;
         let line = known
             .lines()
@@ -62,6 +67,8 @@ impl Node {
             .parse()
             .ok()
             .filter(|other| *other != own)?;
+
+        // The entry may be stale, so ask the node at that address for its id.
         let is_twin = self
             .nodes_at(other)
             .await?
@@ -69,7 +76,7 @@ impl Node {
         is_twin.then_some(Twin { id, own, other })
     }
 
-    /// The others say that this node is at `other`.
+    /// Records that a gossiped list has placed this node at `other` instead of `own`.
     pub(super) fn note_displacement(&self, own: SocketAddr, other: SocketAddr) {
         let twin = Twin {
             id: self.settings.id,
@@ -83,8 +90,10 @@ impl Node {
             .filter(|(known, _)| *known == twin);
         let count = before.map_or(1, |(_, count)| count.saturating_add(1));
         self.displacements.latest.set(Some((twin, count)));
+
+        // Both twins compare the same two addresses, so only one of them exits.
         match (count == DISPLACEMENTS_MAX, own > other) {
-            (true, true) => self.displacements.given_way.notify_one(),
+            (true, true) => self.displacements.must_exit.notify_one(),
             (true, false) => warn!(
                 "node {} runs both here, at {own}, and at {other}, which has to end",
                 twin.id
@@ -93,17 +102,17 @@ impl Node {
         }
     }
 
-    /// Waits until this node has to exit because another one has its number.
+    /// Waits until this node has to exit because another one has its id.
     pub async fn displaced(&self) -> Twin {
         loop {
-            self.displacements.given_way.notified().await;
+            self.displacements.must_exit.notified().await;
             if let Some((twin, _)) = self.displacements.latest.get() {
                 return twin;
             }
         }
     }
 
-    /// What the node at an address answers to `CACHE.NODES`.
+    /// The reply to `CACHE.NODES` of the node at `address`.
     async fn nodes_at(self: &Rc<Self>, address: SocketAddr) -> Option<String> {
         let mut request = Vec::new();
         encode::request(&mut request, [&b"CACHE.NODES"[..]].into_iter());

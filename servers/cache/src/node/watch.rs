@@ -21,34 +21,38 @@ use tracing::info;
 
 use super::{Node, OtherCluster, transfer};
 use crate::link::{self, Link};
-use crate::members::{MEMORY_MAX, Members, choose};
+use crate::members::{MEMORY_MAX, Member, Members, choose_address};
 use crate::now;
 use crate::operation::Outcome;
 use crate::placement::View;
 
 /// A node counts as down after this long without an answer.
 pub const DOWN_AFTER: Duration = Duration::from_secs(2);
-/// How long an answer may take, and one that needs the answers of others.
+/// The timeout of a request that a node answers by itself.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
-const ERRAND_TIME_MAX: Duration = Duration::from_secs(3);
+/// The timeout of a forwarded task, for which the node may have to wait for others.
+const FORWARD_TIME_MAX: Duration = Duration::from_secs(3);
 const BEAT_INTERVAL: Duration = Duration::from_millis(200);
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// So long after the last change nobody asks the former owners any more.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// This long after the last change of the view, no node is expected to ask the former owners any
+/// more.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
-/// Each check frees the expired records in one of this many parts of the store.
+/// Each periodic check sweeps about one in this many of the store's slots.
 const SWEEP_PARTS: usize = 64;
 const SWEEP_SLOTS_MIN: usize = 1024;
 
-/// Another node.
+/// The connections to another node, and the tasks that run them.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// For what it answers at once.
+    /// For requests that the node answers by itself.
     pub(super) link: Rc<Link>,
-    /// For what it answers when others have answered it. Were that on the same connection, two nodes could wait for each
-    /// other: answers come in order, and each would have its own behind one that waits for the other's.
-    pub(super) errands: Rc<Link>,
-    /// Whether it is fetching records.
+    /// For forwarded tasks, which may wait for other nodes. Replies come in order, so with a single
+    /// connection two nodes could deadlock: the reply that each one needs would be queued behind a
+    /// task that waits for the other's.
+    pub(super) forwarding: Rc<Link>,
+    /// Whether the node was still fetching ranges when it last answered a heartbeat.
     is_moving: Cell<bool>,
+    /// The tasks of both links, and the one that sends heartbeats.
     tasks: [JoinHandle<()>; 3],
 }
 
@@ -60,24 +64,25 @@ impl Drop for Peer {
 
 /// The status of one node, for display.
 #[derive(Clone, Copy, Debug)]
-pub struct Standing {
-    /// Its number.
+pub struct MemberStatus {
+    /// Its id.
     pub id: u16,
     /// Where it listens.
     pub address: SocketAddr,
-    /// Its budget in MiB.
+    /// Its memory budget in MiB.
     pub memory: u32,
     /// `up`, `down` or `left`.
     pub state: &'static str,
 }
 
 impl Node {
-    /// The budget as others are told.
+    /// This node's memory budget in MiB, as it appears in the member list.
     fn memory(&self) -> u32 {
         let mebibytes = u32::try_from(self.settings.memory >> 20);
         mebibytes.unwrap_or(MEMORY_MAX).clamp(1, MEMORY_MAX)
     }
 
+    /// Whether `id` is this node, or a peer that has answered within `DOWN_AFTER`.
     pub(super) fn is_up(&self, id: u16) -> bool {
         let peers = self.peers.borrow();
         let is_heard = |id| {
@@ -88,9 +93,9 @@ impl Node {
     }
 
     /// The status of each node, as this one sees it.
-    pub fn standings(&self) -> Vec<Standing> {
+    pub fn statuses(&self) -> Vec<MemberStatus> {
         let members = self.members.borrow();
-        let standing = |(id, member): (u16, &crate::members::Member)| Standing {
+        let status = |(id, member): (u16, &Member)| MemberStatus {
             id,
             address: member.address,
             memory: member.memory,
@@ -100,29 +105,32 @@ impl Node {
                 (true, false) => "down",
             },
         };
-        members.iter().map(standing).collect()
+        members.iter().map(status).collect()
     }
 
-    /// The epoch of the list of members.
+    /// The epoch of the member list.
     pub fn epoch(&self) -> u64 {
         self.members.borrow().epoch()
     }
 
     /// The member list that this node gossips.
-    pub fn acquaintances(&self) -> Members {
+    pub fn member_list(&self) -> Members {
         self.members.borrow().clone()
     }
 
     /// Merges another node's member list.
-    pub fn meet(self: &Rc<Self>, others: &Members) {
+    pub fn merge_members(self: &Rc<Self>, others: &Members) {
         let id = self.settings.id;
         {
             let mut members = self.members.borrow_mut();
             let before = members.find(id).copied();
             members.merge(others);
-            let is_first = !self.is_acquainted.replace(true);
+            let is_first = !self.has_merged_members.replace(true);
             let after = members.find(id).copied();
-            // Other nodes may remember a previous incarnation of this node, or have guessed.
+            // The merge may have replaced this node's own entry with that of a previous
+            // incarnation, or with a guess. Declare the right entry again, in a later epoch. An
+            // entry that says that this node has left is overruled only in the first merge: after
+            // that, the removal is meant for this incarnation.
             if let (Some(before), Some(after)) = (before, after)
                 && before != after
                 && (is_first || after.is_in)
@@ -133,43 +141,47 @@ impl Node {
                 }
             }
         }
-        self.forget_flushed();
-        self.look_around();
+
+        self.apply_flush();
+        self.update_view();
     }
 
     /// Exchanges member lists with the node at this address.
     ///
     /// # Errors
-    /// It does not answer, is no node of this cluster, or knows a [`Twin`](super::Twin) of this one.
+    /// That node does not answer, is not in this cluster, or knows a [`Twin`](super::Twin) of this
+    /// one.
     pub async fn join(self: &Rc<Self>, address: SocketAddr) -> anyhow::Result<()> {
         if let Some(twin) = self.find_twin(address).await {
             return Err(twin.into());
         }
-        self.take_part();
-        let outcome = self.ask_once(address, &self.greeting(true)).await?;
-        let heard = heard(&outcome).with_context(|| format!("{address} is not a cache node"))?;
-        self.meet(&heard.1);
+        self.rejoin();
+        let outcome = self.ask_once(address, &self.encode_heartbeat(true)).await?;
+
+        let (_, members) = parse_heartbeat_reply(&outcome)
+            .with_context(|| format!("{address} is not a cache node"))?;
+        self.merge_members(&members);
         Ok(())
     }
 
-    /// The same for `HOST:PORT` with a name or an address.
+    /// Resolves `name`, which has the form `HOST:PORT`, and joins the node there.
     ///
     /// # Errors
     /// As for [`join`](Self::join), or the name has no address.
     pub async fn join_named(self: &Rc<Self>, name: &str) -> anyhow::Result<()> {
         let found = lookup_host(name).await.ok();
-        let address = found.and_then(|found| choose(found, self.address()?));
+        let address = found.and_then(|found| choose_address(found, self.address()?));
         self.join(address.with_context(|| format!("{name} has no address"))?)
             .await
     }
 
-    /// Where it listens.
+    /// This node's own address, from the member list.
     pub(super) fn address(&self) -> Option<SocketAddr> {
         Some(self.members.borrow().find(self.settings.id)?.address)
     }
 
-    /// Comes back if it had left.
-    fn take_part(&self) {
+    /// Declares this node a member again, if it has left.
+    fn rejoin(&self) {
         let mut members = self.members.borrow_mut();
         let id = self.settings.id;
         if let Some(member) = members.find(id).copied().filter(|member| !member.is_in) {
@@ -177,46 +189,53 @@ impl Node {
         }
     }
 
-    /// Removes what clients wanted to be removed everywhere.
-    pub(super) fn forget_flushed(&self) {
+    /// Clears the store and the held leases, if the member list has a `FLUSHALL` that is new to
+    /// this node.
+    pub(super) fn apply_flush(&self) {
         let flushed = self.members.borrow().flushed();
+        // The store refuses versions up to the flush, so the clock must move past it first.
         if flushed > self.flushed.get() && self.observe(flushed) {
             self.flushed.set(flushed);
             self.store.borrow_mut().clear(flushed);
-            self.loans.borrow_mut().return_all();
+            self.leases.borrow_mut().give_up_all();
         }
     }
 
     /// Removes a node from the cluster. Returns `false` if it is not a member, or is the last one.
-    pub fn release(self: &Rc<Self>, id: u16) -> bool {
-        let is_released = self.members.borrow_mut().release(id);
-        self.look_around();
-        is_released
+    pub fn remove_member(self: &Rc<Self>, id: u16) -> bool {
+        let is_removed = self.members.borrow_mut().mark_left(id);
+        self.update_view();
+        is_removed
     }
 
-    /// Keeps a link to every member, and acts on who has come and gone.
-    pub(super) fn look_around(self: &Rc<Self>) {
+    /// Keeps links to all members. If the live members have changed, builds a new view and
+    /// schedules the transfer of the ranges that this node has gained.
+    pub(super) fn update_view(self: &Rc<Self>) {
         self.keep_links();
         let before = self.view();
         let view = {
             let members = self.members.borrow();
             let is_up = |id| self.is_up(id);
-            if before.holds(&members, is_up) {
+            if before.is_current(&members, is_up) {
                 return;
             }
             View::new(&members, is_up, self.settings.replicas)
         };
+
         let up: Vec<u16> = view.up().collect();
         info!("node {} sees {up:?}", self.settings.id);
         self.changed_at.set(Instant::now());
-        // The owners of some keys have changed, and the new ones know nothing of these loans.
-        self.loans.borrow_mut().return_all();
+        // Some keys have a new owner, which does not know of these leases and would not update
+        // them.
+        self.leases.borrow_mut().give_up_all();
+
         let view = Rc::new(view);
         self.view.replace(Rc::clone(&view));
         let gains = view.gains(&before, self.settings.id);
         self.fetch_later(gains);
     }
 
+    /// Connects to each node in the member list that is new or has a new address.
     fn keep_links(self: &Rc<Self>) {
         let members = self.members.borrow();
         let mut peers = self.peers.borrow_mut();
@@ -225,19 +244,21 @@ impl Node {
             if peers.get(&id).is_some_and(is_linked) {
                 continue;
             }
+
             let link = Rc::new(Link::new(member.address, ANSWER_TIME_MAX));
-            let errands = Rc::new(Link::new(member.address, ERRAND_TIME_MAX));
+            let forwarding = Rc::new(Link::new(member.address, FORWARD_TIME_MAX));
             let tasks = [
                 spawn_local(Rc::clone(&link).run(Rc::clone(self))),
-                spawn_local(Rc::clone(&errands).run(Rc::clone(self))),
-                spawn_local(Rc::clone(self).beat(id, Rc::clone(&link))),
+                spawn_local(Rc::clone(&forwarding).run(Rc::clone(self))),
+                spawn_local(Rc::clone(self).send_heartbeats(id, Rc::clone(&link))),
             ];
             let is_moving = Cell::new(false);
+            // This drops the peer at the old address, if there is one, which aborts its tasks.
             peers.insert(
                 id,
                 Peer {
                     link,
-                    errands,
+                    forwarding,
                     is_moving,
                     tasks,
                 },
@@ -245,41 +266,50 @@ impl Node {
         }
     }
 
-    /// Tells a node again and again that this one is there, and whom it knows.
-    async fn beat(self: Rc<Self>, id: u16, link: Rc<Link>) {
+    /// Sends heartbeats to the node `id` for ever, and merges the member list in each reply.
+    async fn send_heartbeats(self: Rc<Self>, id: u16, link: Rc<Link>) {
         loop {
-            let request = self.beat_request(id);
+            let request = self.heartbeat_for(id);
             if let Ok(outcome) = link::answer(link.ask(&request)).await
-                && let Some((is_moving, members)) = heard(&outcome)
+                && let Some((is_moving, members)) = parse_heartbeat_reply(&outcome)
             {
                 if let Some(peer) = self.peers.borrow().get(&id) {
                     peer.is_moving.set(is_moving);
                 }
-                self.meet(&members);
+                self.merge_members(&members);
             }
             sleep(BEAT_INTERVAL).await;
         }
     }
 
-    pub(super) fn beat_request(&self, id: u16) -> Vec<u8> {
-        let has_missed = |peer: &Peer| peer.link.take_lost();
-        let has_missed = self.peers.borrow().get(&id).is_some_and(has_missed);
-        self.greeting(self.is_up(id) && !has_missed)
+    /// The next heartbeat for the node `id`. It tells that node whether it may have missed a write,
+    /// because it counts as down or a request to it was lost.
+    pub(super) fn heartbeat_for(&self, id: u16) -> Vec<u8> {
+        let take_lost = |peer: &Peer| peer.link.take_lost();
+        let has_missed = self.peers.borrow().get(&id).is_some_and(take_lost);
+        self.encode_heartbeat(self.is_up(id) && !has_missed)
     }
 
-    /// That this node is there, whether the other one was, and whom it knows.
-    fn greeting(&self, is_heard: bool) -> Vec<u8> {
+    /// Encodes `CACHE.BEAT` with this node's id, `is_heard`, and the member list.
+    fn encode_heartbeat(&self, is_heard: bool) -> Vec<u8> {
         let is_heard = if is_heard { "1" } else { "0" };
-        let (id, members) = (self.settings.id.to_string(), self.acquaintances().text());
+        let id = self.settings.id.to_string();
+        let members = self.member_list().text();
         let words = ["CACHE.BEAT", &id, is_heard, &members];
         let mut request = Vec::new();
         encode::request(&mut request, words.iter().map(|word| word.as_bytes()));
         request
     }
 
-    /// Hears from a node; says what to answer.
-    pub(super) fn hear(self: &Rc<Self>, from: u16, is_heard: bool, members: &Members) -> Outcome {
-        self.meet(members);
+    /// Handles a heartbeat. The reply says whether this node is fetching ranges, and carries its
+    /// member list.
+    pub(super) fn on_heartbeat(
+        self: &Rc<Self>,
+        from: u16,
+        is_heard: bool,
+        members: &Members,
+    ) -> Outcome {
+        self.merge_members(members);
         if !is_heard {
             info!(
                 "node {} may have missed something of node {from}",
@@ -287,7 +317,8 @@ impl Node {
             );
             self.catch_up();
         }
-        let text = self.acquaintances().text().into_bytes();
+
+        let text = self.member_list().text().into_bytes();
         let moving = i64::from(self.is_moving());
         Outcome::Array(vec![Outcome::Integer(moving), Outcome::Value(text.into())])
     }
@@ -295,20 +326,22 @@ impl Node {
     /// Runs the node's periodic work. It never returns.
     pub async fn watch(self: Rc<Self>) {
         spawn_local(transfer::run(Rc::clone(&self)));
-        let mut look = interval(LOOK_INTERVAL);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticker = interval(CHECK_INTERVAL);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut cursor = 0;
         loop {
-            look.tick().await;
-            self.look_around();
-            self.end_loans();
+            ticker.tick().await;
+            self.update_view();
+            self.expire_leases();
             cursor = self.sweep(cursor);
         }
     }
 
-    /// Frees a little of what is over, and of what others hold by now.
+    /// Frees the expired records in one part of the store, and those that this node no longer owns.
+    /// Returns the cursor for the next call.
     fn sweep(&self, cursor: u32) -> u32 {
         let view = self.view();
+        // The records of former ranges stay for as long as a new owner may still fetch them.
         let is_settled = !self.is_moving()
             && self.changed_at.get().elapsed() > SETTLED_AFTER
             && !self
@@ -318,13 +351,14 @@ impl Node {
                 .any(|peer| peer.is_moving.get());
         let is_held =
             |name: &[u8]| !is_settled || view.owners(Key::of(name)).contains(self.settings.id);
+
         let mut store = self.store.borrow_mut();
         let count = (store.len() / SWEEP_PARTS).max(SWEEP_SLOTS_MIN);
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         store.sweep(cursor, count, now(), is_held)
     }
 
-    /// Asks the node at an address over a connection of its own.
+    /// Sends one request to `address` over a temporary link.
     pub(super) async fn ask_once(
         self: &Rc<Self>,
         address: SocketAddr,
@@ -343,8 +377,8 @@ impl Node {
     }
 }
 
-/// What a node answers to a beat: whether it is fetching records, and whom it knows.
-fn heard(outcome: &Outcome) -> Option<(bool, Members)> {
+/// Parses the reply to a heartbeat: whether the node is fetching ranges, and its member list.
+fn parse_heartbeat_reply(outcome: &Outcome) -> Option<(bool, Members)> {
     let Outcome::Array(items) = outcome else {
         return None;
     };

@@ -16,7 +16,7 @@ struct Model {
 }
 
 impl Model {
-    fn place(&self, key: &[u8]) -> Option<usize> {
+    fn index(&self, key: &[u8]) -> Option<usize> {
         self.records.iter().position(|(name, ..)| **name == *key)
     }
 
@@ -29,31 +29,33 @@ impl Model {
     }
 
     fn get(&mut self, key: &[u8], now: Millis) -> Option<Record> {
-        let place = self.place(key)?;
-        self.records[place].1.value_at(now)?;
-        let (name, record, _) = self.records.remove(place);
+        let index = self.index(key)?;
+        self.records[index].1.value_at(now)?;
+        let (name, record, _) = self.records.remove(index);
         self.records.push((name, record.clone(), now));
         Some(record)
     }
 
     fn put(&mut self, key: &[u8], record: Record, used_at: Millis) -> bool {
-        let place = self.place(key);
-        let latest = place.map_or(self.floor, |place| {
-            self.records[place].1.version.time.bits()
+        let index = self.index(key);
+        let latest = index.map_or(self.floor, |index| {
+            self.records[index].1.version.time.bits()
         });
         if record.version.time.bits() <= latest {
             return false;
         }
+
         let is_full = self.bytes() + size(key, &record) > BUDGET;
         let oldest_use = self.records.first().map_or(0, |(.., used_at)| *used_at);
-        match place {
-            Some(place) => drop(self.records.remove(place)),
+        match index {
+            Some(index) => drop(self.records.remove(index)),
             None if is_full && oldest_use > used_at => return false,
             None => {}
         }
         if size(key, &record) > BUDGET {
             return false;
         }
+
         self.records.push((key.into(), record, used_at));
         while self.bytes() > BUDGET {
             let (_, record, _) = self.records.remove(0);
@@ -72,7 +74,7 @@ enum Step {
         key: u8,
         len: Option<usize>,
         version: u64,
-        life: Option<Millis>,
+        ttl: Option<Millis>,
         idle: Millis,
     },
     Forget(u8),
@@ -82,11 +84,11 @@ enum Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let len =
         prop_oneof![8 => (0usize..40).prop_map(Some), 3 => Just(None), 1 => Just(Some(BUDGET))];
-    let life = prop_oneof![3 => Just(None), 1 => (1u64..60).prop_map(Some)];
-    let put = (0u8..14, len, 0u64..300, life, 0u64..30);
+    let ttl = prop_oneof![3 => Just(None), 1 => (1u64..60).prop_map(Some)];
+    let put = (0u8..14, len, 0u64..300, ttl, 0u64..30);
     let step = prop_oneof![
         4 => (0u8..14).prop_map(Step::Get),
-        8 => put.prop_map(|(key, len, version, life, idle)| Step::Put { key, len, version, life, idle }),
+        8 => put.prop_map(|(key, len, version, ttl, idle)| Step::Put { key, len, version, ttl, idle }),
         1 => (0u8..14).prop_map(Step::Forget),
         1 => Just(Step::Sweep),
     ];
@@ -95,7 +97,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     #[test]
-    fn store_does_what_a_list_does(steps in steps()) {
+    fn store_matches_the_model(steps in steps()) {
         let mut store = Store::new(BUDGET);
         let mut model = Model::default();
         for (step, now) in steps.into_iter().zip(1000..) {
@@ -103,11 +105,11 @@ proptest! {
                 Step::Get(key) => {
                     prop_assert_eq!(store.get(&[key], now).cloned(), model.get(&[key], now));
                 }
-                Step::Put { key, len, version, life, idle } => {
+                Step::Put { key, len, version, ttl, idle } => {
                     let record = Record {
                         value: len.map(|len| vec![key; len].into()),
                         version: wire::version(version, 0),
-                        expires_at: life.map(|life| now + life),
+                        expires_at: ttl.map(|ttl| now + ttl),
                     };
                     let is_taken = model.put(&[key], record.clone(), now - idle);
                     prop_assert_eq!(store.put(&[key], record, now - idle), is_taken);
@@ -146,7 +148,7 @@ fn deleted_key_does_not_come_back_from_an_old_copy() {
     assert!(store.put(b"k", record(1, Some("old")), 1));
     assert!(store.put(b"k", record(2, None), 2));
     assert!(!store.put(b"k", record(1, Some("old")), 3));
-    // Not even when the deletion had to make room.
+    // The old copy is still refused after the tombstone has been evicted.
     for key in 10..30u8 {
         assert!(store.put(&[key], record(u64::from(key), Some("v")), 4));
     }
@@ -155,18 +157,19 @@ fn deleted_key_does_not_come_back_from_an_old_copy() {
 }
 
 #[test]
-fn walk_in_pieces_sees_everything_that_stays() {
+fn incremental_scan_visits_each_lasting_record_once() {
     let mut store = Store::new(1 << 20);
     for key in 0..100u8 {
         store.put(&[key], record(1, Some("v")), 1);
     }
     let mut seen = Vec::new();
     let mut cursor = Some(0);
-    while let Some(place) = cursor {
-        cursor = store.scan(place, 7, |key, _, _| {
+    while let Some(start) = cursor {
+        cursor = store.scan(start, 7, |key, _, _| {
             seen.push(key[0]);
             seen.len() % 5 != 0
         });
+        // Change the store between the steps of the scan.
         store.forget(&[200 + seen.len() as u8 % 50]);
         store.put(&[seen.len() as u8 + 100], record(1, Some("new")), 1);
     }
@@ -176,7 +179,7 @@ fn walk_in_pieces_sees_everything_that_stays() {
 }
 
 #[test]
-fn cleared_store_takes_only_what_is_later() {
+fn cleared_store_takes_only_later_versions() {
     let mut store = Store::new(BUDGET);
     store.put(b"k", record(5, Some("v")), 1);
     store.clear(wire::version(7, 0));
