@@ -1,11 +1,15 @@
-//! What nodes send and store. Both are sequences of the same frames, so the state of a key is encoded once.
+//! The frames that nodes send and store. The network and the journal use the same frames, so the
+//! state of a key is encoded only once.
 //!
-//! A frame is its length in 4 bytes, then a tag. Tag 0 is a [`Message`] in the format of `postcard`. Any other tag is the [`Kind`]
-//! of a [`Record`]: one byte that says whether it holds anything, the length of the key in 2 bytes, the key, and the CRDT.
-//! Tag 4 is the delta of a set, in the layout of a record. Tag 5 is a [`Note`], which only the
-//! journal has.
+//! A frame starts with its length in 4 bytes, and then a tag:
 //!
-//! A node of a278bbd8 knows records, and the messages up to [`Message::Answer`].
+//! - Tag 0 is a [`Message`] in the format of `postcard`.
+//! - Tags 1 to 3 are the [`Kind`] of a [`Record`]. They are followed by one byte for its
+//!   [`Presence`], the length of the key in 2 bytes, the key, and the CRDT.
+//! - Tag 4 is the delta of a set, in the layout of a record.
+//! - Tag 5 is a [`Note`], which occurs only in the journal.
+//!
+//! A node of release a278bbd8 understands records, and the messages up to [`Message::Answer`].
 
 use core::fmt;
 
@@ -20,7 +24,8 @@ use crate::value::{Answer, Operation};
 
 /// The version of the frames between nodes.
 pub const VERSION: u8 = 1;
-/// More than the largest state of a key: a value of 1 MiB from each node.
+/// The maximum length of a frame. It exceeds the largest state of a key, which is a value of 1 MiB
+/// from each node.
 pub const LEN_MAX: usize = 32 << 20;
 const DELTA_TAG: u8 = 4;
 const NOTE_TAG: u8 = 5;
@@ -37,7 +42,7 @@ impl fmt::Display for Damaged {
 
 impl core::error::Error for Damaged {}
 
-/// Bytes that are written in one piece. `serde` writes a plain slice byte by byte.
+/// A byte string that is serialized as a whole. `serde` writes a plain slice byte by byte.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 pub struct Bytes<'a>(pub &'a [u8]);
 
@@ -50,7 +55,8 @@ impl Serialize for Bytes<'_> {
 /// Any frame between nodes other than the state of a key.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// The first frame of a connection, in both directions. In a journal it identifies the owner.
+    /// The first frame of a connection, in both directions. In a journal of release a278bbd8 it
+    /// identifies the owner.
     Hello {
         /// [`VERSION`].
         version: u8,
@@ -58,88 +64,92 @@ pub enum Message<'a> {
         from: Id,
         /// The incarnation that the sender expects at this address; `None` if it joins.
         to: Option<u64>,
-        /// The nodes that it knows.
+        /// The sender's roster.
         roster: Roster,
     },
-    /// Answers a hello, with the reason.
+    /// Rejects a hello, with the reason.
     Refused(&'a str),
-    /// The roster has changed.
+    /// The sender's roster, at the start of a connection and whenever it changes.
     Roster(Roster),
     /// A frame of the failure detector.
     Swim(#[serde(borrow)] Bytes<'a>),
     /// For each segment, the summary of the keys that both nodes own.
     Compare(Vec<Summary>),
-    /// A bit for each of those segments that differs.
+    /// Answers `Compare`, with one bit set for each segment that differs.
     Differing(u64),
-    /// A question or an answer of `reconcile`.
+    /// A request or an answer of a `reconcile` session.
     Reconcile(Bytes<'a>),
-    /// A client's operation, for an owner of its key.
+    /// A client's operation, for an owner of its key: a request number, the key and the operation.
     Forward(u64, Bytes<'a>, Operation<'a>),
-    /// Answers the operation with this number.
+    /// Answers the `Forward` or `Scan` with this request number.
     Answer(u64, Answer),
     /// Answers the hello of a node that can never be a member again, with the reason.
     Expelled(&'a str),
-    /// Follows the hello, and every change of what it says.
+    /// The sender's status, after the hello and whenever it changes.
     Status(Box<Status>),
-    /// The sender's journal has reached this position, and what follows may depend on that.
+    /// The sender's journal has reached this position. The frames that follow may depend on that
+    /// batch.
     Position(u64),
-    /// The sender has sent all that the receiver lacked under this roster.
+    /// The sender has sent all records that the receiver lacked under this roster.
     CaughtUp(View),
-    /// Asks for the copies of all writes that the receiver has acknowledged.
+    /// Asks for the copies of all writes that the receiver has acknowledged, for the barrier with
+    /// this number.
     Flush(u64),
-    /// Follows those copies.
+    /// Answers `Flush`, and follows those copies.
     Flushed(u64),
-    /// A delta did not fit, so the sender needs the whole state of this key.
+    /// A delta could not be applied, so the sender needs the whole state of this key.
     Want(Bytes<'a>),
-    /// Follows that state.
+    /// Answers `Want`, and follows the state of this key.
     Whole(Bytes<'a>),
-    /// Asks for the next keys. It is answered like a forwarded operation.
+    /// Asks for one step of a scan, with a request number. It is answered like `Forward`.
     Scan(u64, Scan<'a>),
-    /// Asks an owner to store the records that came before, under this roster.
+    /// Asks an owner to confirm that it has stored the preceding records, for this round of the
+    /// sweep and under this roster.
     Confirm(u64, View),
-    /// Asks a node to store these tombstones in place of any older state, under this roster.
+    /// Asks a node to store these tombstones in place of any older state, for this round of the
+    /// sweep and under this roster.
     Prepare(u64, View, Bytes<'a>),
-    /// Says whether the confirmation or preparation with this number has succeeded.
+    /// Answers the `Confirm` or `Prepare` of this round, and says whether it has succeeded.
     Confirmed(u64, bool),
-    /// All nodes have prepared these tombstones, so they can be dropped.
+    /// All nodes have prepared the tombstones of this round, so they can be dropped.
     Collect(u64),
 }
 
-/// What a node tells its peers about itself.
+/// The replication progress that a node reports to its peers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Status {
     /// See [`Meta::cluster`].
     pub cluster: Option<u64>,
     /// See [`Meta::settled`].
     pub settled: MemberSet,
-    /// Whether it has caught up since it started or was last cut off.
+    /// Whether the node has caught up since it started or was last cut off.
     pub is_current: bool,
     /// See [`Floor::totals`](crate::slots::Floor::totals).
     pub totals_floor: u64,
-    /// For each other node, the latest journal position that it has heard of.
+    /// For each other node, the latest journal position that the sender knows.
     pub positions: [u64; NODES_MAX],
 }
 
 /// An entry of the journal that is neither a record nor a delta.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Note<'a> {
-    /// Replaces all that the node stores besides its records.
+    /// Replaces the node's metadata.
     Meta(Box<Meta>),
-    /// The journal of this node has reached this position.
+    /// The journal of the given node has reached this position.
     Position(Id, u64),
     /// The record of this kind and key is dropped.
     Drop(Kind, #[serde(borrow)] Bytes<'a>),
 }
 
 impl Note<'_> {
-    /// Appends its frame.
+    /// Appends the note's frame to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
         write(out, &[&[NOTE_TAG]], self);
     }
 }
 
 impl Message<'_> {
-    /// Appends its frame.
+    /// Appends the message's frame to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
         write(out, &[&[0]], self);
     }
@@ -156,30 +166,30 @@ pub enum Kind {
     Set = 3,
 }
 
-/// What clients see of a record.
+/// Whether a record holds a value that clients can see.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Presence {
-    /// Nothing: the state only remembers which changes it has seen.
+    /// The value is deleted. The state only remembers which changes it has seen.
     Tombstone = 0,
-    /// Its value.
+    /// The record holds a value.
     Live = 1,
-    /// Nothing, and it is never sent. The node has handed the key over, and keeps only its own
-    /// slot, which it needs to change the key again.
+    /// The node has handed the key over, and keeps only its own slot, which it needs to change the
+    /// key again. Clients do not see such a record, and it is never sent.
     Residue = 2,
 }
 
 /// The state of one key, of one kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
-    /// All of it, as it is sent and stored.
+    /// The whole frame, as it is sent and stored.
     pub frame: &'a [u8],
-    /// Its kind.
+    /// Which CRDT `state` encodes.
     pub kind: Kind,
-    /// What clients see of it.
+    /// Whether clients see a value.
     pub presence: Presence,
     /// The key, shorter than 64 KiB.
     pub key: &'a [u8],
-    /// The CRDT.
+    /// The encoded CRDT.
     pub state: &'a [u8],
 }
 
@@ -222,11 +232,11 @@ impl<'a> Record<'a> {
 /// One change of a set.
 #[derive(Clone, Copy, Debug)]
 pub struct SetDelta<'a> {
-    /// All of it, as it is sent and stored.
+    /// The whole frame, as it is sent and stored.
     pub frame: &'a [u8],
-    /// The key.
+    /// The key of the set.
     pub key: &'a [u8],
-    /// The delta of the CRDT.
+    /// The encoded delta of the CRDT.
     pub delta: &'a [u8],
 }
 
@@ -237,12 +247,12 @@ impl SetDelta<'_> {
     }
 }
 
-/// Any frame.
+/// A decoded frame of any type.
 #[derive(Debug)]
 pub enum Frame<'a> {
-    /// A message.
+    /// A control message or a request between nodes.
     Message(Message<'a>),
-    /// A record.
+    /// The state of a key.
     Record(Record<'a>),
     /// A change of a set.
     Delta(SetDelta<'a>),
@@ -251,7 +261,7 @@ pub enum Frame<'a> {
 }
 
 impl Frame<'_> {
-    /// The sender that a hello names.
+    /// The sender, if this is a hello whose roster contains its sender.
     pub fn sender(&self) -> Option<Id> {
         match self {
             Self::Message(Message::Hello { from, roster, .. }) => {
@@ -262,11 +272,11 @@ impl Frame<'_> {
     }
 }
 
-/// Takes the first frame from `bytes`; `None` while it is incomplete.
+/// Takes the first frame from `bytes`. Returns `None`, and takes nothing, if it is incomplete.
 pub fn take<'a>(bytes: &mut &'a [u8]) -> Result<Option<Frame<'a>>, Damaged> {
     let Some(len) = bytes
         .first_chunk()
-        .map(|it| u32::from_le_bytes(*it) as usize)
+        .map(|prefix| u32::from_le_bytes(*prefix) as usize)
     else {
         return Ok(None);
     };
@@ -276,6 +286,7 @@ pub fn take<'a>(bytes: &mut &'a [u8]) -> Result<Option<Frame<'a>>, Damaged> {
     let Some(frame) = bytes.split_off(..4 + len) else {
         return Ok(None);
     };
+
     Ok(Some(match &frame[4..] {
         [0, message @ ..] => Frame::Message(postcard::from_bytes(message).map_err(|_| Damaged)?),
         [NOTE_TAG, note @ ..] => Frame::Note(postcard::from_bytes(note).map_err(|_| Damaged)?),
@@ -295,7 +306,7 @@ pub fn records(mut bytes: &[u8]) -> impl Iterator<Item = Record<'_>> {
     })
 }
 
-/// The two bytes before the key, the key, and what follows it.
+/// The parts of a record or delta: the tag and the presence, the key, and the body.
 type Keyed<'a> = ([u8; 2], &'a [u8], &'a [u8]);
 
 fn read_keyed(frame: &[u8]) -> Result<Keyed<'_>, Damaged> {
@@ -312,11 +323,14 @@ fn write_keyed(out: &mut Vec<u8>, head: [u8; 2], key: &[u8], body: &impl Seriali
     write(out, &[&head, &len.to_le_bytes(), key], body);
 }
 
+/// Appends a frame that consists of the parts of `head` and the serialized `body`.
 fn write(out: &mut Vec<u8>, head: &[&[u8]], body: &impl Serialize) {
     let start = out.len();
+    // A placeholder for the length, which is known only afterwards.
     out.extend([0; 4]);
     head.iter().for_each(|part| out.extend_from_slice(part));
     postcard::to_io(body, &mut *out).expect("memory takes every value");
+
     let len = u32::try_from(out.len() - start - 4).expect("requests and states are bounded");
     out[start..start + 4].copy_from_slice(&len.to_le_bytes());
 }

@@ -5,6 +5,16 @@
 //! [`node`] has [`value`] update the key's CRDT, puts the new state into the [`store`] and the
 //! [`storage`], and answers when the journal is synced. Then [`peers`] sends the change to the
 //! other owners in the [`roster`]. [`repair`] recovers the changes that are lost on the way.
+//!
+//! Some terms are used throughout:
+//!
+//! - A *record* is the encoded CRDT of one key. The *owners* of a key are the nodes that replicate
+//!   it.
+//! - Each CRDT has one *slot* for each node. A *dot* identifies one change by its slot and a
+//!   sequence number, so it must never be used twice.
+//! - *Siblings* are the values of concurrent writes to one string.
+//! - *Released* code keeps compatibility with release a278bbd8, whose journal and handshake differ
+//!   from the current ones.
 
 #![forbid(unsafe_code)]
 

@@ -33,26 +33,28 @@ fn run(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Serve(options) => {
             let log = tracing_subscriber::fmt().with_writer(io::stderr);
-            // The node outlives its terminal, and reporting that the log is gone would panic.
+            // The node may outlive its terminal. Reporting that the log cannot be written would
+            // then panic.
             let log = log.log_internal_errors(false);
             log.with_ansi(false).with_target(false).init();
             LocalSet::new().block_on(&runtime, server::serve(options))
         }
-        Command::Backup(options) => say(&runtime.block_on(backup::save(options))?),
-        Command::Restore(options) => say(&backup::restore(&options)?),
+        Command::Backup(options) => print_line(&runtime.block_on(backup::save(options))?),
+        Command::Restore(options) => print_line(&backup::restore(&options)?),
         Command::Demo(options) => runtime.block_on(demo::run(options)),
-        Command::Completions(it) => Ok(it.print::<Command>()?),
+        Command::Completions(completions) => Ok(completions.print::<Command>()?),
     }
 }
 
-fn say(text: &str) -> anyhow::Result<()> {
+/// Unlike `println!`, this returns an error instead of panicking if the pipe is closed.
+fn print_line(text: &str) -> anyhow::Result<()> {
     Ok(writeln!(io::stdout(), "{text}")?)
 }
 
 fn main() -> ExitCode {
     match run(Command::parse()) {
         Ok(()) => ExitCode::SUCCESS,
-        // Nobody reads this any more.
+        // The reader of the output has exited, as `head` does.
         Err(error)
             if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) =>
         {

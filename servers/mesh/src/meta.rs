@@ -1,4 +1,5 @@
-//! What a node stores besides its records.
+//! The metadata that a node stores besides its records: its identity, the roster, and the journal
+//! positions by which peers detect that it has lost data.
 
 use replication_core::MemberSet;
 use serde::{Deserialize, Serialize};
@@ -6,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::roster::{Id, NODES_MAX, Roster};
 use crate::slots::Floor;
 
-/// The bits of a position that count the batches of one run.
+/// The number of low bits of a position that count batches. The high bits count runs of the
+/// process.
 const RUN_SHIFT: u32 = 36;
 /// How many earlier runs are remembered.
 const RUNS_MAX: usize = 256;
@@ -14,14 +16,15 @@ const RUNS_MAX: usize = 256;
 /// A node's identity and replication progress.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Meta {
-    /// Its id.
+    /// The id that the operator gave the node.
     pub id: Id,
-    /// The id of its mesh: the incarnation of the node that has bootstrapped it. A mesh from
-    /// a278bbd8 takes that of its lowest member, when all members are upgraded and connected.
+    /// The id of the mesh: the incarnation of the node that bootstrapped it. A mesh from release
+    /// a278bbd8 takes the incarnation of its lowest member, once all members are upgraded and
+    /// connected.
     pub cluster: Option<u64>,
     /// Whether the directory was made from a backup, whose mesh may still be running.
     pub is_restored: bool,
-    /// All nodes.
+    /// All nodes that this node knows of, including removed ones.
     pub roster: Roster,
     /// The node has received the keys that it would own in a mesh of these members. Empty until it
     /// has first caught up with all members.
@@ -52,20 +55,23 @@ impl Meta {
     }
 }
 
-/// Each batch with a change of a node's own has a *position*, which its peers remember. A peer that
-/// knows a position that the node does not have proves that the node has lost acknowledged data.
+/// The latest known journal position of each node.
 ///
-/// Each run of the process begins at a round number, so that new batches cannot hide lost ones.
+/// Each batch that holds a node's own change has a *position*, which its peers remember. If a peer
+/// knows a position that the node does not have, the node has lost acknowledged data.
+///
+/// Each run of the process starts a new range of positions, so that new batches cannot hide lost
+/// ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Positions {
-    /// For each node, this one too.
+    /// The latest position of each node, including this one.
     pub latest: [u64; NODES_MAX],
-    /// The last position of each earlier run.
+    /// The last position of each earlier run of this node.
     ends: Vec<u64>,
 }
 
 impl Positions {
-    /// Takes note of a node's position, and says whether it is new.
+    /// Records a node's position, and returns whether it is later than the known one.
     pub fn observe(&mut self, node: Id, position: u64) -> bool {
         let latest = &mut self.latest[node.member().index()];
         core::mem::replace(latest, position.max(*latest)) < position
@@ -79,7 +85,7 @@ impl Positions {
         *latest = ((*latest >> RUN_SHIFT) + 1) << RUN_SHIFT;
     }
 
-    /// The position of the next batch of `me`.
+    /// Takes the position for the next batch of `me`.
     pub fn advance(&mut self, me: Id) -> u64 {
         let latest = &mut self.latest[me.member().index()];
         *latest += 1;
@@ -88,6 +94,8 @@ impl Positions {
 
     /// Whether `me` has lost the batch at a position that a peer remembers.
     pub fn is_lost(&self, me: Id, position: u64) -> bool {
+        // A position of an earlier run is lost if that run, as this node remembers it, ended before
+        // the position.
         let ends_before = |end: &u64| end >> RUN_SHIFT == position >> RUN_SHIFT && *end < position;
         position > self.latest[me.member().index()] || self.ends.iter().any(ends_before)
     }

@@ -1,17 +1,20 @@
-//! One node, without sockets: its records, its journal, and what it has to send to its peers.
+//! One node, without sockets: its records, its journal, and the frames for its peers.
 //!
-//! Two rules keep the CRDTs sound when a node crashes or its disk decays:
+//! Changes are written to the journal in batches. Two rules keep the CRDTs sound after a crash or
+//! disk corruption:
 //!
-//! - An answer leaves only when all changes of this node are durable.
-//! - A record leaves only when one more batch is durable after that, which *seals* those changes.
-//!   Recovery may drop the last batch, and the node then uses its dots again, but no peer has seen
+//! - An answer is sent only when all changes of this node are durable.
+//! - A record is sent only when one more batch is durable after that, which *seals* those changes.
+//!   Recovery may drop the last batch, and the node then reuses its dots, but no peer has seen
 //!   them. Damage to an earlier batch keeps the node from starting.
 //!
-//! What peers send is sealed where it came from, so it is synced a little later.
+//! Records from peers were already sealed at their origin, so they need no sync of their own, and
+//! are written with a later batch.
 
 mod barrier;
 mod hello;
 mod link;
+mod persist;
 mod receive;
 mod route;
 mod sweep;
@@ -20,15 +23,14 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
 use anyhow::ensure;
-use hashring::Key;
 use membership_core::swim::{self, Event, Swim};
 use node_io::{Directory, Folder};
 use replication_core::{Duration, Instant, MemberSet};
 
-use crate::frame::{self, Bytes, Frame, Message, Note, Status};
+use crate::frame::{self, Bytes, Frame, Message, Status};
 use crate::meta::Meta;
 use crate::roster::{Entry, Id, NODES_MAX, Owners, Roster, View};
-use crate::storage::{BATCH_BYTES_MAX, Contents, STEP_BYTES, Storage};
+use crate::storage::{Contents, Storage};
 use crate::store::Store;
 use crate::value::Change;
 
@@ -40,65 +42,72 @@ pub use route::Outcome;
 pub use sweep::EXPULSION_DELAY;
 use sweep::Sweep;
 
-/// How often the failure detector asks one other node.
+/// How often the failure detector probes one other node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
-/// How often a node with a full disk looks for room.
+/// How often a node with a full disk checks for free space.
 const ROOM_INTERVAL: Duration = Duration::from_secs(2);
-/// How a node that can be no member any more is replaced.
+/// The advice to the operator of a node that can no longer be a member.
 const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it with a new --id, \
                        an empty directory and --join";
 
-/// What a node does as long as it knows no other one.
+/// How a node behaves as long as it knows no other node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
-    /// It is a mesh of its own.
+    /// It forms a mesh of its own.
     Bootstrap,
-    /// It asks to be added to a mesh.
+    /// It asks to be added to an existing mesh.
     Join,
 }
 
 /// The state of a node.
 #[derive(Debug)]
 pub struct Node<D = Folder> {
-    /// Its number.
+    /// The id that the operator gave this node.
     pub id: Id,
-    /// What it stores of itself.
+    /// The persistent metadata, including the roster.
     pub meta: Meta,
-    /// Its records.
+    /// The records, in memory.
     pub store: Store,
-    /// Its journal.
+    /// The journal, and the batch that it writes next.
     pub storage: Storage<D>,
-    /// The peers that are connected.
+    /// The state of each connected peer.
     pub links: BTreeMap<Id, Link>,
-    /// The wait for the writes that other nodes have acknowledged.
+    /// Makes requests wait for the writes that other nodes have acknowledged.
     pub barrier: Barrier,
+    /// The placement of keys, derived from the roster in `meta`.
     owners: Owners,
-    /// Whether it has a change of its own that is not durable; one that is not sealed.
+    /// Whether a change of this node is not durable yet.
     is_dirty: bool,
+    /// Whether the last batch holds a change of this node, which one more batch must seal.
     is_unsealed: bool,
-    /// Whether this run has stored a position yet.
+    /// Whether this run of the process has stored a journal position yet.
     has_position: bool,
     /// See [`Status::is_current`].
     is_current: bool,
-    /// Set while the disk is full: when to look for room.
+    /// While the disk is full, when to check for free space next.
     next_probe: Option<Instant>,
+    /// Why the node must stop.
     failure: Option<String>,
+    /// The SWIM failure detector.
     swim: Box<Swim<u8, NODES_MAX>>,
     forwards: Forwards,
     sweep: Sweep,
+    /// The change that is being applied. It is empty between operations, and keeps its buffers.
     change: Change,
 }
 
 impl<D: Directory> Node<D> {
-    /// The node in this directory, or a new one. Other nodes reach it at `address`.
+    /// Opens the node in `directory`, or creates one. Other nodes reach it at `address`.
     ///
     /// # Errors
     /// The directory cannot be used, is damaged, or belongs to a node with another id.
     pub fn open(directory: D, id: Id, address: &str, start: Start) -> anyhow::Result<Self> {
-        let complete = |contents: &mut Contents| complete(contents.meta.take(), id, address, start);
+        let complete =
+            |contents: &mut Contents| complete_meta(contents.meta.take(), id, address, start);
         let (storage, meta, mut store) = Storage::open(directory, id, complete)?;
         let owners = meta.roster.owners();
         store.place(&owners);
+
         let config = swim::Config {
             group: 0,
             interval: PROBE_INTERVAL,
@@ -119,14 +128,15 @@ impl<D: Directory> Node<D> {
             next_probe: None,
             failure: None,
             swim: Box::new(Swim::new(Instant::ZERO, id.number(), [], config, random(1))),
-            // A late answer to an earlier run must not fit.
+            // Request numbers start at random, so that a late answer to an earlier run of the
+            // process matches no request.
             forwards: Forwards::new(random(2)),
             sweep: Sweep::default(),
             change: Change::default(),
         })
     }
 
-    /// Which nodes there are.
+    /// The sets of nodes in the current roster.
     pub fn view(&self) -> View {
         self.owners.view
     }
@@ -136,12 +146,12 @@ impl<D: Directory> Node<D> {
         self.failure.as_deref()
     }
 
-    /// Lets the node stop for a reason that the caller has found.
+    /// Makes the node stop for a reason that the caller has found. An earlier reason is kept.
     pub fn fail(&mut self, why: String) {
         self.failure.get_or_insert(why);
     }
 
-    /// Whether it has never known another node, and holds nothing.
+    /// Whether this node has never known another node, and holds no records.
     pub fn is_blank(&self) -> bool {
         self.meta.roster.is_alone() && self.store.bytes() == 0
     }
@@ -154,62 +164,14 @@ impl<D: Directory> Node<D> {
         if self.view().members.iter().eq([id.member()]) {
             return Err("this is the last node");
         }
+
         let entry = self.meta.roster.0.get_mut(&id);
         entry.ok_or("there is no such node")?.is_removed = true;
         self.on_roster_changed();
         Ok(())
     }
 
-    /// Whether a change of this node is not durable yet. Answers wait for [`sync`](Self::sync) then.
-    pub fn is_dirty(&self) -> bool {
-        self.is_dirty || self.failure.is_some()
-    }
-
-    /// Whether copies wait for one more [`sync`](Self::sync).
-    pub fn is_unsealed(&self) -> bool {
-        self.is_unsealed
-    }
-
-    /// Whether the next batch is large enough. Further requests wait for a sync then.
-    pub fn is_batch_full(&self) -> bool {
-        self.storage.pending.len() >= BATCH_BYTES_MAX
-    }
-
-    /// Whether a client or a peer waits for a sync.
-    pub fn wants_sync(&self) -> bool {
-        let is_awaited = self.is_unsealed && self.links.values().any(Link::is_awaited);
-        self.is_dirty() || is_awaited || self.is_batch_full()
-    }
-
-    /// Makes everything durable, and releases the frames that were waiting for that.
-    ///
-    /// # Errors
-    /// The journal cannot be written, or the node has a [`failure`](Self::failure).
-    pub fn sync(&mut self) -> anyhow::Result<()> {
-        self.sync_and_compact(0)
-    }
-
-    /// As [`sync`](Self::sync), with a larger step in compacting the journal if that is due.
-    ///
-    /// # Errors
-    /// As [`sync`](Self::sync).
-    pub fn tidy(&mut self) -> anyhow::Result<()> {
-        self.sync_and_compact(STEP_BYTES)
-    }
-
-    /// Releases the frames that need no sync.
-    pub fn release(&mut self) {
-        if !self.is_dirty() {
-            for link in self.links.values_mut() {
-                link.release_answers();
-                if !self.is_unsealed {
-                    link.release_all();
-                }
-            }
-        }
-    }
-
-    /// Lets the failure detector, the repairs, the barrier and the sweep do what is due.
+    /// Does the due work of the failure detector, the repairs, the barrier and the sweep.
     pub fn advance(&mut self, now: Instant) {
         self.swim.handle_timeout(now);
         let mut buffer = [0; 256];
@@ -218,18 +180,19 @@ impl<D: Directory> Node<D> {
                 link.send_urgent(&Message::Swim(Bytes(frame)));
             }
         }
+
         let mut lost = Vec::new();
         while let Some(event) = self.swim.poll_event() {
             if let Event::Failed(number) = event
                 && let Ok(peer) = Id::try_from(number)
             {
-                match self
-                    .links
-                    .get(&peer)
-                    .is_some_and(|it| it.is_in_contact(now))
-                {
-                    true => self.watch(now, peer),
-                    false => lost.push(peer),
+                // A long transfer can delay the answer to a probe, but its progress shows that the
+                // peer is running.
+                let link = self.links.get(&peer);
+                if link.is_some_and(|link| link.is_in_contact(now)) {
+                    self.mark_alive(now, peer);
+                } else {
+                    lost.push(peer);
                 }
             }
         }
@@ -238,36 +201,42 @@ impl<D: Directory> Node<D> {
             lost.extend(link.is_stuck(now).then_some(*peer));
         }
         lost.into_iter().for_each(|peer| self.disconnect(peer));
+
         self.watch_disk(now);
         self.settle();
         self.barrier.advance(now, &mut self.links);
         self.advance_forwards(now);
         self.advance_sweep(now);
+
         let status = self.status();
-        self.links.values_mut().for_each(|link| link.tell(&status));
+        self.links
+            .values_mut()
+            .for_each(|link| link.send_status(&status));
     }
 
-    /// A peer is connected in both directions, and has passed [`handle_hello`](Self::handle_hello).
-    /// Frames of an earlier connection must not be handled any more.
+    /// Starts the link to a peer that is connected in both directions, and has passed
+    /// [`handle_hello`](Self::handle_hello). The caller must not pass on any more frames of an
+    /// earlier connection.
     pub fn handle_connected(&mut self, now: Instant, peer: Id, protocol: Protocol) {
         self.disconnect(peer);
         let mut link = Link::new((self.id, peer), protocol);
-        link.tell(&self.status());
+        link.send_status(&self.status());
         // The roster may have changed since the hello.
-        link.begin_again(&self.meta.roster);
+        link.announce_roster(&self.meta.roster);
         self.links.insert(peer, link);
-        self.watch(now, peer);
+        self.mark_alive(now, peer);
     }
 
-    /// Tells the failure detector that a peer runs.
-    fn watch(&mut self, now: Instant, peer: Id) {
+    /// Tells the failure detector that `peer` is running.
+    fn mark_alive(&mut self, now: Instant, peer: Id) {
         let joined = self.swim.join(now, peer.number());
         joined.expect("there is room for every other id");
     }
 
-    /// Ends the connection to a peer. What was not sent is left to the repair.
+    /// Drops the link to a peer. The repair makes up for the records that were not sent.
     pub fn disconnect(&mut self, peer: Id) {
         if self.links.remove(&peer).is_some() {
+            // A node that has lost its last peer misses writes from now on.
             self.is_current &= !self.links.is_empty();
             self.sweep.abandon();
             self.retry_forwards(|owner| owner == peer, route::Writes::Abandon);
@@ -279,17 +248,20 @@ impl<D: Directory> Node<D> {
         let member = self.swim.member(peer.number());
         let is_responsive = |link: &Link| link.is_open() && !link.flush.is_stalled;
         self.links.get(&peer).is_some_and(is_responsive)
-            && !member.is_some_and(|it| it.is_suspected())
+            && !member.is_some_and(|member| member.is_suspected())
     }
 
-    /// Whether it has all that its peers had for it when they connected.
+    /// Whether this node has received the records that its peers had for it when they connected,
+    /// and has done so from all members at least once.
     pub fn is_caught_up(&self) -> bool {
         self.is_current && self.meta.settled == self.view().members
     }
 
-    /// Whether the last comparison with a peer found no difference, the peer has sent all that this
-    /// node lacked, and nothing is left to hand over. The comparison alone can end before the peer's
-    /// first repair does, and until then this node forwards its requests.
+    /// Whether this node is in sync with `peer`: their last comparison found no difference, the
+    /// peer has sent all records that this node lacked, and no strays are left to hand over.
+    ///
+    /// The comparison alone is not enough. It can end before the peer's first repair does, and
+    /// until then this node forwards its requests.
     pub fn is_level_with(&self, peer: Id) -> bool {
         let is_level = |link: &Link| link.repair.is_level && link.has_sent_all(self.view());
         self.links.get(&peer).is_some_and(is_level) && !self.is_handing_over()
@@ -297,7 +269,8 @@ impl<D: Directory> Node<D> {
 
     fn status(&self) -> Status {
         let mut positions = self.meta.positions.latest;
-        // Peers must not hear of a position before this node has checked what they remember.
+        // Peers must not learn this node's position before it has checked the one that they
+        // remember. Otherwise a new position could hide lost batches.
         positions[self.id.member().index()] = 0;
         Status {
             cluster: self.meta.cluster,
@@ -308,55 +281,36 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    fn sync_and_compact(&mut self, step_bytes: usize) -> anyhow::Result<()> {
-        if let Some(failure) = &self.failure {
-            anyhow::bail!("{failure}");
-        }
-        if self.is_dirty && !core::mem::replace(&mut self.has_position, true) {
-            self.meta.positions.begin_run(self.id);
-            self.store_meta();
-        }
-        let position = self.is_dirty.then(|| self.meta.positions.advance(self.id));
-        if self.is_dirty || self.is_unsealed {
-            let latest = self.meta.positions.latest[self.id.member().index()];
-            Note::Position(self.id, latest).write(&mut self.storage.pending);
-        }
-        if let Err(error) = self.storage.sync(&self.meta, &self.store, step_bytes) {
-            self.failure = Some(error.to_string());
-            return Err(error.into());
-        }
-        self.is_unsealed = core::mem::take(&mut self.is_dirty);
-        for link in self.links.values_mut() {
-            link.handle_synced(position, &self.store);
-        }
-        self.release();
-        Ok(())
-    }
-
-    /// A node with a full disk takes no records from peers, so it has to catch up afterwards.
+    /// While the disk is full, checks periodically whether it has room again.
     fn watch_disk(&mut self, now: Instant) {
         if !self.storage.is_full() {
             return;
         }
+
         if self.next_probe.is_none() {
             tracing::warn!(
                 "the disk is full, so this node only reads and deletes; free some space"
             );
         }
+
+        // A node with a full disk discards the records from its peers, so it falls behind.
         self.is_current = false;
         if self.next_probe.is_none_or(|next| now >= next) {
             self.next_probe = Some(now.saturating_add(ROOM_INTERVAL));
             self.storage.probe();
         }
+
         if !self.storage.is_full() {
             tracing::info!("the disk has room again");
             self.next_probe = None;
+            // New connections start with a repair, which brings the discarded records.
             let peers: Vec<Id> = self.links.keys().copied().collect();
             peers.into_iter().for_each(|peer| self.disconnect(peer));
         }
     }
 
-    /// Takes note when the node has caught up with the peers that it reaches, and with all members.
+    /// Updates `is_current` and `Meta::settled` once this node has caught up with the connected
+    /// peers, and with all members.
     fn settle(&mut self) {
         let view = self.view();
         let is_joining = self.meta.settled.is_empty() && self.meta.roster.is_alone();
@@ -364,17 +318,21 @@ impl<D: Directory> Node<D> {
         if is_joining || is_behind || self.storage.is_full() {
             return;
         }
+
         let has_all = view.members.is_subset(self.connected());
         self.is_current |= has_all || !self.links.is_empty();
         if has_all && self.meta.settled != view.members {
             self.meta.settled = view.members;
             self.store_meta();
         }
+
+        // A mesh that release a278bbd8 created has no cluster id. Its lowest member chooses one
+        // when all members are connected and upgraded.
         let is_first = view.members.iter().next() == Some(self.id.member());
         let is_upgraded = self
             .links
             .values()
-            .all(|it| it.protocol == Protocol::Current);
+            .all(|link| link.protocol == Protocol::Current);
         if has_all && is_first && is_upgraded && self.meta.cluster.is_none() {
             self.meta.cluster = Some(self.meta.incarnation());
             self.store_meta();
@@ -387,45 +345,13 @@ impl<D: Directory> Node<D> {
         nodes.map(|id| id.member()).collect()
     }
 
-    /// Keeps a change of this node, and stages its copies for the other owners.
-    fn publish_change(&mut self, hash: Key) {
-        if self.change.records.is_empty() {
-            return;
-        }
-        self.is_dirty = true;
-        let owners = self.owners.of(hash);
-        for (peer, link) in &mut self.links {
-            if owners.contains(peer.member()) {
-                link.send_copy(hash, &self.change);
-            }
-        }
-        self.keep_change(hash);
-    }
-
-    fn keep_change(&mut self, hash: Key) {
-        for frames in self.change.compact() {
-            self.storage.pending.extend_from_slice(frames);
-        }
-        self.put_change(hash);
-    }
-
-    /// Puts the changed records into the store only.
-    fn put_change(&mut self, hash: Key) {
-        for record in frame::records(&self.change.records) {
-            self.store.put(hash, self.owners.of(hash), record);
-        }
-        self.change.clear();
-    }
-
-    fn store_meta(&mut self) {
-        Note::Meta(Box::new(self.meta.clone())).write(&mut self.storage.pending);
-    }
-
+    /// Merges a peer's roster into this node's. The node fails if the result expels it.
     fn on_roster(&mut self, roster: &Roster) {
         let mut joined = self.meta.roster.clone();
         if !joined.join(roster) {
             return;
         }
+
         match hello::expulsion(self.id, &joined.0[&self.id]) {
             Some(why) => self.failure = Some(why),
             None => {
@@ -435,33 +361,38 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Recomputes the owners of all keys, stores the roster, and sends it to the peers.
     fn on_roster_changed(&mut self) {
         let before = core::mem::replace(&mut self.owners, self.meta.roster.owners()).view;
         let view = self.view();
         if view.members != before.members {
             self.store.place(&self.owners);
         }
-        // New members only take keys away, and this node gets no more copies of those.
+
+        // New members only take keys away from this node, so it has all keys that it owns alongside
+        // them. It gets no more copies of the keys that they took.
         if !self.meta.settled.is_empty() {
             self.meta.settled = self.meta.settled | view.members;
         }
         self.store_meta();
         self.is_dirty = true;
         self.sweep.abandon();
+
         let expelled = self
             .links
             .keys()
-            .filter(|it| !view.admitted.contains(it.member()));
+            .filter(|peer| !view.admitted.contains(peer.member()));
         let expelled: Vec<Id> = expelled.copied().collect();
         expelled.into_iter().for_each(|peer| self.disconnect(peer));
         for link in self.links.values_mut() {
-            link.begin_again(&self.meta.roster);
+            link.announce_roster(&self.meta.roster);
         }
     }
 
-    /// Stops the node, because a peer has proved that it has lost changes of its own.
+    /// Stops the node, because `witness` remembers changes of this node that this node has lost.
     fn fail_with_amnesia(&mut self, witness: Id) {
-        let (id, witness) = (self.id.number(), witness.number());
+        let id = self.id.number();
+        let witness = witness.number();
         self.failure = Some(format!(
             "node {id} has lost changes that node {witness} remembers, so its directory is an \
              older copy or damaged; {REPLACE}"
@@ -469,16 +400,27 @@ impl<D: Directory> Node<D> {
     }
 }
 
-/// What a node stores of itself, given what it has stored and how it is started.
-fn complete(stored: Option<Meta>, id: Id, address: &str, start: Start) -> anyhow::Result<Meta> {
+/// The metadata that a node starts with: the stored one, if any, updated for its address and for
+/// how it is started.
+fn complete_meta(
+    stored: Option<Meta>,
+    id: Id,
+    address: &str,
+    start: Start,
+) -> anyhow::Result<Meta> {
     let mut meta = stored.unwrap_or(Meta::new(id, Roster::default(), MemberSet::EMPTY));
     let fresh = Entry::new(address)?;
     let own = meta.roster.0.entry(id).or_insert(fresh);
     ensure!(!own.is_expelled(), "its node was expelled; {REPLACE}");
+
+    // The higher version makes the new address win when rosters are merged.
     if own.address.1 != address {
         own.address = (own.address.0 + 1, address.into());
     }
+
+    // Until the node knows another one, each start decides again whether it bootstraps or joins.
     if meta.roster.is_alone() {
+        // Any further entries are the ids that a restore has reserved.
         ensure!(
             start == Start::Bootstrap || meta.roster.0.len() == 1,
             "it holds a restored mesh, which cannot join another; leave out --join"
@@ -491,7 +433,7 @@ fn complete(stored: Option<Meta>, id: Id, address: &str, start: Start) -> anyhow
     Ok(meta)
 }
 
-/// The frame at the front of bytes that this node has encoded itself.
+/// Decodes the message at the start of `frame`, which this node has encoded itself.
 fn reread(mut frame: &[u8]) -> Option<Message<'_>> {
     match frame::take(&mut frame) {
         Ok(Some(Frame::Message(message))) => Some(message),

@@ -74,7 +74,7 @@ impl Options {
     /// Makes sure that other nodes can reach this one, and that it exposes nothing by accident.
     ///
     /// # Errors
-    /// What is wrong with which option.
+    /// An option is missing or invalid. The message names it.
     pub fn check(&self) -> anyhow::Result<()> {
         for address in [self.listen, self.peer_listen] {
             ensure!(
@@ -93,6 +93,7 @@ impl Options {
             self.peer_announce.is_some() || !self.peer_listen.ip().is_unspecified(),
             "say with --peer-announce where other nodes reach this one"
         );
+
         for address in self.peer_announce.iter().chain(&self.join) {
             let port = address
                 .rsplit_once(':')
@@ -105,7 +106,7 @@ impl Options {
     /// Reads the certificates, if there are any.
     ///
     /// # Errors
-    /// What is wrong with which file.
+    /// A file cannot be read or is invalid. The message names it.
     pub fn security(&self) -> std::io::Result<Security> {
         match (&self.tls_cert, &self.tls_key, &self.tls_ca) {
             (Some(certificate), Some(key), Some(authority)) => {

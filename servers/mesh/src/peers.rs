@@ -1,8 +1,12 @@
 //! The connections between nodes, which `node-io` makes and checks.
 //!
-//! Each node dials every other one and only sends there. A node takes a peer to be connected only
-//! while both directions are, and ends both together. So every request that it reads can be
-//! answered, and no frame of an earlier connection arrives after one of a later connection.
+//! Each node dials every other one, and sends only on the connection that it has dialled. A peer
+//! counts as connected only while both directions are, and both are closed together. So every
+//! request that a node reads can be answered, and no frame of an earlier connection arrives after
+//! one of a later connection.
+//!
+//! One task for each peer dials it, pairs that connection with the one that [`accept`] passes on,
+//! and exchanges frames until either ends.
 
 mod released;
 mod talk;
@@ -37,47 +41,51 @@ use talk::talk;
 const MEETING_TIME_MAX: Duration = Duration::from_secs(3);
 /// How much longer a node that has just joined waits for its first connection.
 const JOINING_TIME_MAX: Duration = Duration::from_secs(30);
-/// Of what a peer sends before this node has reached it.
+/// How much is buffered of the frames that a peer sends before this node has reached it.
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
 /// The connections of a node.
 #[derive(Debug)]
 pub struct Peers {
+    /// The state that `node-io` shares between all connections.
     shared: peer::Peers,
     tasks: RefCell<BTreeMap<Id, Rc<Task>>>,
-    /// What `shared` was last told.
-    told: Cell<Option<(View, Option<u64>)>>,
+    /// The view and the cluster id that were last passed to `shared`.
+    published: Cell<Option<(View, Option<u64>)>>,
 }
 
-/// What the task of one peer is told, and tells.
+/// The handle of the task that keeps one peer connected.
 #[derive(Debug)]
 struct Task {
+    /// Passes on the connections that the peer has dialled.
     accepted: mpsc::Sender<Link>,
-    /// The outbox has frames, or the node has dropped the peer.
+    /// Notified when the link has frames to send, or the node has dropped it.
     wake: Notify,
     /// Whether the latest attempt to dial has failed.
     is_unreachable: Cell<bool>,
 }
 
 impl Peers {
-    /// For a node that its peers reach at `announce`.
+    /// Prepares the connections of a node that its peers reach at `announce`.
     ///
     /// # Errors
     /// The node's file `peers` is damaged, or the address is not valid.
     pub fn open(node: &mut Node, announce: &str, security: Security) -> anyhow::Result<Self> {
         let mut settings = Settings::new(announce);
-        (settings.security, settings.frame_bytes_max) = (security, frame::LEN_MAX);
+        settings.security = security;
+        settings.frame_bytes_max = frame::LEN_MAX;
         settings.legacy = Some(Arc::new(released::Handshake));
         let directory = node.storage.directory().clone();
         let shared = peer::Peers::open(directory, storage::identity(&node.meta), settings)?;
+        // The mesh that the backup came from may still be running, and remember this address.
         if node.meta.is_restored && node.meta.roster.is_alone() {
             shared.settle();
         }
-        let (tasks, told) = Default::default();
+
         let peers = Self {
             shared,
-            tasks,
-            told,
+            tasks: RefCell::default(),
+            published: Cell::default(),
         };
         peers.update(node);
         Ok(peers)
@@ -85,30 +93,28 @@ impl Peers {
 
     /// Wakes the tasks that have something to do, and passes on the roster and the cluster id.
     pub fn update(&self, node: &Node) {
-        let known = (node.view(), node.meta.cluster);
-        if self.told.replace(Some(known)) != Some(known) {
-            let ids = known
-                .0
+        let view = node.view();
+        let cluster = node.meta.cluster;
+        if self.published.replace(Some((view, cluster))) != Some((view, cluster)) {
+            let ids = view
                 .admitted
                 .iter()
-                .map(|it| NodeId::new(it.index() as u64 + 1));
+                .map(|member| NodeId::new(member.index() as u64 + 1));
             self.shared.set_members(ids);
-            if let Some(cluster) = known.1 {
+            if let Some(cluster) = cluster {
                 self.shared.set_cluster(ClusterId::new(cluster));
             }
         }
+
         for (peer, task) in self.tasks.borrow().iter() {
-            if node
-                .links
-                .get(peer)
-                .is_none_or(|link| !link.outbox.is_empty() || !link.urgent.is_empty())
-            {
+            let link = node.links.get(peer);
+            if link.is_none_or(|link| !link.outbox.is_empty() || !link.urgent.is_empty()) {
                 task.wake.notify_one();
             }
         }
     }
 
-    /// How many connections this node has refused or was refused.
+    /// The number of connections that this node or its peers have refused.
     pub fn refusals(&self) -> u64 {
         self.shared.refusals()
     }
@@ -119,7 +125,7 @@ impl Peers {
         Some(expiry.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
     }
 
-    /// Lets the node fail if a handshake has shown that it has to stop.
+    /// Makes the node fail if a handshake has shown that it has to stop.
     pub fn check(&self, node: &mut Node) {
         if let Some(stop) = self.shared.stop() {
             node.fail(explain(stop));
@@ -133,46 +139,55 @@ fn explain(stop: Stop) -> String {
 
 /// Starts a task for each peer that has none yet.
 pub fn dial_new(server: &Rc<Server>) {
-    let (node, mut tasks) = (server.node.borrow(), server.peers.tasks.borrow_mut());
-    for &peer in node.meta.roster.0.keys().filter(|it| **it != node.id) {
+    let node = server.node.borrow();
+    let mut tasks = server.peers.tasks.borrow_mut();
+    for &peer in node.meta.roster.0.keys().filter(|id| **id != node.id) {
         tasks.entry(peer).or_insert_with(|| {
             let (accepted, incoming) = mpsc::channel(2);
-            let (wake, is_unreachable) = Default::default();
             let task = Rc::new(Task {
                 accepted,
-                wake,
-                is_unreachable,
+                wake: Notify::new(),
+                is_unreachable: Cell::new(false),
             });
-            spawn_local(keep(Rc::clone(server), peer, Rc::clone(&task), incoming));
+            spawn_local(keep_connected(
+                Rc::clone(server),
+                peer,
+                Rc::clone(&task),
+                incoming,
+            ));
             task
         });
     }
 }
 
-/// Returns when the node may serve clients: when the mesh has accepted its id, and its running
-/// peers have had the chance to say that its directory is not the one that they know.
+/// Returns when the node may serve clients: the mesh has accepted its id, and its running peers
+/// have had the chance to report that its directory is not the one that they know.
 ///
 /// # Errors
 /// The node at `contact` refuses this one.
-pub async fn meet(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<()> {
+pub async fn wait_for_peers(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<()> {
     let is_joining = contact.is_some() && server.node.borrow().meta.roster.is_alone();
     match contact {
-        Some(contact) => greet_contact(server, contact).await?,
+        Some(contact) => join_through(server, contact).await?,
+        // The directory may have been wiped. Peers that remember this address will dial it within
+        // this time.
         None if server.node.borrow().is_blank() => {
             sleep(server.peers.shared.settings().redial_time_max() * 5 / 2).await;
         }
         None => {}
     }
     dial_new(server);
+
     let has_peer = || {
         let node = server.node.borrow();
         node.links.keys().any(|peer| node.reaches(*peer))
     };
-    // Its contact is running, but has to recompute the owners of all its keys before it connects.
+    // The contact is running, but has to recompute the owners of all its keys before it connects.
     let deadline = Instant::now() + JOINING_TIME_MAX;
     while is_joining && !has_peer() && Instant::now() < deadline {
         sleep(Duration::from_millis(5)).await;
     }
+
     let deadline = Instant::now() + MEETING_TIME_MAX;
     let is_met = |(peer, task): (&Id, &Rc<Task>)| {
         task.is_unreachable.get() || server.node.borrow().reaches(*peer)
@@ -180,14 +195,16 @@ pub async fn meet(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<
     while !server.peers.tasks.borrow().iter().all(is_met) && Instant::now() < deadline {
         sleep(Duration::from_millis(5)).await;
     }
+
     server.peers.check(&mut server.node.borrow_mut());
     server.synced().await;
     Ok(())
 }
 
-/// A new node asks until it is answered. Any other only makes sure that it is of the same mesh.
-async fn greet_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
-    let (mut dialer, mut has_complained) = (Dialer::new(&server.peers.shared, None), false);
+/// Joins the mesh of the node at `contact`, and retries until that node answers. A node that
+/// already has peers only checks that the contact is of the same mesh.
+async fn join_through(server: &Server, contact: &str) -> anyhow::Result<()> {
+    let mut dialer = Dialer::new(&server.peers.shared, None);
     if !server.node.borrow().meta.roster.is_alone() {
         let is_known = server
             .node
@@ -196,10 +213,13 @@ async fn greet_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
             .roster
             .0
             .values()
-            .any(|it| it.address.1 == contact);
+            .any(|entry| entry.address.1 == contact);
         if !is_known
-            && let Ok(Err(closed)) =
-                timeout(MEETING_TIME_MAX, greet(server, &mut dialer, contact, None)).await
+            && let Ok(Err(closed)) = timeout(
+                MEETING_TIME_MAX,
+                handshake(server, &mut dialer, contact, None),
+            )
+            .await
             && closed.to_string().contains("belongs to another")
         {
             bail!(
@@ -209,14 +229,17 @@ async fn greet_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
         }
         return Ok(());
     }
+
+    // A successful handshake merges the contact's roster, which is all that joining takes.
+    let mut has_warned = false;
     while server.node.borrow().meta.roster.is_alone() {
-        match greet(server, &mut dialer, contact, None).await {
+        match handshake(server, &mut dialer, contact, None).await {
             Ok(_) => break,
             Err(Closed::RefusedByPeer(why)) => bail!("cannot join {contact}: {why}"),
             Err(Closed::Refused(why)) => bail!("cannot join {contact}: {why}"),
             Err(Closed::Stop(why)) => bail!("cannot join {contact}: {why}"),
             Err(closed) => {
-                if !core::mem::replace(&mut has_complained, true) {
+                if !core::mem::replace(&mut has_warned, true) {
                     warn!(
                         "waiting for an answer at --join {contact}, which must be the --peer-listen \
                          of another node: {closed}"
@@ -229,17 +252,18 @@ async fn greet_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Dials, and exchanges hellos with the node of this incarnation.
-async fn greet(
+/// Dials `address`, and exchanges hellos. `to` is the incarnation that is expected there.
+async fn handshake(
     server: &Server,
     dialer: &mut Dialer,
     address: &str,
     to: Option<u64>,
 ) -> Result<Link, Closed> {
+    // The hello carries the roster, which must be durable before a peer learns it.
     server.synced().await;
     let hello = server.node.borrow().hello(to, Protocol::Current);
     let link = dial(dialer, address, &hello).await?;
-    match hear(server, &link).await {
+    match check_hello(server, &link).await {
         Ok(_) => Ok(link),
         Err(refusal) => {
             link.refuse(&refusal.why).await;
@@ -248,54 +272,61 @@ async fn greet(
     }
 }
 
-/// Lets the node check the hello in a handshake, and store what it learns.
-async fn hear(server: &Server, link: &Link) -> Result<Id, Refusal> {
-    let (greeting, damaged) = (link.peer(), || Refusal::new(Damaged.to_string()));
+/// Has the node check the peer's hello, and waits until its changes to the roster are durable.
+async fn check_hello(server: &Server, link: &Link) -> Result<Id, Refusal> {
+    let greeting = link.peer();
+    let damaged = || Refusal::new(Damaged.to_string());
     let frame = frame::take(&mut &greeting.application[..])
         .ok()
         .flatten()
         .ok_or_else(damaged)?;
-    // The certificate proves the id in the handshake, and not that in the hello.
+    // The certificate proves only the id in the handshake, so the hello must name the same one.
     if frame
         .sender()
-        .is_some_and(|it| u64::from(it.number()) != greeting.node().value())
+        .is_some_and(|sender| u64::from(sender.number()) != greeting.node().value())
     {
         return Err(damaged());
     }
-    let heard = server.node.borrow_mut().handle_hello(frame);
-    let cluster = greeting.identity.cluster.filter(|_| heard.is_ok());
+
+    let checked = server.node.borrow_mut().handle_hello(frame);
+    let cluster = greeting.identity.cluster.filter(|_| checked.is_ok());
     server
         .node
         .borrow_mut()
         .adopt_cluster(cluster.map(ClusterId::value));
     server.release();
     server.synced().await;
-    heard
+    checked
 }
 
 fn protocol(link: &Link) -> Protocol {
-    match link.peer().is_legacy() {
-        true => Protocol::Released,
-        false => Protocol::Current,
+    if link.peer().is_legacy() {
+        Protocol::Released
+    } else {
+        Protocol::Current
     }
 }
 
-/// Accepts peers.
+/// Accepts connections from peers, and passes each to the task of its peer.
 ///
 /// # Errors
 /// The address needs certificates, or a handshake has shown that this node has to stop.
 pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Result<()> {
     let mut listener = Listener::new(&server.peers.shared, listener)?;
     loop {
-        let mut link = listener.next().await.map_err(|it| anyhow!(explain(it)))?;
-        match hear(server, &link).await {
+        let mut link = listener
+            .next()
+            .await
+            .map_err(|stop| anyhow!(explain(stop)))?;
+        match check_hello(server, &link).await {
             Ok(peer) => {
                 link.accept(&server.node.borrow().hello(None, protocol(&link)));
                 dial_new(server);
-                // If its task is that far behind, the peer dials again.
+                // If the task's queue is full, the connection is dropped, and the peer dials again.
                 let _ = server.peers.tasks.borrow()[&peer].accepted.try_send(link);
             }
-            // A refusal in the handshake is only text, on which no node stops.
+            // A refusal in the handshake is only text, on which no node stops. So accept the
+            // connection, and answer with `Expelled` in place of a hello.
             Err(refusal) if refusal.is_final() && protocol(&link) == Protocol::Current => {
                 link.accept(&refusal.frame(Protocol::Current));
                 spawn_local(async move { drop(timeout(MEETING_TIME_MAX, link.receive()).await) });
@@ -305,54 +336,64 @@ pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Resul
     }
 }
 
-/// Both connections with a peer, and what it has sent before they were both there.
+/// Both connections with a peer.
 struct Pair {
     outgoing: Link,
     incoming: Link,
+    /// The frames that the peer sent before both connections were established.
     early: Vec<u8>,
 }
 
-/// Keeps this node connected with a peer, for ever.
-async fn keep(server: Rc<Server>, peer: Id, task: Rc<Task>, mut accepted: mpsc::Receiver<Link>) {
+/// The task of one peer: connects, exchanges frames, and reconnects, forever.
+async fn keep_connected(
+    server: Rc<Server>,
+    peer: Id,
+    task: Rc<Task>,
+    mut accepted: mpsc::Receiver<Link>,
+) {
     let mut dialer = Dialer::new(
         &server.peers.shared,
         Some(NodeId::new(peer.number().into())),
     );
-    let (mut incoming, mut pause) = (None, Duration::ZERO);
+    let mut incoming = None;
+    let mut pause = Duration::ZERO;
     loop {
-        let hurry = Notify::new();
+        let peer_dialled = Notify::new();
         if incoming.is_some() {
-            hurry.notify_one();
+            peer_dialled.notify_one();
         }
         let dialing = async {
             sleep(pause).await;
-            reach(&server, &mut dialer, peer, (&task, &hurry)).await
+            dial_until_connected(&server, &mut dialer, peer, (&task, &peer_dialled)).await
         };
-        let closed = match pair(dialing, incoming.take(), &mut accepted, &hurry).await {
-            Ok(pair) => {
-                info!("node {} is reached", peer.number());
-                let closed = select! {
-                    biased;
-                    newer = accepted.recv() => { incoming = newer; Closed::Replaced }
-                    closed = talk(&server, peer, &task, pair) => closed,
-                };
-                server.node.borrow_mut().disconnect(peer);
-                server.advance();
-                info!("node {} is lost: {closed}", peer.number());
-                closed
-            }
-            Err(closed) => closed,
-        };
+
+        let closed =
+            match connect_both_ways(dialing, incoming.take(), &mut accepted, &peer_dialled).await {
+                Ok(pair) => {
+                    info!("node {} is reached", peer.number());
+                    // A new connection from the peer means that it has given up the current pair.
+                    let closed = select! {
+                        biased;
+                        newer = accepted.recv() => { incoming = newer; Closed::Replaced }
+                        closed = talk(&server, peer, &task, pair) => closed,
+                    };
+                    server.node.borrow_mut().disconnect(peer);
+                    server.advance();
+                    info!("node {} is lost: {closed}", peer.number());
+                    closed
+                }
+                Err(closed) => closed,
+            };
         pause = dialer.handle_closed(&closed);
     }
 }
 
-/// Dials until that succeeds. `hurry` says that the peer has dialled, and cuts a pause short.
-async fn reach(
+/// Dials `peer` until that succeeds. A notification of `peer_dialled` cuts a pause short.
+async fn dial_until_connected(
     server: &Server,
     dialer: &mut Dialer,
     peer: Id,
-    (task, hurry): (&Task, &Notify),
+    (task, peer_dialled): (&Task, &Notify),
 ) -> Link {
     let mut has_dialled = false;
     loop {
@@ -361,35 +402,43 @@ async fn reach(
             task.is_unreachable.set(true);
             return pending().await;
         }
+
         let me = server.node.borrow().id;
-        // A removed node that dials still runs, and may have writes to hand over.
+        // Another node has taken over the address of this removed peer, so wait until the peer
+        // dials. If it does, it still runs, and may have writes to hand over.
         if !has_dialled && server.node.borrow().meta.roster.is_replaced(peer, me) {
             task.is_unreachable.set(true);
             let pause = server.peers.shared.settings().redial_time_max();
-            has_dialled = timeout(pause, hurry.notified()).await.is_ok();
+            has_dialled = timeout(pause, peer_dialled.notified()).await.is_ok();
             continue;
         }
-        let greeted = greet(server, dialer, &entry.address.1, Some(entry.incarnation)).await;
+
+        let greeted = handshake(server, dialer, &entry.address.1, Some(entry.incarnation)).await;
         server.peers.check(&mut server.node.borrow_mut());
         // A deferred node may be about to learn that its id is in use.
-        task.is_unreachable
-            .set(greeted.as_ref().is_err_and(|it| *it != Closed::Deferred));
+        task.is_unreachable.set(
+            greeted
+                .as_ref()
+                .is_err_and(|closed| *closed != Closed::Deferred),
+        );
         let pause = match greeted {
             Ok(link) => return link,
             Err(closed) => dialer.handle_closed(&closed),
         };
-        has_dialled |= timeout(pause, hurry.notified()).await.is_ok();
+        has_dialled |= timeout(pause, peer_dialled.notified()).await.is_ok();
     }
 }
 
-/// Waits until there is a connection in each direction.
-async fn pair(
+/// Waits until there is a connection in each direction, both with the same process of the peer.
+async fn connect_both_ways(
     dialing: impl Future<Output = Link>,
     mut incoming: Option<Link>,
     accepted: &mut mpsc::Receiver<Link>,
-    hurry: &Notify,
+    peer_dialled: &Notify,
 ) -> Result<Pair, Closed> {
-    let (mut dialing, mut outgoing, mut early) = (pin!(dialing), None::<Link>, Vec::new());
+    let mut dialing = pin!(dialing);
+    let mut outgoing = None::<Link>;
+    let mut early = Vec::new();
     loop {
         (outgoing, incoming) = match (outgoing, incoming) {
             (Some(outgoing), Some(incoming))
@@ -405,6 +454,8 @@ async fn pair(
             (Some(_), Some(_)) => return Err(Closed::Replaced),
             links => links,
         };
+
+        // A connection that is already established is kept alive, and watched for its end.
         let dialled = async {
             match &mut outgoing {
                 Some(link) => Err(link.idle().await),
@@ -414,7 +465,7 @@ async fn pair(
         let received = async {
             match &mut incoming {
                 Some(link) if early.len() < EARLY_BYTES_MAX => {
-                    link.receive().await.map(|it| early.extend(it))
+                    link.receive().await.map(|frames| early.extend(frames))
                 }
                 Some(_) | None => pending().await,
             }
@@ -422,11 +473,13 @@ async fn pair(
         select! {
             biased;
             newer = accepted.recv() => {
-                (incoming, early) = (newer, Vec::new());
-                hurry.notify_one();
+                incoming = newer;
+                early = Vec::new();
+                peer_dialled.notify_one();
             }
             received = received => if received.is_err() {
-                (incoming, early) = (None, Vec::new());
+                incoming = None;
+                early = Vec::new();
             },
             dialled = dialled => outgoing = Some(dialled?),
         }

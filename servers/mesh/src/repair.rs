@@ -1,8 +1,12 @@
-//! Anti-entropy with one peer: finds the records that differ, and sends this node's state of them. The peer does the same.
+//! Anti-entropy with one peer: finds the records that differ, and sends this node's state of them.
+//! The peer does the same in the other direction.
 //!
-//! A round begins with every new connection and then every few seconds. One message compares all segments; a session of
-//! `reconcile` walks through each that differs. The first round also hands over *strays*: records that the peer owns and this node
-//! does not, because it took a write while no owner was reachable or because the roster has changed.
+//! A round begins with every new connection, and then every few seconds. One message compares the
+//! summaries of all segments of the store. A session of `reconcile` then walks through each segment
+//! that differs.
+//!
+//! The first round also hands over *strays*: records that the peer owns and this node does not,
+//! because it accepted a write while no owner was reachable, or because the roster has changed.
 
 use replication_core::reconcile::{Session, Side, Step};
 use replication_core::{Duration, Instant, Member};
@@ -13,9 +17,9 @@ use crate::store::{Store, hash_of, range_of};
 
 /// The maximum length of a reconciliation request or answer.
 pub const FRAME_LEN: usize = 16 << 10;
-/// From one round to the next.
+/// The time from the answer to one comparison until the next round.
 const REST: Duration = Duration::from_secs(5);
-/// Until a question is asked again.
+/// How long a request waits for its answer before it is repeated.
 const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The state of anti-entropy with one peer.
@@ -27,14 +31,15 @@ pub struct Repair {
     strays: u64,
     /// A bit for each segment that is still to be walked.
     differing: u64,
+    /// The walk through the current segment.
     session: Option<Box<Session<8, 256>>>,
     /// When the segments are compared next.
     next: Instant,
-    /// Since when it waits for an answer.
+    /// Since when a request has been unanswered.
     pub asked: Option<Instant>,
     /// Whether the last comparison found no difference.
     pub is_level: bool,
-    /// How many rounds are complete.
+    /// The number of completed rounds on this connection under the current roster.
     pub rounds: u32,
     protocol: Protocol,
     phase: Phase,
@@ -44,13 +49,16 @@ pub struct Repair {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Phase {
+    /// Between two rounds.
     Resting,
+    /// The summaries are sent, and their answer is awaited.
     Comparing,
+    /// The segments that differ are being reconciled.
     Walking,
 }
 
 impl Repair {
-    /// For a new connection.
+    /// The state for a new connection, whose first round is due at once.
     pub fn new(me: Member, peer: Member, protocol: Protocol) -> Self {
         Self {
             me,
@@ -68,28 +76,33 @@ impl Repair {
         }
     }
 
-    /// Begins again, because the roster has changed.
+    /// Starts over with a first round, because the roster has changed.
     pub fn restart(&mut self) {
-        let is_due = self.protocol == Protocol::Current && self.phase == Phase::Comparing;
+        // The answer to a comparison in flight describes the old placement, and must be skipped.
+        let is_answer_pending =
+            self.protocol == Protocol::Current && self.phase == Phase::Comparing;
         *self = Self {
-            stale_answers: self.stale_answers + u32::from(is_due),
+            stale_answers: self.stale_answers + u32::from(is_answer_pending),
             ..Self::new(self.me, self.peer, self.protocol)
         };
     }
 
-    /// The peer says which segments differ.
+    /// Handles the answer to a comparison. `segments` has a bit for each segment that differs.
     pub fn handle_differing(&mut self, now: Instant, segments: u64) {
         if self.stale_answers > 0 || self.phase != Phase::Comparing {
-            // It answers a question that was repeated, or one from before the roster changed.
+            // This answers a repeated comparison, or one from before the roster changed.
             self.stale_answers = self.stale_answers.saturating_sub(1);
             return;
         }
+
         self.phase = Phase::Walking;
-        (self.differing, self.is_level, self.asked) = (segments, segments == 0, None);
+        self.differing = segments;
+        self.is_level = segments == 0;
+        self.asked = None;
         self.next = now.saturating_add(REST);
     }
 
-    /// The peer answers a question.
+    /// Passes the peer's answer to the `reconcile` session, if there is one.
     pub fn handle_answer(&mut self, frame: &[u8]) -> Result<(), Damaged> {
         let Some(session) = &mut self.session else {
             return Ok(());
@@ -98,19 +111,20 @@ impl Repair {
         session.handle_frame(frame).map_err(|_| Damaged)
     }
 
-    /// Appends what is to be sent now, until `out` has reached `limit` bytes.
+    /// Appends the frames that are due, until `out` has reached `limit` bytes.
     pub fn advance(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>, limit: usize) {
         while out.len() < limit {
-            if let Some(segment) = pop(&mut self.strays) {
+            if let Some(segment) = pop_lowest(&mut self.strays) {
                 let entries = store.segment(segment);
-                let strays = entries
-                    .filter(|it| it.owners.contains(self.peer) && !it.owners.contains(self.me));
-                strays.for_each(|it| out.extend_from_slice(&it.frame));
+                let strays = entries.filter(|entry| {
+                    entry.owners.contains(self.peer) && !entry.owners.contains(self.me)
+                });
+                strays.for_each(|entry| out.extend_from_slice(&entry.frame));
             } else if self.session.is_some() {
                 if !self.walk(now, store, out) {
                     return;
                 }
-            } else if let Some(segment) = pop(&mut self.differing) {
+            } else if let Some(segment) = pop_lowest(&mut self.differing) {
                 let seed = now.as_micros() << 6 | segment as u64;
                 self.session = Some(Box::new(Session::new(
                     range_of(segment),
@@ -118,11 +132,14 @@ impl Repair {
                     RETRY_TIMEOUT,
                 )));
             } else if self.phase == Phase::Walking {
-                (self.phase, self.asked) = (Phase::Resting, None);
+                // No segment is left, so the round is complete.
+                self.phase = Phase::Resting;
+                self.asked = None;
                 self.rounds = self.rounds.saturating_add(1);
                 return;
             } else {
-                // A node of a278bbd8 drops its answer if it has not dialled this one yet.
+                // A node of release a278bbd8 drops its answer if it has not dialled this node yet,
+                // so the comparison is repeated for such a peer.
                 let may_ask = self.phase == Phase::Resting || self.protocol == Protocol::Released;
                 if may_ask && now >= self.next {
                     self.phase = Phase::Comparing;
@@ -135,7 +152,7 @@ impl Repair {
         }
     }
 
-    /// Takes one step of the session, and says whether there may be another.
+    /// Takes one step of the session. Returns `false` if it has to wait for the peer.
     #[inline(never)]
     fn walk(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>) -> bool {
         let Some(session) = &mut self.session else {
@@ -149,10 +166,11 @@ impl Repair {
                 Message::Reconcile(Bytes(question)).write(out);
                 self.asked.get_or_insert(now);
             }
+            // The peer's own repair sends the records that only it has.
             Some(Step::Differs(_, Side::OnlyThere)) => {}
             Some(Step::Differs(hash, Side::OnlyHere | Side::Both)) => {
                 let frames = store.sendable(hash_of(&hash));
-                frames.for_each(|it| out.extend_from_slice(it));
+                frames.for_each(|frame| out.extend_from_slice(frame));
             }
             None if session.is_done() => self.session = None,
             None => return false,
@@ -161,7 +179,8 @@ impl Repair {
     }
 }
 
-fn pop(bits: &mut u64) -> Option<usize> {
+/// Clears the lowest set bit, and returns its index.
+fn pop_lowest(bits: &mut u64) -> Option<usize> {
     let lowest = bits.trailing_zeros() as usize;
     *bits &= bits.checked_sub(1)?;
     Some(lowest)

@@ -1,7 +1,10 @@
 //! Which nodes belong to the mesh, and which of them own a key.
 //!
-//! The roster is itself a CRDT, and every node stores it. It says who belongs, not who is reachable: a node that is down keeps
-//! its keys, so that a network cut moves no data.
+//! The roster is itself a CRDT, and every node stores it. It records membership, not reachability:
+//! a node that is down keeps its keys, so that a network partition moves no data.
+//!
+//! A node leaves in up to two steps. A *removed* node owns no keys, but may still connect and hand
+//! over its writes. An *expelled* node is refused by all others.
 
 use core::str::FromStr;
 use std::collections::BTreeMap;
@@ -27,7 +30,7 @@ impl Id {
         self.0
     }
 
-    /// Its index in CRDTs and in sets of owners.
+    /// The node's index in CRDTs and in sets of owners.
     pub fn member(self) -> Member {
         Member::new(usize::from(self.0 - 1)).expect("ids are small")
     }
@@ -37,9 +40,10 @@ impl TryFrom<u8> for Id {
     type Error = String;
 
     fn try_from(number: u8) -> Result<Self, String> {
-        match (1..=NODES_MAX).contains(&number.into()) {
-            true => Ok(Self(number)),
-            false => Err(format!("an id is a number from 1 to {NODES_MAX}")),
+        if (1..=NODES_MAX).contains(&number.into()) {
+            Ok(Self(number))
+        } else {
+            Err(format!("an id is a number from 1 to {NODES_MAX}"))
         }
     }
 }
@@ -48,24 +52,26 @@ impl FromStr for Id {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        // Text that is not a number gets the same error as the invalid id 0.
         Self::try_from(text.trim().parse().unwrap_or(0))
     }
 }
 
-/// What is known of a node.
+/// The roster's entry for one node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// Chosen at random when its directory was created. A node that has lost its directory gets a
-    /// new one, and must not reuse its id.
+    /// Chosen at random when the node's directory was created. A node that has lost its directory
+    /// gets a new incarnation, and must not reuse its id.
     pub incarnation: u64,
-    /// How often it has moved, and where nodes reach it now.
+    /// How often the node has moved, and its current address. The greater pair wins a merge.
     pub address: (u64, String),
-    /// It owns nothing any more, for good.
+    /// Whether the node is removed, and so owns no keys. This is permanent.
     pub is_removed: bool,
 }
 
 impl Entry {
-    /// What an id joins to if two nodes were given it. No directory draws this incarnation.
+    /// The result of merging the entries of two nodes that were given the same id. No directory has
+    /// this incarnation.
     const CONFLICT: Self = Self {
         incarnation: 0,
         address: NO_ADDRESS,
@@ -91,12 +97,13 @@ impl Entry {
         })
     }
 
-    /// Bars the node for good. Its data may be older than deletions that the mesh has forgotten.
+    /// Bars the node permanently. Its data may be older than deletions that the mesh has forgotten.
     pub fn expel(&mut self) {
-        (self.address, self.is_removed) = (NO_ADDRESS, true);
+        self.address = NO_ADDRESS;
+        self.is_removed = true;
     }
 
-    /// Whether no node talks to it any more.
+    /// Whether all nodes refuse connections with this one.
     pub fn is_expelled(&self) -> bool {
         self.address.0 == NO_ADDRESS.0
     }
@@ -107,7 +114,7 @@ impl Entry {
     }
 }
 
-/// The address of an expelled node. It wins every join, also at a node of a278bbd8.
+/// The address of an expelled node. It wins every merge, also at a node of release a278bbd8.
 const NO_ADDRESS: (u64, String) = (u64::MAX, String::new());
 
 /// A roster without its addresses. Two nodes with equal views place all keys alike.
@@ -115,13 +122,13 @@ const NO_ADDRESS: (u64, String) = (u64::MAX, String::new());
 pub struct View {
     /// The nodes that own keys.
     pub members: MemberSet,
-    /// Those, and the removed nodes that are not expelled.
+    /// The members, and the removed nodes that are not expelled.
     pub admitted: MemberSet,
     /// All ids that are taken.
     pub known: MemberSet,
 }
 
-/// All nodes that have ever belonged.
+/// All nodes that have ever belonged to the mesh.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Roster(pub BTreeMap<Id, Entry>);
 
@@ -142,12 +149,13 @@ impl Roster {
         *self != before
     }
 
-    /// Whether it has only ever known one node.
+    /// Whether the roster has only ever had one node. Reserved ids do not count.
     pub fn is_alone(&self) -> bool {
-        self.0.values().filter(|it| **it != Entry::RESERVED).count() == 1
+        let nodes = self.0.values().filter(|entry| **entry != Entry::RESERVED);
+        nodes.count() == 1
     }
 
-    /// Whether a node is removed, and a member or the node `me` has its address now.
+    /// Whether node `id` is removed, and a member or the node `me` has its address now.
     pub fn is_replaced(&self, id: Id, me: Id) -> bool {
         let old = &self.0[&id];
         let is_successor = |(other, entry): (&Id, &Entry)| {
@@ -156,15 +164,17 @@ impl Roster {
         old.is_removed && self.0.iter().any(is_successor)
     }
 
-    /// Whether both know one node, which makes them rosters of the same mesh.
+    /// Whether both rosters have a node with the same id and incarnation, which makes them rosters
+    /// of the same mesh.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.0.iter().any(|(id, own)| {
-            let is_drawn = own.incarnation > Entry::RESERVED.incarnation;
-            is_drawn && other.0.get(id).map(|it| it.incarnation) == Some(own.incarnation)
+            // Conflicts and reserved ids have the same incarnation in every mesh.
+            let is_random = own.incarnation > Entry::RESERVED.incarnation;
+            is_random && other.0.get(id).map(|theirs| theirs.incarnation) == Some(own.incarnation)
         })
     }
 
-    /// What a node of a278bbd8 is told. It would refuse the sender of a conflict.
+    /// The roster for a node of release a278bbd8, which would refuse the sender of a conflict.
     pub fn without_conflicts(&self) -> Self {
         let mut roster = self.clone();
         roster.0.retain(|_, entry| !entry.is_conflict());
@@ -173,13 +183,16 @@ impl Roster {
 
     /// The placement of keys on this roster's members.
     pub fn owners(&self) -> Owners {
-        let ids = |is_meant: fn(&Entry) -> bool| -> MemberSet {
-            let entries = self.0.iter().filter(|(_, entry)| is_meant(entry));
+        let ids = |is_included: fn(&Entry) -> bool| -> MemberSet {
+            let entries = self.0.iter().filter(|(_, entry)| is_included(entry));
             entries.map(|(id, _)| id.member()).collect()
         };
-        let (admitted, known) = (ids(|it| !it.is_expelled()), ids(|_| true));
-        // The last nodes may have been removed on different sides of a cut.
-        let members = Some(ids(|it| !it.is_removed)).filter(|it| !it.is_empty());
+        let admitted = ids(|entry| !entry.is_expelled());
+        let known = ids(|_| true);
+
+        // The last members may have been removed on different sides of a partition. All admitted
+        // nodes own the keys then.
+        let members = Some(ids(|entry| !entry.is_removed)).filter(|members| !members.is_empty());
         Owners {
             view: View {
                 members: members.unwrap_or(admitted),
@@ -192,16 +205,17 @@ impl Roster {
     }
 }
 
-/// Places keys on nodes.
+/// Places keys on nodes, by rendezvous hashing.
 #[derive(Debug)]
 pub struct Owners {
-    /// Which nodes there are.
+    /// The sets of nodes in the roster that this placement was made from.
     pub view: View,
     placement: Rendezvous<u8, Vec<u8>>,
 }
 
 impl Owners {
-    /// All known nodes in the order of a key. The order of two nodes does not depend on the others.
+    /// All known nodes, in the order of preference for `key`. The order of two nodes does not
+    /// depend on the others.
     pub fn in_order(&self, key: Key) -> impl Iterator<Item = Id> {
         self.placement.offers(key).map(Id)
     }
@@ -218,7 +232,7 @@ impl Owners {
         }
         let order = self.in_order(key).map(Id::member);
         order
-            .filter(|it| members.contains(*it))
+            .filter(|member| members.contains(*member))
             .take(COPIES)
             .collect()
     }

@@ -1,7 +1,7 @@
 //! `SCAN` and backups: one step through the keys of all nodes, in the order of their hashes.
 //!
-//! Every node examines a bounded number of records from the cursor on, and says where it stopped.
-//! The step ends at the earliest of these points, so no key is skipped and none is returned twice.
+//! Every node examines a bounded number of records from the cursor on, and reports its next cursor.
+//! The step ends at the lowest of these cursors, so no key is skipped and none is returned twice.
 
 use std::collections::BTreeSet;
 
@@ -21,14 +21,14 @@ pub const PATTERN_LEN_MAX: usize = 256;
 /// A step also ends after this many bytes of keys, or of records for a backup.
 const BYTES_MAX: usize = 256 << 10;
 
-/// What is asked of each node.
+/// The request for one step, which every asked node gets.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Scan<'a> {
     /// A cursor of [`Store::walk`].
     pub cursor: u64,
     /// How many records to examine.
     pub count: u32,
-    /// What to return.
+    /// Whether to return keys or records.
     #[serde(borrow)]
     pub items: Items<'a>,
     /// The nodes that are asked.
@@ -38,12 +38,12 @@ pub struct Scan<'a> {
 /// What a scan returns.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Items<'a> {
-    /// The keys that hold something.
+    /// The keys that hold a value.
     Keys {
-        /// Only those that match.
+        /// If given, only the keys that match this glob pattern.
         #[serde(borrow)]
         pattern: Option<Bytes<'a>>,
-        /// Only those of which `TYPE` says this.
+        /// If given, only the keys for which `TYPE` returns this name.
         type_name: Option<Bytes<'a>>,
     },
     /// All records, tombstones too, so that the caller can join the copies.
@@ -51,10 +51,16 @@ pub enum Items<'a> {
 }
 
 impl Scan<'_> {
-    /// One node's part: the cursor at which it stopped, then the items. `serves` says whether the
-    /// node would answer a read of a key itself, as its other copies may be stale.
+    /// Runs one node's part of the step. The answer lists the cursor at which it stopped, or
+    /// `u64::MAX` at the end of the store, and then the items.
+    ///
+    /// `serves` returns whether the node would answer a read of a key itself. It lists only such
+    /// keys, because its copies of other keys may be stale.
     pub fn run(&self, store: &Store, serves: impl Fn(Key) -> bool) -> Answer {
-        let (mut items, mut count, mut bytes) = (vec![Vec::new()], 0, 0);
+        // The first item is a placeholder for the cursor.
+        let mut items = vec![Vec::new()];
+        let mut count = 0;
+        let mut bytes = 0;
         let next = store.walk(self.cursor, |entry| {
             let record = entry.record();
             let (item, is_wanted) = match self.items {
@@ -67,30 +73,35 @@ impl Scan<'_> {
                     let is_wanted = record.is_live()
                         && serves(entry.key())
                         && type_name.is_none_or(is_type)
-                        && pattern.is_none_or(|it| glob::matches(it.0, record.key));
+                        && pattern.is_none_or(|pattern| glob::matches(pattern.0, record.key));
                     (record.key, is_wanted)
                 }
             };
             items.extend(is_wanted.then(|| item.to_vec()));
-            (count, bytes) = (count + 1, bytes + item.len());
+            // Unwanted records count too, so that the work of a step is bounded.
+            count += 1;
+            bytes += item.len();
             count >= self.count.min(COUNT_MAX) || bytes >= BYTES_MAX
         });
+
         items[0] = next.unwrap_or(u64::MAX).to_le_bytes().into();
         Answer::List(items)
     }
 }
 
-/// A key with a set and another kind is a string, as for `TYPE`.
+/// The name that `TYPE` returns for the key of a live record. A key with both a set and another
+/// kind is a string.
 fn type_of(store: &Store, hash: Key, record: Record<'_>) -> &'static [u8] {
     let mut held = store.held(hash, record.key).into_iter().flatten();
-    match held.any(|it| it.is_live() && it.kind != Kind::Set) {
-        true => b"string",
-        false => b"set",
+    if held.any(|stored| stored.is_live() && stored.kind != Kind::Set) {
+        b"string"
+    } else {
+        b"set"
     }
 }
 
-/// Puts the parts of all nodes together: the next cursor, which is 0 at the end, and the items.
-/// `key_of` gives the key of an item.
+/// Combines the parts of all nodes into the next cursor, which is 0 at the end, and the items.
+/// `key_of` returns the key of an item.
 ///
 /// # Errors
 /// The error of a node that has not answered.
@@ -98,17 +109,20 @@ pub fn combine(
     parts: impl Iterator<Item = Answer>,
     key_of: fn(&[u8]) -> &[u8],
 ) -> Result<(u64, BTreeSet<Vec<u8>>), Answer> {
-    let (mut next, mut items) = (u64::MAX, BTreeSet::new());
+    let mut next = u64::MAX;
+    let mut items = BTreeSet::new();
     for part in parts {
         let Answer::List(part) = part else {
             return Err(part);
         };
         let mut part = part.into_iter();
-        let cursor = part.next().and_then(|it| it.try_into().ok());
+        let cursor = part.next().and_then(|bytes| bytes.try_into().ok());
         let cursor = cursor.ok_or(Answer::Error("ERR a node's answer is damaged".into()))?;
         next = next.min(u64::from_le_bytes(cursor));
         items.extend(part);
     }
+
+    // Some nodes have gone further than others. The next step returns those items.
     items.retain(|item| cursor_of(Key::of(key_of(item))) < next);
     Ok((if next == u64::MAX { 0 } else { next }, items))
 }

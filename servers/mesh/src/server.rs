@@ -1,6 +1,7 @@
-//! The process of a node: one thread with two ports.
+//! The process of a node: one thread that serves a port for clients and a port for peers.
 //!
-//! The journal is synced on that thread too. Requests that arrive meanwhile wait in the kernel and share the next sync.
+//! The journal is synced on that thread too. Requests that arrive meanwhile wait in the kernel, and
+//! share the next sync.
 
 use core::cell::{Cell, RefCell};
 use core::time::Duration;
@@ -28,28 +29,30 @@ use crate::node::{Node, Start};
 use crate::options::Options;
 use crate::peers::{self, Peers};
 
-/// How often timers are looked at, and what peers have sent is synced.
+/// How often timers are checked, and the records from peers are synced.
 const TICK: Duration = Duration::from_millis(50);
-/// A batch is sealed after this long, unless another batch or a waiting peer has done that before.
+/// A batch is sealed after this long, unless another change or a waiting peer causes a sync
+/// earlier.
 const SEAL_DELAY: Duration = Duration::from_millis(10);
-/// The first byte that a client of TLS sends, and how long it may take for each step.
+/// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
+/// How long a client may take to send that byte, and again to complete the handshake.
 const TLS_TIME_MAX: Duration = Duration::from_secs(5);
 const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
 
-/// What all tasks of the process share.
+/// The state that all tasks of the process share.
 #[derive(Debug)]
 pub struct Server {
-    /// Never borrowed across an `await`.
+    /// The node. It is never borrowed across an `await`.
     pub node: RefCell<Node>,
-    /// What clients have to give.
+    /// The password that clients have to give, if any.
     pub password: Option<Password>,
     /// The connections to other nodes.
     pub peers: Peers,
     start: Instant,
     sync_wanted: Notify,
     sync_done: Notify,
-    /// The first barrier that has not passed, as far as the waiting clients were told.
+    /// The first barrier whose passing has not been announced through `barrier_passed`.
     next_barrier: Cell<u64>,
     barrier_passed: Notify,
 }
@@ -67,7 +70,7 @@ impl Server {
         }
     }
 
-    /// Returns after the sync that the node [wants](Node::wants_sync).
+    /// Returns after the next sync. Call it only if the node [wants](Node::wants_sync) one.
     pub async fn next_sync(&self) {
         self.sync_wanted.notify_one();
         self.sync_done.notified().await;
@@ -77,7 +80,8 @@ impl Server {
     pub async fn barrier(&self) {
         let barrier = self.node.borrow_mut().barrier.request();
         if barrier > 0 {
-            // All requests that have arrived share this barrier.
+            // Let the other clients run first, so that all requests that have arrived share this
+            // barrier.
             yield_now().await;
         }
         if !self.node.borrow().barrier.is_issued(barrier) {
@@ -97,7 +101,7 @@ impl Server {
             .barrier
             .has_passed(self.next_barrier.get())
         {
-            self.next_barrier.update(|it| it + 1);
+            self.next_barrier.update(|barrier| barrier + 1);
             self.barrier_passed.notify_waiters();
         }
         self.release();
@@ -113,6 +117,7 @@ impl Server {
         self.peers.update(&node);
     }
 
+    /// Syncs the node through `how`, and wakes the tasks that wait for a sync.
     fn sync(&self, how: fn(&mut Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
         how(&mut self.node.borrow_mut())?;
         self.sync_done.notify_waiters();
@@ -120,6 +125,8 @@ impl Server {
         Ok(())
     }
 
+    /// Syncs whenever the node wants it, or a batch has waited `SEAL_DELAY` for its seal. Returns
+    /// only with an error.
     async fn keep_syncing(&self) -> anyhow::Result<()> {
         loop {
             let wanted = async {
@@ -132,12 +139,14 @@ impl Server {
             } else {
                 wanted.await;
             }
-            // All requests that have arrived share this sync.
+
+            // Let the clients run first, so that all requests that have arrived share this sync.
             yield_now().await;
             self.sync(Node::sync)?;
         }
     }
 
+    /// Does the periodic work. Returns only with an error.
     async fn tick(self: &Rc<Self>) -> anyhow::Result<()> {
         loop {
             peers::dial_new(self);
@@ -155,7 +164,7 @@ impl Server {
     }
 }
 
-/// Opens the directory. The released program locks the directory itself, and not a file in it.
+/// Opens the node in its data directory.
 fn open(
     options: &Options,
     address: &str,
@@ -163,12 +172,14 @@ fn open(
     security: Security,
 ) -> anyhow::Result<(Node, Peers)> {
     let folder = Folder::open(&options.dir)?;
+    // Release a278bbd8 locks the directory itself, and not a file in it.
     let released_lock = File::open(&options.dir)?;
     if released_lock.try_lock().is_err() {
         bail!(
             "it is in use by another process; stop that one, or give each node its own directory"
         );
     }
+
     let mut node = Node::open(folder, options.id, address, start)?;
     node.barrier.timeout = Duration::from_millis(options.peer_wait.into()).into();
     let peers = Peers::open(&mut node, address, security)?;
@@ -194,31 +205,38 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
         .as_deref()
         .map(Password::read)
         .transpose()?;
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+
     let clients_max = clients_max(options.max_clients);
     let clients = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
     let nodes = TcpListener::bind(options.peer_listen).await;
     let nodes =
         nodes.with_context(|| format!("cannot listen at {} for nodes", options.peer_listen))?;
-    let (client_address, peer_address) = (clients.address()?, nodes.local_addr()?);
+    let client_address = clients.address()?;
+    let peer_address = nodes.local_addr()?;
+
     let announced = options
         .peer_announce
         .clone()
         .unwrap_or(peer_address.to_string());
-    let contact = options.join.as_deref().filter(|it| *it != announced);
+    // A node that is told to join its own address bootstraps, so all nodes can be given the same
+    // --join.
+    let contact = options
+        .join
+        .as_deref()
+        .filter(|address| *address != announced);
     let start = contact.map_or(Start::Bootstrap, |_| Start::Join);
     let opened = open(&options, &announced, start, security);
     let (node, peers) = opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
     if contact.is_none() && node.is_blank() && !options.bootstrap {
-        let cure = match options.join {
+        let remedy = match options.join {
             Some(_) => "--join is its own address, so to join a mesh give that of another node",
             None => "say so with --bootstrap, or give --join",
         };
-        tracing::warn!("this node begins a new mesh; {cure}");
+        tracing::warn!("this node begins a new mesh; {remedy}");
     }
+
     let server = Rc::new(Server {
         node: RefCell::new(node),
         password,
@@ -235,20 +253,22 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
             std::process::exit(0);
         });
     }
+
     tracing::info!("listening for nodes at {peer_address}");
     let serving = async {
-        peers::meet(&server, contact).await?;
+        peers::wait_for_peers(&server, contact).await?;
         let id = options.id.number();
         println!("node {id} serves clients at {client_address} and nodes at {peer_address}");
         let server = Rc::clone(&server);
         let serve = move |stream, _, ticket| {
             let serving = serve_client(Rc::clone(&server), stream, tls.clone(), ticket);
-            // A client that is gone needs no word.
+            // A client's broken connection is not worth logging.
             async move { drop(serving.await) }
         };
         clients.accept(serve).await;
         Ok(())
     };
+
     // A task of its own, because it is woken for every sync.
     let syncing = Rc::clone(&server);
     let syncing = spawn_local(async move { syncing.keep_syncing().await });
@@ -262,6 +282,7 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     }
 }
 
+/// Serves one client, after a TLS handshake if the node has certificates.
 async fn serve_client(
     server: Rc<Server>,
     mut stream: TcpStream,
@@ -272,10 +293,12 @@ async fn serve_client(
     let Some(tls) = tls else {
         return client::serve(&server, stream, ticket).await;
     };
+
+    // A client that speaks plain RESP gets a readable error instead of a TLS alert.
     let mut first = [0];
     timeout(TLS_TIME_MAX, stream.peek(&mut first)).await??;
     if first != [TLS_HANDSHAKE] {
-        // Closing with unread input could take the reply back.
+        // Closing with unread input resets the connection, which could discard the reply.
         let _ = stream.try_read(&mut [0; 1024]);
         return stream.write_all(b"-ERR this port needs TLS\r\n").await;
     }
@@ -283,12 +306,13 @@ async fn serve_client(
     client::serve(&server, stream, ticket).await
 }
 
+/// Raises the limit on open files, and returns how many clients fit into it, at most `wanted`.
 /// Clients must leave file descriptors for the journal and for other nodes.
 fn clients_max(wanted: u32) -> usize {
     const OWN_DESCRIPTORS: u64 = 384;
     let limit = rlimit::increase_nofile_limit(u64::from(wanted) + OWN_DESCRIPTORS);
-    let room = limit.map_or(u64::MAX, |it| {
-        it.saturating_sub(OWN_DESCRIPTORS).max(it / 4)
+    let room = limit.map_or(u64::MAX, |limit| {
+        limit.saturating_sub(OWN_DESCRIPTORS).max(limit / 4)
     });
     let count = u32::try_from(room).map_or(wanted, |room| room.min(wanted));
     if count < wanted {

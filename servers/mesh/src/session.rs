@@ -1,4 +1,5 @@
-//! What belongs to one client's connection: `AUTH`, `HELLO` and `QUIT`.
+//! The state of one client's connection, and the commands that concern it: `AUTH`, `HELLO` and
+//! `QUIT`.
 
 use resp::Protocol;
 use resp::decode::Request;
@@ -8,7 +9,7 @@ use crate::command::Shape;
 
 const NOAUTH: &str = "NOAUTH Authentication required.";
 
-/// Whether a client may use the store.
+/// The authentication state of one client.
 #[derive(Debug)]
 pub struct Session<'a> {
     password: Option<&'a Password>,
@@ -25,27 +26,30 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Whether it has given the password, or needs none.
+    /// Whether the client has given the password, or needs none.
     pub fn is_authenticated(&self) -> bool {
         self.is_authenticated
     }
 
-    /// Handles a command of the connection. Returns `None` for any other that may be carried out.
+    /// Handles `AUTH`, `HELLO` and `QUIT`, and returns the shape of the reply. Returns `None` for
+    /// any other command, which the caller may then execute.
     ///
     /// # Errors
-    /// The reply.
+    /// The error reply, if the command is malformed, the password is wrong, or the client has not
+    /// authenticated.
     pub fn handle(&mut self, request: Request<'_>) -> Result<Option<Shape>, String> {
-        let word = |index| request.args.at(index).unwrap_or_default();
-        let is = |name: &str| word(0).eq_ignore_ascii_case(name.as_bytes());
+        let arg = |index| request.args.at(index).unwrap_or_default();
+        let is = |name: &str| arg(0).eq_ignore_ascii_case(name.as_bytes());
         if is("AUTH") {
             match request.args.len() {
-                2 => self.authenticate(None, word(1))?,
-                3 => self.authenticate(Some(word(1)), word(2))?,
+                2 => self.authenticate(None, arg(1))?,
+                3 => self.authenticate(Some(arg(1)), arg(2))?,
                 _ => return Err("ERR wrong number of arguments for 'AUTH' command".into()),
             }
             Ok(Some(Shape::AllOk(0)))
         } else if is("HELLO") {
-            self.hello(request).map(|it| Some(Shape::Hello(it)))
+            self.hello(request)
+                .map(|protocol| Some(Shape::Hello(protocol)))
         } else if is("QUIT") {
             Ok(Some(Shape::Quit))
         } else {
@@ -59,29 +63,34 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
+    /// Handles `HELLO [version [AUTH user password] [SETNAME name]]`, and returns the requested
+    /// protocol version. The name is ignored.
     fn hello(&mut self, request: Request<'_>) -> Result<Option<Protocol>, String> {
-        let mut words = request.args.skip(1).iter();
-        let protocol = match words.next() {
+        let mut args = request.args.skip(1).iter();
+        let protocol = match args.next() {
             None => None,
             Some(b"2") => Some(Protocol::Resp2),
             Some(b"3") => Some(Protocol::Resp3),
             Some(_) => return Err("NOPROTO unsupported protocol version".into()),
         };
+
         let mut credentials = None;
-        while let Some(option) = words.next() {
+        while let Some(option) = args.next() {
             let is = |name: &str| option.eq_ignore_ascii_case(name.as_bytes());
-            let is_whole = if is("AUTH") {
-                credentials = words.next().zip(words.next());
+            let is_valid = if is("AUTH") {
+                credentials = args.next().zip(args.next());
                 credentials.is_some()
             } else {
-                is("SETNAME") && words.next().is_some()
+                is("SETNAME") && args.next().is_some()
             };
-            if !is_whole {
+            if !is_valid {
                 return Err(
                     "ERR syntax error; HELLO takes AUTH user password and SETNAME name".into(),
                 );
             }
         }
+
+        // Authenticate only now, so that a malformed command has no effect.
         if let Some((user, guess)) = credentials {
             self.authenticate(Some(user), guess)?;
         }

@@ -1,11 +1,12 @@
-//! The slots of a record, one for each node: what it takes to drop a record and still never use a
-//! dot twice.
+//! Works on the per-node slots of a record, so that a node can drop the record and still never use
+//! a dot twice.
 //!
 //! A node numbers its changes of a key. When it drops the record, it forgets that number, while a
 //! peer may still remember it and would take a new change for an old one. So each node stores one
-//! [`Floor`] above the numbers of all records that it has dropped, and begins there.
+//! [`Floor`] above the numbers of all records that it has dropped, and numbers new changes from
+//! there.
 //!
-//! Beginning at the floor declares all lower numbers of the key to be deleted. That is true after a
+//! Starting at the floor declares all lower numbers of the key to be deleted. That is true after a
 //! tombstone, and harmless for a string, whose next write replaces them anyway. It is wrong for a
 //! live set or counter, so a node that hands one over keeps its own slot as a *residue*.
 //!
@@ -19,17 +20,18 @@ use crate::frame::{Bytes, Damaged, Kind, Presence, Record};
 use crate::roster::NODES_MAX;
 use crate::state::{self, QUOTA, Set, State, Tally, Text};
 
-/// Leaves every counter room for the whole range of `i64`.
+/// The highest floor for counters. It leaves every counter room for the whole range of `i64`.
 pub const TOTALS_FLOOR_MAX: u64 = 1 << 62;
 /// One deleted counter may raise the floor by this much, so that a few huge ones cannot use it up.
 const TOTALS_STEP_MAX: u64 = 1 << 40;
 
 /// For each slot of a string or set: the latest number seen, and the numbered values.
 type Dots<'a> = Vec<(u64, Vec<(u64, Bytes<'a>)>)>;
-/// For each slot of a counter: the increments, the decrements, and the deleted part of each.
+/// The increments and decrements of a counter, and then the deleted part of each. Each vector has
+/// one total per slot.
 type Totals = [Vec<u64>; 4];
 
-/// Numbers that this node may have used in records that it has dropped.
+/// An upper bound on the numbers that this node has used in records that it has dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Floor {
     /// The floor for strings and sets.
@@ -40,7 +42,7 @@ pub struct Floor {
 }
 
 impl Floor {
-    /// Whether this tombstone may be dropped.
+    /// Whether this tombstone may be dropped without raising the floor too far in one step.
     pub fn admits(self, record: Record<'_>) -> bool {
         let limit = TOTALS_FLOOR_MAX.min(self.totals + TOTALS_STEP_MAX);
         record.kind != Kind::Counter || largest_total(record) <= limit
@@ -51,7 +53,7 @@ impl Floor {
         record.kind != Kind::Counter || largest_total(record) <= TOTALS_FLOOR_MAX
     }
 
-    /// Rises above a tombstone or a string that node `me` is about to drop.
+    /// Raises the floor above a tombstone or a string that node `me` is about to drop.
     pub fn cover(&mut self, me: Member, record: Record<'_>) {
         match record.kind {
             Kind::Counter => self.totals = self.totals.max(largest_total(record)),
@@ -63,13 +65,16 @@ impl Floor {
     }
 }
 
-/// The string or set that holds nothing, and has seen the changes of `me` up to this number.
+/// An empty string or set that has seen the changes of `me` up to `number`.
 pub(crate) fn seen_up_to<'a, S: State<'a>>(me: Member, number: u64) -> Result<S, ChangeError> {
+    // Build the serialized form of that state, and decode it.
     let mut slots = [(0, [0_u8; 0].as_slice()); NODES_MAX];
     slots[me.index()].0 = number;
     let mut buffer = [0; 64];
     postcard::to_slice(&slots[..=me.index()], &mut buffer).expect("it is short");
-    // Read as a stream, the state is not tied to the buffer. It has no value to borrow.
+
+    // Decoding from a stream keeps the state from borrowing the buffer. It has no values that would
+    // need to.
     let read = postcard::from_io((std::io::Cursor::new(buffer), &mut []));
     read.map(|(state, _)| state)
         .map_err(|_| ChangeError::NoPlace)
@@ -87,36 +92,46 @@ fn largest_total(record: Record<'_>) -> u64 {
     totals(record).into_iter().flatten().max().unwrap_or(0)
 }
 
-/// Appends a record that is given by its slots, in the bytes that every node gives that state.
+/// Appends the record that has these slots, in the canonical encoding that all nodes compare.
 fn put(kind: Kind, key: &[u8], slots: &impl Serialize, out: &mut Vec<u8>) -> Result<(), Damaged> {
     let mut frame = Vec::new();
     Record::write(&mut frame, (kind, Presence::Live), key, slots);
     let record = Record::read(&frame)?;
+    // Merging the record with itself encodes it canonically, and sets its presence.
     state::merge(record, record, out).map(drop)
 }
 
 /// Appends the residue of a record that node `me` has handed over, if it needs one.
 pub fn residue(me: Member, record: Record<'_>, out: &mut Vec<u8>) {
-    /// Blanks the other slots, and leaves none at all if this one is blank too.
-    fn keep<T: Default + PartialEq>(slots: &mut Vec<T>, me: Member) -> bool {
-        let is_used = slots.get(me.index()).is_some_and(|it| *it != T::default());
+    /// Clears all slots but that of `me`, and removes all if that one is unused. Returns whether it
+    /// is used.
+    fn keep_own_slot<T: Default + PartialEq>(slots: &mut Vec<T>, me: Member) -> bool {
+        let is_used = slots
+            .get(me.index())
+            .is_some_and(|slot| *slot != T::default());
         slots.truncate(if is_used { me.index() + 1 } else { 0 });
         let others = slots.iter_mut().take(me.index());
-        others.for_each(|it| *it = T::default());
+        others.for_each(|slot| *slot = T::default());
         is_used
     }
+
     let head = (record.kind, Presence::Residue);
     match record.kind {
+        // The floor is enough for a string.
         Kind::Text => {}
         Kind::Set => {
             let mut slots = dots(record);
-            if keep(&mut slots, me) {
+            if keep_own_slot(&mut slots, me) {
                 Record::write(out, head, record.key, &slots);
             }
         }
         Kind::Counter => {
             let mut slots = totals(record);
-            if slots.each_mut().map(|it| keep(it, me)).contains(&true) {
+            if slots
+                .each_mut()
+                .map(|totals| keep_own_slot(totals, me))
+                .contains(&true)
+            {
                 Record::write(out, head, record.key, &slots);
             }
         }
@@ -134,28 +149,36 @@ pub(crate) fn rescue<'a>(
     theirs: Record<'a>,
     out: &mut Vec<u8>,
 ) -> Result<(), Damaged> {
+    // Each pair is two different values with the same dot. A plain join drops both.
     let mut pairs = Vec::new();
     for (slot, (own, theirs)) in dots(own).iter().zip(&dots(theirs)).enumerate() {
         for (number, value) in &own.1 {
-            let other = theirs.1.iter().find(|it| it.0 == *number && it.1 != *value);
+            let other = theirs
+                .1
+                .iter()
+                .find(|entry| entry.0 == *number && entry.1 != *value);
             pairs.extend(other.map(|other| (slot, [*value, other.1])));
         }
     }
+
     let mut joined = Vec::new();
     state::merge(own, theirs, &mut joined)?;
     let joined = Record::read(&joined)?;
+
     if own.kind == Kind::Set {
         let mut set = Set::read(Some(joined))?;
         set.raise(me, floor).map_err(|_| Damaged)?;
-        let mut members = pairs.iter().flat_map(|it| &it.1);
-        let _: Result<(), ChangeError> = members.try_for_each(|it| set.insert(me, it));
+        let mut members = pairs.iter().flat_map(|pair| &pair.1);
+        let _: Result<(), ChangeError> = members.try_for_each(|member| set.insert(me, member));
         set.put(own.key, out);
         return Ok(());
     }
+
     let mut slots = dots(joined);
     slots.resize(NODES_MAX, Default::default());
     for (slot, mut values) in pairs {
-        values.sort_by_key(|it| it.0);
+        // Sorting makes all nodes choose the same value for the original slot.
+        values.sort_by_key(|value| value.0);
         for (slot, value, least) in [(slot, values[1], 0), (me.index(), values[0], floor.dots)] {
             let (seen, entries) = &mut slots[slot];
             if entries.is_empty() {
@@ -167,11 +190,12 @@ pub(crate) fn rescue<'a>(
     put(Kind::Text, own.key, &slots, out)
 }
 
-/// Writes what a record holds as if it were new, into the first of these slots. Returns how many it
-/// takes: one for each sibling, for each [`QUOTA`] members, and for each `u64::MAX` of a count.
+/// Writes the value of a record without its history, into the first slots of `into`. Returns the
+/// number of slots that it needs: one for each sibling, for each [`QUOTA`] members, and for each
+/// `u64::MAX` of a count.
 #[inline(never)]
 pub fn rewrite(record: Record<'_>, into: &[Member], out: &mut Vec<u8>) -> Result<usize, Damaged> {
-    let (values, room): (Vec<Bytes<'_>>, _) = match record.kind {
+    let (values, per_slot): (Vec<Bytes<'_>>, _) = match record.kind {
         Kind::Text => {
             let text: Text<'_> = State::read(Some(record))?;
             (text.values().copied().collect(), 1)
@@ -179,13 +203,14 @@ pub fn rewrite(record: Record<'_>, into: &[Member], out: &mut Vec<u8>) -> Result
         Kind::Set => (Set::read(Some(record))?.iter().copied().collect(), QUOTA),
         Kind::Counter => return rewrite_counter(record, into, out),
     };
+
     let mut slots: Dots<'_> = vec![Default::default(); NODES_MAX];
-    for (slot, values) in into.iter().zip(values.chunks(room)) {
+    for (slot, values) in into.iter().zip(values.chunks(per_slot)) {
         let entries = (1..).zip(values.iter().copied());
         slots[slot.index()] = (values.len() as u64, entries.collect());
     }
     put(record.kind, record.key, &slots, out)?;
-    Ok(values.len().div_ceil(room))
+    Ok(values.len().div_ceil(per_slot))
 }
 
 fn rewrite_counter(
@@ -198,12 +223,16 @@ fn rewrite_counter(
     let mut rest = value.unsigned_abs();
     for slot in into {
         let part = u64::try_from(rest).unwrap_or(u64::MAX);
+        // Index 0 holds the increments, and index 1 the decrements.
         slots[usize::from(value < 0)][slot.index()] = part;
         rest -= u128::from(part);
     }
-    // A counter at zero exists, unlike one that was never changed.
+
+    // A counter at zero exists, unlike one that was never changed, so it gets two changes that
+    // cancel out.
     if let (0, Some(slot)) = (value, into.first()) {
-        (slots[0][slot.index()], slots[1][slot.index()]) = (1, 1);
+        slots[0][slot.index()] = 1;
+        slots[1][slot.index()] = 1;
     }
     put(Kind::Counter, record.key, &slots, out)?;
     Ok(value.unsigned_abs().div_ceil(u64::MAX.into()) as usize)

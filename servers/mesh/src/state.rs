@@ -1,4 +1,7 @@
 //! The three CRDTs that a record can hold, and how a peer's state is joined with the stored one.
+//!
+//! Besides merging, a join detects two faults: that this node has lost changes of its own, and that
+//! a node has used one dot for two different changes.
 
 use replication_core::Member;
 use replication_core::crdt::{AddWins, ChangeError, Counter, Crdt, DetectLoss, ManyValues};
@@ -12,15 +15,20 @@ use crate::value::Held;
 /// How many members of one set each node can have added.
 pub const QUOTA: usize = 256;
 
+/// A string: a multi-value register, which keeps concurrent writes as siblings.
 pub(crate) type Text<'a, const NODES: usize = NODES_MAX> = ManyValues<Bytes<'a>, NODES>;
-/// The same bytes as long as only the first four ids have written, and much quicker to build.
+/// A string that only the first four ids have written. It has the same encoding as `Text`, and is
+/// much quicker to build.
 pub(crate) type SmallText<'a> = Text<'a, 4>;
+/// A set in which an addition wins over a concurrent removal.
 pub(crate) type Set<'a> = AddWins<Bytes<'a>, NODES_MAX, QUOTA>;
 
 /// A counter that can be deleted. Changes that the deletion had not seen still count.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Tally {
+    /// All increments and decrements.
     pub(crate) all: Counter<NODES_MAX>,
+    /// The part of `all` that deletions have seen.
     pub(crate) deleted: Counter<NODES_MAX>,
 }
 
@@ -30,31 +38,39 @@ impl Tally {
     }
 }
 
+/// The operations that the three CRDTs have in common.
 pub(crate) trait State<'a>: Clone + Default + Serialize + Deserialize<'a> {
     const KIND: Kind;
 
+    /// Whether clients see a value, as opposed to a tombstone.
     fn is_live(&self) -> bool;
+    /// Joins `other` into this state, and returns whether that changed it.
     fn merge(&mut self, other: &Self) -> bool;
-    /// As [`DetectLoss::has_lost_changes`].
+    /// Whether `other` has changes of `slot` that this state lacks. See
+    /// [`DetectLoss::has_lost_changes`].
     fn lacks(&self, slot: Member, other: &Self) -> bool;
     /// Makes the next change of `me` take a number above the floor.
     fn raise(&mut self, me: Member, floor: Floor) -> Result<(), ChangeError>;
 
+    /// Decodes a record. Without a record, the state is empty.
     fn read(record: Option<Record<'a>>) -> Result<Self, Damaged> {
         record.map_or_else(
             || Ok(Self::default()),
-            |it| postcard::from_bytes(it.state).map_err(|_| Damaged),
+            |record| postcard::from_bytes(record.state).map_err(|_| Damaged),
         )
     }
 
+    /// Decodes the stored record of this kind.
     fn of(held: &Held<'a>) -> Self {
         Self::read(held[Self::KIND as usize - 1]).expect("checked when it was stored")
     }
 
+    /// Appends this state to `out`, as the record of `key`.
     fn put(&self, key: &[u8], out: &mut Vec<u8>) {
-        let presence = match self.is_live() {
-            true => Presence::Live,
-            false => Presence::Tombstone,
+        let presence = if self.is_live() {
+            Presence::Live
+        } else {
+            Presence::Tombstone
         };
         Record::write(out, (Self::KIND, presence), key, self);
     }
@@ -101,6 +117,8 @@ impl State<'_> for Tally {
     }
 
     fn raise(&mut self, me: Member, floor: Floor) -> Result<(), ChangeError> {
+        // Only an unused slot starts at the floor. Raising the increments and the decrements of
+        // both counters alike leaves the value unchanged.
         if floor.totals > 0 && !Self::default().lacks(me, self) {
             let amount = i64::try_from(floor.totals).map_err(|_| ChangeError::Overflow)?;
             for counter in [&mut self.all, &mut self.deleted] {
@@ -128,6 +146,8 @@ impl<'a> State<'a> for Set<'a> {
     }
 
     fn raise(&mut self, me: Member, floor: Floor) -> Result<(), ChangeError> {
+        // Only an unused slot starts at the floor. Raising a used one would delete the members that
+        // `me` has added.
         if floor.dots > 0 && !Self::new().lacks(me, self) {
             self.join(&slots::seen_up_to(me, floor.dots)?);
         }
@@ -135,10 +155,10 @@ impl<'a> State<'a> for Set<'a> {
     }
 }
 
-/// What a join has found.
+/// The outcome of joining a peer's record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Joined {
-    /// Nothing unusual.
+    /// The states were merged normally.
     Plain,
     /// This node has lost changes of its own that the peer has. Nothing was joined.
     Amnesia,
@@ -147,7 +167,8 @@ pub enum Joined {
     Rescued(Member),
 }
 
-/// Joins a peer's record with what node `me` holds, and appends the result to `out` if it is new.
+/// Joins a peer's record with the one that node `me` holds, and appends the result to `out` if it
+/// is new.
 pub fn join<'a>(
     (me, floor): (Member, Floor),
     held: &Held<'a>,
@@ -162,11 +183,14 @@ pub fn join<'a>(
         record: Record<'a>,
         out: &mut Vec<u8>,
     ) -> Result<Joined, Damaged> {
-        let (mut own, theirs) = (S::read(held)?, S::read(Some(record))?);
+        let mut own = S::read(held)?;
+        let theirs = S::read(Some(record))?;
         if own.lacks(me, &theirs) && still_lacks((me, floor), &own, &theirs) {
             return Ok(Joined::Amnesia);
         }
-        // Only one of two states can have seen more, so both lack something only after a reuse.
+
+        // A node numbers its changes in sequence, so only one of two states can have seen more of
+        // them. Each lacks a change of the other only if a dot was reused.
         let is_reused = |slot: &Member| own.lacks(*slot, &theirs) && theirs.lacks(*slot, &own);
         if let Some(held) = held.filter(|_| S::KIND != Kind::Counter)
             && let Some(slot) = (0..NODES_MAX).filter_map(Member::new).find(is_reused)
@@ -174,13 +198,18 @@ pub fn join<'a>(
             slots::rescue((me, floor), held, record, out)?;
             return Ok(Joined::Rescued(slot));
         }
-        if own.merge(&theirs) || held.is_some_and(|it| it.presence == Presence::Residue) {
+
+        // A residue becomes an ordinary record again, even if the peer had nothing new.
+        if own.merge(&theirs) || held.is_some_and(|held| held.presence == Presence::Residue) {
             own.put(record.key, out);
         }
         Ok(Joined::Plain)
     }
-    let (node, held) = ((me, floor), held[theirs.kind as usize - 1]);
+
+    let node = (me, floor);
+    let held = held[theirs.kind as usize - 1];
     match theirs.kind {
+        // The small type fails to decode a string that a higher id has written.
         Kind::Text => join::<SmallText<'_>>(node, held, theirs, out)
             .or_else(|_| join::<Text<'_>>(node, held, theirs, out)),
         Kind::Counter => join::<Tally>(node, held, theirs, out),
@@ -188,14 +217,16 @@ pub fn join<'a>(
     }
 }
 
-/// Changes up to the floor were dropped on purpose, and prove no loss.
+/// Whether `own` lacks changes of `me` even when it is raised to the floor. Changes up to the floor
+/// were dropped on purpose, and prove no loss.
 #[inline(never)]
 fn still_lacks<'a, S: State<'a>>((me, floor): (Member, Floor), own: &S, theirs: &S) -> bool {
     let mut raised = own.clone();
     raised.raise(me, floor).is_err() || raised.lacks(me, theirs)
 }
 
-/// Appends the join of two records of one key and kind, and says whether `other` had anything new.
+/// Appends the join of two records of one key and kind, and returns whether `other` had anything
+/// new.
 pub fn merge<'a>(one: Record<'a>, other: Record<'a>, out: &mut Vec<u8>) -> Result<bool, Damaged> {
     #[inline(never)]
     fn merge<'a, S: State<'a>>(
@@ -207,6 +238,7 @@ pub fn merge<'a>(one: Record<'a>, other: Record<'a>, out: &mut Vec<u8>) -> Resul
         state.put(one.key, out);
         Ok(is_new)
     }
+
     match one.kind {
         Kind::Text => merge::<Text<'_>>([one, other], out),
         Kind::Counter => merge::<Tally>([one, other], out),
@@ -222,6 +254,7 @@ pub fn apply<'a>(held: &Held<'a>, delta: SetDelta<'a>, out: &mut Vec<u8>) -> Res
     let mut set = Set::read(held[Kind::Set as usize - 1])?;
     let before = set.context();
     match set.apply(&steps) {
+        // The set already has this change.
         Ok(false) => Ok(true),
         Ok(true) if set.context() != before => {
             set.put(delta.key, out);

@@ -1,8 +1,9 @@
 //! A node's data directory: its identity, and a journal of `node-io` whose records are frames.
 //!
 //! The journal is compacted in place. The node appends all its records once more, a few with each
-//! batch, and then drops the batches before the first of those. A delta in between may lack the set
-//! that it belongs to, which does no harm, because the whole set follows.
+//! batch, and then drops the batches from before the compaction began. A delta that was written
+//! meanwhile may then lack the set that it belongs to. That does no harm, because the whole set
+//! follows.
 
 mod released;
 
@@ -21,15 +22,16 @@ use crate::store::Store;
 pub const PROGRAM: &str = "mesh";
 /// A batch takes no further request once it has this many bytes.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
-/// The journal is compacted when it takes this much more than twice the records.
+/// The journal is compacted when it exceeds twice the size of the records by this much.
 const SLACK_BYTES: u64 = 8 << 20;
 /// Compaction writes this many bytes for each byte of other batches, so that it soon ends.
 const COMPACTION_PACE: usize = 4;
-/// Large batches of records aim at a multiple of this. No batch spans two segments, so one of just
-/// over half a segment would leave the other half empty.
+/// Large batches of records aim at a multiple of this size. No batch spans two segments of the
+/// journal, so a batch of just over half a segment would leave the other half empty.
 pub const STEP_BYTES: usize = 1 << 20;
 /// Room for two steps or two of the largest values, with their headers and a few small batches.
 const SEGMENT_BYTES: u64 = 2 * STEP_BYTES as u64 + (128 << 10);
+/// Disk space that is set aside, so that a node on a full disk can still delete keys.
 const RESERVE_BYTES: u64 = 4 << 20;
 
 /// A node's identity, on its disk and in its handshakes.
@@ -42,18 +44,19 @@ pub fn identity(meta: &Meta) -> Identity {
     }
 }
 
-/// What a directory holds.
+/// The state that is recovered from a directory.
 #[derive(Debug)]
 pub struct Contents {
-    /// Whether it has no journal of any release.
+    /// Whether the directory has no journal of any release.
     pub is_new: bool,
-    /// `None` if it is empty.
+    /// The stored metadata, or `None` if there is none.
     pub meta: Option<Meta>,
     /// The records. They are not [placed](Store::place) yet.
     pub store: Store,
 }
 
 impl Contents {
+    /// Applies the frames of one batch.
     fn replay(&mut self, mut frames: &[u8]) -> Result<(), Damaged> {
         let mut set = Vec::new();
         while let Some(frame) = frame::take(&mut frames)? {
@@ -69,8 +72,8 @@ impl Contents {
                     self.note(note);
                     None
                 }
-                // The released journal stores the roster as a hello.
                 Frame::Message(Message::Hello { from, roster, .. }) => {
+                    // The journal of release a278bbd8 stores the roster as a hello.
                     let members = roster.owners().view.members;
                     self.meta = Some(Meta::new(from, roster, members));
                     None
@@ -91,13 +94,15 @@ impl Contents {
             (Note::Position(node, position), Some(meta)) => {
                 meta.positions.observe(node, position);
             }
-            // The batch that begins a compaction ends with all that the node stores of itself.
+            // After a compaction, the first batch can have positions before the metadata. That
+            // batch ends with the metadata, which includes them.
             (Note::Position(..), None) => {}
             (Note::Drop(kind, key), _) => self.store.remove(Key::of(key.0), kind, key.0),
         }
     }
 
-    /// A node whose id was refused has only made its directory, and may try another.
+    /// Refuses the directory of another node, unless that node has no peers and no data. A node
+    /// whose id was refused leaves such a directory, and may try another id.
     fn check_owner(&mut self, id: Id) -> anyhow::Result<()> {
         if let Some(meta) = self.meta.take_if(|meta| meta.id != id) {
             ensure!(
@@ -110,8 +115,8 @@ impl Contents {
     }
 }
 
-/// Appends records from `cursor` on, until one more like the last would exceed `limit`. Returns the
-/// next cursor.
+/// Appends records from `cursor` on, until another one as large as the last would exceed `limit`.
+/// Returns the next cursor, or `None` at the end of the store.
 fn fill(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize) -> Option<u64> {
     store.walk(cursor, |entry| {
         frames.extend_from_slice(&entry.frame);
@@ -119,10 +124,12 @@ fn fill(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize) -> Optio
     })
 }
 
+/// A compaction in progress.
 #[derive(Debug)]
 struct Compaction {
-    /// Of [`Store::walk`].
+    /// Where [`Store::walk`] continues.
     cursor: u64,
+    /// The first batch of the compaction. All earlier batches are dropped when it ends.
     first: Position,
 }
 
@@ -133,15 +140,15 @@ pub struct Storage<D> {
     /// The frames of the next batch.
     pub pending: Vec<u8>,
     batch: Batch,
-    /// As it is stored.
+    /// The contents of the identity file.
     identity: Option<Identity>,
     compaction: Option<Compaction>,
     is_full: bool,
 }
 
 impl<D: Directory> Storage<D> {
-    /// Reads a directory, and migrates it if a278bbd8 wrote it. `complete` is given what the
-    /// directory holds, and returns what the node is to store of itself from now on.
+    /// Reads a directory, and migrates it if release a278bbd8 wrote it. `complete` receives the
+    /// recovered contents, and returns the metadata that the node stores from now on.
     ///
     /// # Errors
     /// The directory cannot be used, is damaged, or belongs to another node or program.
@@ -152,13 +159,16 @@ impl<D: Directory> Storage<D> {
     ) -> anyhow::Result<(Self, Meta, Store)> {
         let identity = Identity::load(&mut directory)?;
         if let Some(found) = &identity {
+            // This rejects the directory of another program. `check_owner` checks the id later.
             found.check(&Identity::new(PROGRAM, found.node)?)?;
         }
         let old_files = released::names(&mut directory)?;
         let guard = file::read(&mut directory, released::GUARD)?;
+
         let mut options = Options::new();
         options.segment_bytes = SEGMENT_BYTES;
-        (options.spare_bytes, options.reserve_bytes) = (SLACK_BYTES, RESERVE_BYTES);
+        options.spare_bytes = SLACK_BYTES;
+        options.reserve_bytes = RESERVE_BYTES;
         let mut storage = Self {
             journal: Journal::new(directory, options),
             pending: Vec::new(),
@@ -167,14 +177,18 @@ impl<D: Directory> Storage<D> {
             compaction: None,
             is_full: false,
         };
-        // The identity is stored after the journal, so a journal that is missing beside it is lost.
-        let exists = identity.is_some() || storage.has("journal")? || storage.journal.exists()?;
+
+        // The identity is stored after the journal. So if there is an identity, a missing journal
+        // is lost, and must not be created again.
+        let exists =
+            identity.is_some() || storage.has_file("journal")? || storage.journal.exists()?;
         let mut contents = Contents {
             is_new: !exists && old_files.is_empty(),
             meta: None,
             store: Store::new(id.member()),
         };
         if exists {
+            // Old files together with the guard are only left over from an interrupted migration.
             ensure!(
                 guard.is_some() || old_files.is_empty(),
                 "two releases of mesh have written to it, because {} was deleted; remove this node \
@@ -189,8 +203,12 @@ impl<D: Directory> Storage<D> {
             }
         }
         contents.check_owner(id)?;
+
         let stored = contents.meta.clone();
         let meta = complete(&mut contents)?;
+
+        // The guard is written before the new journal, so that the old release cannot go on writing
+        // its own.
         if guard.as_deref() != Some(released::GUARD_TEXT) {
             file::replace(storage.directory(), released::GUARD, released::GUARD_TEXT)?;
         }
@@ -219,25 +237,26 @@ impl<D: Directory> Storage<D> {
         self.is_full
     }
 
-    /// Makes the pending frames durable, and compacts the journal a little if that is due, with a
-    /// batch of about `step_bytes` or more.
+    /// Makes the pending frames durable. If a compaction is due or in progress, adds some of its
+    /// records, so that the batch has about `step_bytes` or more.
     ///
     /// # Errors
     /// The disk is broken, or full beyond the reserve. The node has to stop.
     pub fn sync(&mut self, meta: &Meta, store: &Store, step_bytes: usize) -> Result<(), Error> {
-        if self
+        let lacks_cluster = self
             .identity
             .as_ref()
-            .is_some_and(|it| it.cluster.is_none())
-            && meta.cluster.is_some()
-        {
+            .is_some_and(|identity| identity.cluster.is_none());
+        if lacks_cluster && meta.cluster.is_some() {
             self.store_identity(meta)?;
         }
+
         let cursor = match &self.compaction {
-            // The rest of it would use up the reserve.
+            // Pause the compaction, because the remaining records would use up the reserve.
             Some(_) if self.is_full && !self.fits_reserve(store) => None,
             Some(compaction) => Some(compaction.cursor),
             None if self.is_compaction_due(store) => {
+                // The stored metadata will be dropped with the old batches.
                 Note::Meta(Box::new(meta.clone())).write(&mut self.pending);
                 Some(0)
             }
@@ -246,6 +265,7 @@ impl<D: Directory> Storage<D> {
         let Some(cursor) = cursor else {
             return self.append().map(drop);
         };
+
         let own_bytes = self
             .pending
             .len()
@@ -254,18 +274,24 @@ impl<D: Directory> Storage<D> {
         if limit > STEP_BYTES / 2 {
             limit = limit.next_multiple_of(STEP_BYTES);
         }
+
         let next = fill(&mut self.pending, store, cursor, limit);
         let position = self.append()?;
-        let first = self.compaction.take().map(|it| it.first).or(position);
+        let first = self
+            .compaction
+            .take()
+            .map(|compaction| compaction.first)
+            .or(position);
         let first = first.expect("the first batch is not empty");
         match next {
             Some(cursor) => self.compaction = Some(Compaction { cursor, first }),
+            // Every record has been written again, so the earlier batches are obsolete.
             None => self.journal.drop_before(first)?,
         }
         Ok(())
     }
 
-    /// Finds out whether the disk has room for the reserve.
+    /// Tries to restore the reserve, and so finds out whether the disk is still full.
     pub fn probe(&mut self) {
         self.is_full = !self.journal.restore_reserve();
     }
@@ -278,7 +304,7 @@ impl<D: Directory> Storage<D> {
         self.journal.close()
     }
 
-    /// The file follows the journal. On a full disk it is left for later.
+    /// Brings the identity file up to date with `meta`. On a full disk this is left for later.
     fn store_identity(&mut self, meta: &Meta) -> Result<(), Error> {
         let identity = identity(meta);
         if self.identity.as_ref() != Some(&identity) {
@@ -291,6 +317,7 @@ impl<D: Directory> Storage<D> {
         Ok(())
     }
 
+    /// Whether the records are so small that they can be compacted within the reserve.
     fn fits_reserve(&self, store: &Store) -> bool {
         (store.bytes() as u64) < RESERVE_BYTES / 4
     }
@@ -300,13 +327,14 @@ impl<D: Directory> Storage<D> {
             .journal
             .bytes()
             .saturating_sub(2 * store.bytes() as u64);
-        match self.is_full {
-            true => waste > RESERVE_BYTES / 4 && self.fits_reserve(store),
-            false => waste > SLACK_BYTES,
+        if self.is_full {
+            waste > RESERVE_BYTES / 4 && self.fits_reserve(store)
+        } else {
+            waste > SLACK_BYTES
         }
     }
 
-    fn has(&mut self, name: &str) -> Result<bool, Error> {
+    fn has_file(&mut self, name: &str) -> Result<bool, Error> {
         Ok(self
             .directory()
             .len(name)
@@ -314,14 +342,18 @@ impl<D: Directory> Storage<D> {
             .is_some())
     }
 
+    /// Writes and syncs the pending frames as one batch. Returns its position, or `None` if there
+    /// were no frames.
     fn append(&mut self) -> Result<Option<Position>, Error> {
         if self.pending.is_empty() {
             return Ok(None);
         }
+
         self.batch.push(0, &[&self.pending]);
         self.pending.clear();
         match self.journal.append(&mut self.batch) {
             Err(error) if error.is_full() => {
+                // Free the reserve, and try once more.
                 self.is_full = true;
                 self.journal.release_space();
                 self.journal.append(&mut self.batch).map(Some)
@@ -335,6 +367,8 @@ impl<D: Directory> Storage<D> {
         self.journal.recover(|_, record| {
             replayed = replayed.and_then(|()| contents.replay(record.bytes));
         })?;
+
+        // The journal has verified its checksums, so unreadable frames mean an unknown format.
         let replayed = replayed.ok().and(contents.meta.as_ref());
         replayed.context("its journal was written by a newer release; upgrade this program")?;
         Ok(())
@@ -342,7 +376,9 @@ impl<D: Directory> Storage<D> {
 
     /// Writes the first journal in one atomic step.
     fn create(&mut self, meta: &Meta, store: &Store) -> Result<(), Error> {
-        let (mut frames, mut batch, mut cursor) = (Vec::new(), Batch::new(), Some(0));
+        let mut frames = Vec::new();
+        let mut batch = Batch::new();
+        let mut cursor = Some(0);
         Note::Meta(Box::new(meta.clone())).write(&mut frames);
         let created = self.journal.create(|journal| {
             while let Some(from) = cursor {
@@ -353,14 +389,17 @@ impl<D: Directory> Storage<D> {
             }
             Ok::<(), Error>(())
         });
+
         if created.as_ref().is_err_and(Error::is_full) && matches!(self.journal.exists(), Ok(false))
         {
-            // The released program can go on with the directory until there is room.
+            // Without the guard, the old release can keep using the directory until there is room
+            // to migrate it.
             let _ = self.directory().remove(released::GUARD);
         }
         created
     }
 
+    /// Removes the migrated files, stores the identity, and checks for free space.
     fn finish_opening(&mut self, meta: &Meta, old_files: &[String]) -> Result<(), Error> {
         for name in old_files {
             self.directory().remove(name).map_err(Error::io(name))?;

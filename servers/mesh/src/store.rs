@@ -18,16 +18,19 @@ use crate::value::Held;
 /// The number of segments into which a store is divided for comparison.
 pub const SEGMENTS: usize = 64;
 const BUCKETS: usize = 1 << 16;
+/// The number of low bits of a hash that a cursor leaves out.
 const CURSOR_SHIFT: u32 = 16;
 
-/// A record with what is derived from it.
+/// A stored record, with its cached hash, digest and owners.
 #[derive(Debug)]
 pub struct Entry {
+    /// The hash of the key.
     hash: u64,
+    /// The hash of the whole frame, by which two nodes compare their records.
     digest: u64,
     /// The owners of its key. This node need not be among them. A residue has none.
     pub owners: MemberSet,
-    /// The record.
+    /// The encoded record.
     pub frame: Box<[u8]>,
 }
 
@@ -37,7 +40,7 @@ impl Entry {
         Key::new(self.hash)
     }
 
-    /// Reads the record.
+    /// Decodes the header of the record.
     pub fn record(&self) -> Record<'_> {
         Record::read(&self.frame).expect("checked when it was stored")
     }
@@ -46,15 +49,17 @@ impl Entry {
 /// All records of one node.
 #[derive(Debug)]
 pub struct Store {
+    /// Each bucket is sorted by hash.
     buckets: Vec<Vec<Entry>>,
     totals: Totals,
 }
 
-/// What follows from all entries together.
+/// Sums over all entries, which are updated with each change.
 #[derive(Debug)]
 struct Totals {
     me: Member,
-    /// For each node and segment, of the keys that this node and that one own. A record counts under the hash of its key.
+    /// For each node and segment, the summary of the keys that both this node and that node own. A
+    /// record counts under the hash of its key.
     summaries: Vec<[Summary; SEGMENTS]>,
     bytes: usize,
     live: usize,
@@ -75,6 +80,7 @@ impl Totals {
         }
     }
 
+    /// Adds `by` to the summaries for all owners of an entry, if this node is one of them.
     fn change(&mut self, entry: &Entry, by: Summary) {
         if entry.owners.contains(self.me) {
             for owner in entry.owners {
@@ -97,6 +103,7 @@ impl Totals {
         self.count(entry, -1);
     }
 
+    /// Adds `by` to the counts that include this entry.
     fn count(&mut self, entry: &Entry, by: isize) {
         let count = match entry.record().presence {
             Presence::Live => &mut self.live,
@@ -111,7 +118,7 @@ impl Totals {
 }
 
 impl Store {
-    /// The empty store of this node.
+    /// Creates an empty store for node `me`.
     pub fn new(me: Member) -> Self {
         Self {
             buckets: (0..BUCKETS).map(|_| Vec::new()).collect(),
@@ -119,11 +126,11 @@ impl Store {
         }
     }
 
-    /// The records of a key, whose hash this is.
+    /// The records of `key`, which has this `hash`.
     pub fn held(&self, hash: Key, key: &[u8]) -> Held<'_> {
         let mut held = [None; 3];
         let records = self.with_hash(hash.hash()).map(Entry::record);
-        for record in records.filter(|it| it.key == key) {
+        for record in records.filter(|record| record.key == key) {
             held[record.kind as usize - 1] = Some(record);
         }
         held
@@ -136,36 +143,43 @@ impl Store {
     pub fn warm(&self, keys: impl Iterator<Item = Key>) {
         let hashes: Vec<u64> = keys.map(Key::hash).collect();
         let buckets = || hashes.iter().map(|hash| &self.buckets[bucket_of(*hash)]);
+
+        // One pass for each miss: the buckets, their entries, and the frames.
         black_box(buckets().map(Vec::len).sum::<usize>());
-        black_box(buckets().flatten().fold(0, |all, it| all ^ it.hash));
+        black_box(buckets().flatten().fold(0, |all, entry| all ^ entry.hash));
         let frames = hashes
             .iter()
             .flat_map(|hash| self.with_hash(*hash))
-            .map(|it| &it.frame);
-        black_box(frames.fold(0, |all, it| all ^ it[0] ^ it[it.len() - 1]));
+            .map(|entry| &entry.frame);
+        black_box(frames.fold(0, |all, frame| all ^ frame[0] ^ frame[frame.len() - 1]));
     }
 
-    /// Puts a record in the place of the one with its key and kind.
+    /// Inserts a record, or replaces the one with the same key and kind.
     pub fn put(&mut self, hash: Key, owners: MemberSet, record: Record<'_>) {
-        let (hash, digest) = (hash.hash(), digest(record.frame));
+        let hash = hash.hash();
+        let digest = digest(record.frame);
         let owners = match record.presence {
             Presence::Live | Presence::Tombstone => owners,
             Presence::Residue => MemberSet::EMPTY,
         };
+
         let bucket = &mut self.buckets[bucket_of(hash)];
-        let is_same = |it: Record<'_>| it.kind == record.kind && it.key == record.key;
+        let is_same = |stored: Record<'_>| stored.kind == record.kind && stored.key == record.key;
         if let Some(entry) = bucket
             .iter_mut()
-            .find(|it| it.hash == hash && is_same(it.record()))
+            .find(|entry| entry.hash == hash && is_same(entry.record()))
         {
             self.totals.remove(entry);
-            match entry.frame.len() == record.frame.len() {
-                true => entry.frame.copy_from_slice(record.frame),
-                false => entry.frame = record.frame.into(),
+            if entry.frame.len() == record.frame.len() {
+                entry.frame.copy_from_slice(record.frame);
+            } else {
+                entry.frame = record.frame.into();
             }
-            (entry.digest, entry.owners) = (digest, owners);
+            entry.digest = digest;
+            entry.owners = owners;
             return self.totals.add(entry);
         }
+
         let frame = record.frame.into();
         let entry = Entry {
             hash,
@@ -174,15 +188,15 @@ impl Store {
             frame,
         };
         self.totals.add(&entry);
-        bucket.insert(bucket.partition_point(|it| it.hash < hash), entry);
+        bucket.insert(bucket.partition_point(|entry| entry.hash < hash), entry);
     }
 
-    /// Forgets a record, and frees its memory.
+    /// Removes a record, and frees its memory.
     pub fn remove(&mut self, hash: Key, kind: Kind, key: &[u8]) {
         let bucket = &mut self.buckets[bucket_of(hash.hash())];
-        let is_same = |it: Record<'_>| it.kind == kind && it.key == key;
-        let is_meant = |it: &Entry| it.hash == hash.hash() && is_same(it.record());
-        if let Some(index) = bucket.iter().position(is_meant) {
+        let is_same = |record: Record<'_>| record.kind == kind && record.key == key;
+        let is_match = |entry: &Entry| entry.hash == hash.hash() && is_same(entry.record());
+        if let Some(index) = bucket.iter().position(is_match) {
             self.totals.remove(&bucket.remove(index));
             if bucket.len() <= bucket.capacity() / 4 {
                 bucket.shrink_to_fit();
@@ -205,25 +219,30 @@ impl Store {
     pub fn with_hash(&self, hash: u64) -> impl Iterator<Item = &Entry> {
         self.buckets[bucket_of(hash)]
             .iter()
-            .filter(move |it| it.hash == hash)
+            .filter(move |entry| entry.hash == hash)
     }
 
-    /// The records whose keys have this hash, as far as they may be sent.
+    /// The frames of the records whose keys have this hash, except residues, which are never sent.
     pub fn sendable(&self, hash: u64) -> impl Iterator<Item = &[u8]> {
-        let entries = self.with_hash(hash).filter(|it| !it.owners.is_empty());
-        entries.map(|it| &*it.frame)
+        let entries = self
+            .with_hash(hash)
+            .filter(|entry| !entry.owners.is_empty());
+        entries.map(|entry| &*entry.frame)
     }
 
-    /// Visits the entries in order from a cursor on, until `visit` has said that it has had enough.
-    /// Returns the cursor at which to go on, or `None` at the end. The first cursor is 0.
+    /// Visits the entries in hash order from `cursor` on, until `visit` returns `true`. Returns the
+    /// cursor at which to continue, or `None` at the end. The first cursor is 0.
     ///
     /// A cursor is the top 48 bits of a hash, so it stays valid whatever changes, means the same on
     /// every node, and fits into the numbers of any client.
     pub fn walk(&self, cursor: u64, mut visit: impl FnMut(&Entry) -> bool) -> Option<u64> {
         let from = cursor.checked_mul(1 << CURSOR_SHIFT)?;
         let entries = self.buckets[bucket_of(from)..].iter().flatten();
+
+        // A cursor cannot point between entries that share it. So after `visit` has asked to stop,
+        // the remaining entries with the same cursor are still visited.
         let mut last = None;
-        for entry in entries.skip_while(|it| it.hash < from) {
+        for entry in entries.skip_while(|entry| entry.hash < from) {
             let at = cursor_of(entry.key());
             if last.is_some_and(|last| last != at) {
                 return Some(at);
@@ -241,7 +260,7 @@ impl Store {
         buckets.into_iter().flatten().flatten()
     }
 
-    /// For each segment, the summary of what this node and `peer` both own.
+    /// For each segment, the summary of the keys that this node and `peer` both own.
     pub fn summaries(&self, peer: Member) -> &[Summary; SEGMENTS] {
         &self.totals.summaries[peer.index()]
     }
@@ -251,22 +270,22 @@ impl Store {
         Shared(self, [self.totals.me, peer].into_iter().collect())
     }
 
-    /// How many records hold something.
+    /// The number of records that hold a value.
     pub fn live(&self) -> usize {
         self.totals.live
     }
 
-    /// How many records only remember a deletion.
+    /// The number of records that only remember a deletion.
     pub fn tombstones(&self) -> usize {
         self.totals.tombstones
     }
 
-    /// How many records this node holds without owning them.
+    /// The number of records that this node holds without owning them, not counting residues.
     pub fn strays(&self) -> usize {
         self.totals.strays
     }
 
-    /// How many bytes all records have.
+    /// The total size of all records.
     pub fn bytes(&self) -> usize {
         self.totals.bytes
     }
@@ -283,16 +302,18 @@ impl reconcile::Store for Shared<'_> {
         &mut self,
         from: &[u8],
     ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Infallible>> {
-        let (from, both) = (hash_of(from), self.1);
-        // No session leaves its segment, and a sparse store would be searched to its end each time.
+        let from = hash_of(from);
+        let both = self.1;
+        // Stop at the end of the segment. No session leaves its segment, and a sparse store would
+        // otherwise be searched to its end each time.
         let end = (segment_of(from) + 1) * (BUCKETS / SEGMENTS);
         let buckets = self.0.buckets[bucket_of(from)..end].iter();
         let groups =
             buckets.flat_map(|bucket| bucket.chunk_by(|one, other| one.hash == other.hash));
         // Records with the same hash are compared and sent together.
         groups.filter_map(move |group| {
-            let shared = group.iter().filter(|it| both.is_subset(it.owners));
-            let digest = shared.map(|it| it.digest).reduce(u64::wrapping_add)?;
+            let shared = group.iter().filter(|entry| both.is_subset(entry.owners));
+            let digest = shared.map(|entry| entry.digest).reduce(u64::wrapping_add)?;
             (group[0].hash >= from).then(|| Ok((group[0].hash.to_be_bytes(), digest)))
         })
     }
@@ -305,12 +326,12 @@ pub fn cursor_of(key: Key) -> u64 {
 
 /// The least hash that begins with these bytes.
 pub fn hash_of(bytes: &[u8]) -> u64 {
-    u64::from_be_bytes(core::array::from_fn(|place| {
-        bytes.get(place).copied().unwrap_or(0)
+    u64::from_be_bytes(core::array::from_fn(|index| {
+        bytes.get(index).copied().unwrap_or(0)
     }))
 }
 
-/// The hashes of a segment.
+/// The range of hashes in a segment.
 pub fn range_of(segment: usize) -> reconcile::Range<8> {
     let first =
         |segment: usize| reconcile::Key::new(&[u8::try_from(segment * (256 / SEGMENTS)).ok()?]);

@@ -1,8 +1,9 @@
-//! What a key holds: a string with siblings, a counter or a set, each a CRDT of `replication-core`.
+//! The operations on a key, which holds a string with siblings, a counter or a set. Each of these
+//! is a CRDT of `replication-core`.
 //!
 //! A key has one record for each kind that it has ever had. The two sides of a partition can give
 //! it different kinds; it then has both until a `SET` or `DEL`, and nothing is lost. States are
-//! stored as bytes, and borrow their strings from those while they are changed.
+//! stored encoded. While a state is being changed, it borrows its strings from the encoded record.
 
 use replication_core::Member;
 use replication_core::crdt::{ChangeError, Crdt};
@@ -15,29 +16,29 @@ use crate::state::{QUOTA, Set, SmallText, State, Tally, Text};
 /// A client's operation on one key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Operation<'a> {
-    /// One value.
+    /// Reads the first of the siblings.
     Get,
-    /// All values.
+    /// Reads all siblings.
     Siblings,
-    /// Replaces all that this node has seen.
+    /// Writes a string, which replaces all values that this node has seen.
     Set(#[serde(borrow)] Bytes<'a>),
     /// Adds to a counter.
     Add(i64),
-    /// Removes all that this node has seen.
+    /// Removes all values that this node has seen.
     Delete,
-    /// 1 if it holds anything.
+    /// Answers 1 if the key holds a value, and otherwise 0.
     Exists,
-    /// The name of its kind.
+    /// Reads the name of the key's type.
     Type,
     /// Adds members to a set.
     Insert(Vec<Bytes<'a>>),
     /// Removes members from a set.
     Remove(Vec<Bytes<'a>>),
-    /// The members of a set.
+    /// Reads the members of a set.
     Members,
-    /// How many there are.
+    /// Counts the members of a set.
     Count,
-    /// 1 if this is one.
+    /// Answers 1 if the set has this member, and otherwise 0.
     Contains(Bytes<'a>),
 }
 
@@ -61,7 +62,7 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// About how large its reply is.
+    /// The approximate size of the reply.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Value(Some(value)) => value.len(),
@@ -75,61 +76,64 @@ impl Answer {
 pub type Held<'a> = [Option<Record<'a>>; 3];
 
 impl Operation<'_> {
-    /// Whether it can change the key.
+    /// Whether the operation can change the key.
     pub fn is_write(&self) -> bool {
         self.may_grow() || matches!(self, Self::Delete | Self::Remove(_))
     }
 
-    /// Whether it can make the stored data larger.
+    /// Whether the operation can make the stored data larger.
     pub fn may_grow(&self) -> bool {
         matches!(self, Self::Set(_) | Self::Add(_) | Self::Insert(_))
     }
 }
 
-/// What an operation or a join has changed.
+/// The new state of a key after an operation or a join.
 #[derive(Debug, Default)]
 pub struct Change {
-    /// The new records. That of a set comes last.
+    /// The frames of the new records. The record of a set comes last.
     pub records: Vec<u8>,
-    /// The delta that can stand for the record of the set, and where that record begins.
+    /// The frame of a delta that can be sent and journaled instead of the set's record, or empty.
     delta: Vec<u8>,
+    /// Where the set's record begins in `records`, if there is a delta.
     set_start: usize,
 }
 
 impl Change {
     /// The records that are not replaced by a delta, and that delta.
     pub fn compact(&self) -> [&[u8]; 2] {
-        match self.delta.is_empty() {
-            true => [&self.records, &[]],
-            false => [&self.records[..self.set_start], &self.delta],
+        if self.delta.is_empty() {
+            [&self.records, &[]]
+        } else {
+            [&self.records[..self.set_start], &self.delta]
         }
     }
 
-    /// Forgets it.
+    /// Empties the change, and keeps its buffers.
     pub fn clear(&mut self) {
         self.records.clear();
         self.delta.clear();
     }
 }
 
-/// One key on one node. What changes is appended to `out`, as records.
+/// The context of an operation: one key on one node. The changed records are appended to `out`.
 #[derive(Debug)]
 pub struct Slot<'a> {
-    /// The node.
+    /// The node that executes the operation.
     pub me: Member,
-    /// The lower bound for the numbers of its new changes.
+    /// The lower bound for the numbers of that node's new changes.
     pub floor: Floor,
-    /// The key.
+    /// The key to operate on.
     pub key: &'a [u8],
-    /// What it holds.
+    /// The stored records of the key.
     pub held: Held<'a>,
-    /// The new records.
+    /// Receives the new records.
     pub out: &'a mut Change,
 }
 
 impl<'a> Slot<'a> {
-    /// Carries an operation out. After an error `out` is empty.
+    /// Executes an operation. After an error, `out` is empty.
     pub fn perform(mut self, operation: &Operation<'a>) -> Answer {
+        // Clients see a counter as a string.
         let is_text = self.has(Kind::Text) || self.has(Kind::Counter);
         let exists = is_text || self.has(Kind::Set);
         let answer = match operation {
@@ -143,9 +147,11 @@ impl<'a> Slot<'a> {
             Operation::Type => Ok(Answer::Status(if exists { "set" } else { "none" }.into())),
             Operation::Add(_) if exists && !self.has(Kind::Counter) => Ok(wrong_type()),
             Operation::Add(amount) => self.add(*amount),
+            // Only the operations on sets are left.
             _ if exists && !self.has(Kind::Set) => Ok(wrong_type()),
             operation => self.on_set(operation),
         };
+
         answer.unwrap_or_else(|error| {
             self.out.clear();
             Answer::Error(match error {
@@ -155,20 +161,25 @@ impl<'a> Slot<'a> {
         })
     }
 
+    /// Whether the key holds a value of this kind.
     fn has(&self, kind: Kind) -> bool {
-        self.held[kind as usize - 1].is_some_and(|it| it.is_live())
+        self.held[kind as usize - 1].is_some_and(|record| record.is_live())
     }
 
+    /// The values of the string, followed by the value of the counter if there is one.
     fn siblings(&self) -> Vec<Vec<u8>> {
         let text: Text<'_> = State::of(&self.held);
         let count = self
             .has(Kind::Counter)
             .then(|| Tally::of(&self.held).value().to_string());
-        let values = text.values().map(|it| it.0.to_vec());
+        let values = text.values().map(|value| value.0.to_vec());
         values.chain(count.map(String::into_bytes)).collect()
     }
 
+    /// Writes the string `value`, or deletes the string for `None`. Deletes any counter and set
+    /// too.
     fn replace(&mut self, value: Option<Bytes<'a>>) -> Result<(), ChangeError> {
+        // The fast path, which fails if the string involves a node beyond the first four ids.
         if let Some(value) = value
             && let Ok(mut text) = SmallText::read(self.held[Kind::Text as usize - 1])
             && text.raise(self.me, self.floor).is_ok()
@@ -184,8 +195,10 @@ impl<'a> Slot<'a> {
             }
             text.put(self.key, &mut self.out.records);
         }
+
         if self.has(Kind::Counter) {
             let mut tally = Tally::of(&self.held);
+            // Marks all changes seen so far as deleted. Concurrent ones will still count.
             tally.deleted.join(&tally.all);
             tally.put(self.key, &mut self.out.records);
         }
@@ -199,12 +212,15 @@ impl<'a> Slot<'a> {
         let mut tally = Tally::of(&self.held);
         tally.raise(self.me, self.floor)?;
         tally.all.add(self.me, amount)?;
-        // A counter exists while it has changes that no deletion has seen, so 0 takes two of them.
+
+        // A counter exists while it has changes that no deletion has seen. So creating one with the
+        // value 0 takes two changes that cancel out.
         let creates_zero = amount == 0 && !self.has(Kind::Counter);
         if creates_zero {
             tally.all.add(self.me, 1)?;
             tally.all.add(self.me, -1)?;
         }
+
         let value = i64::try_from(tally.value()).map_err(|_| ChangeError::Overflow)?;
         if amount != 0 || creates_zero {
             tally.put(self.key, &mut self.out.records);
@@ -212,28 +228,34 @@ impl<'a> Slot<'a> {
         Ok(Answer::Integer(value))
     }
 
+    /// Executes an operation on the key's set.
     #[inline(never)]
     fn on_set(&mut self, operation: &Operation<'a>) -> Result<Answer, ChangeError> {
-        // Only an addition builds on a tombstone or a residue.
-        let before = match self.has(Kind::Set) || operation.may_grow() {
-            true => Set::of(&self.held),
-            false => Set::new(),
+        // Only an addition builds on a tombstone or a residue. Other operations see an empty set.
+        let before = if self.has(Kind::Set) || operation.may_grow() {
+            Set::of(&self.held)
+        } else {
+            Set::new()
         };
         Ok(match operation {
-            Operation::Members => Answer::Set(before.iter().map(|it| it.0.to_vec()).collect()),
+            Operation::Members => {
+                Answer::Set(before.iter().map(|member| member.0.to_vec()).collect())
+            }
             Operation::Count => Answer::Integer(before.iter().count() as i64),
             Operation::Contains(member) => Answer::Integer(before.contains(member).into()),
             _ => self.change_set(&before, operation)?,
         })
     }
 
+    /// Adds or removes members, or clears the set. Writes both the new record and the delta.
     #[inline(never)]
     fn change_set(
         &mut self,
         before: &Set<'a>,
         operation: &Operation<'a>,
     ) -> Result<Answer, ChangeError> {
-        let (mut set, mut count) = (before.clone(), 0);
+        let mut set = before.clone();
+        let mut count = 0;
         set.raise(self.me, self.floor)?;
         match operation {
             Operation::Insert(members) => {
@@ -250,8 +272,10 @@ impl<'a> Slot<'a> {
                     return Ok(Answer::Integer(0));
                 }
             }
+            // The operation is `Delete`.
             _ => _ = set.clear(self.me)?,
         }
+
         self.out.set_start = self.out.records.len();
         set.put(self.key, &mut self.out.records);
         SetDelta::write(&mut self.out.delta, self.key, &set.since(before));

@@ -26,32 +26,36 @@ use tokio::time::{sleep, timeout};
 
 use crate::frame;
 
-/// How long something may take that takes a moment, before it is taken to have failed.
+/// The timeout for steps that normally take only a moment.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// By index, which is the id less one: where each node listens for nodes, and which ones are cut off from the others.
+/// The state of the network, which the proxies watch. Nodes are given by index, which is the id
+/// less one.
 #[derive(Debug, Default)]
 struct Wiring {
+    /// Where each running node listens for peers.
     listens: Vec<Option<SocketAddr>>,
+    /// The nodes that are partitioned from the others.
     apart: Vec<usize>,
 }
 
 #[derive(Debug)]
 struct Node {
+    /// The address of the node's proxy.
     announced: SocketAddr,
     /// The process, and where it serves clients.
     running: Option<(Child, SocketAddr)>,
 }
 
-/// Nodes, and the temporary directory with their data.
+/// The node processes, their proxies, and the temporary directory with their data.
 #[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
     options: Vec<String>,
-    /// Before the directory, so that the processes end first.
+    /// Declared before the directory, so that the processes end before it is removed.
     nodes: Vec<Node>,
     wiring: watch::Sender<Wiring>,
-    wires: JoinSet<io::Result<()>>,
+    proxies: JoinSet<io::Result<()>>,
     directory: TempDir,
 }
 
@@ -61,7 +65,7 @@ impl Cluster {
         Self::start_with(program, count, &[]).await
     }
 
-    /// The same with further options for `mesh serve`.
+    /// Like `start`, with further options for `mesh serve`.
     pub async fn start_with(
         program: &Path,
         count: usize,
@@ -70,10 +74,10 @@ impl Cluster {
         let directory = tempfile::Builder::new().prefix("mesh-").tempdir();
         let mut cluster = Self {
             program: program.into(),
-            options: options.iter().map(|it| it.to_string()).collect(),
+            options: options.iter().map(|option| option.to_string()).collect(),
             nodes: Vec::new(),
             wiring: watch::Sender::default(),
-            wires: JoinSet::new(),
+            proxies: JoinSet::new(),
             directory: directory.context("cannot make a temporary directory")?,
         };
         for _ in 0..count {
@@ -87,7 +91,8 @@ impl Cluster {
     /// keys instead of forwarding them.
     pub async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
         let is_level = |nodes: &str| nodes.matches("level").count() == self.nodes.len() - 1;
-        // A node of 14c6d6c0 can say `level` too early. One of a278bbd8 has no such field.
+        // A node of release 14c6d6c0 can report `level` too early, so check `INFO` too. A node of
+        // release a278bbd8 has no such field there.
         let has_caught_up = |info: &str| !info.contains("mesh_caught_up:0");
         for index in 0..self.nodes.len() {
             self.wait(index, &["MESH.NODES"], is_level).await?;
@@ -103,25 +108,23 @@ impl Cluster {
 
     /// Starts one more node.
     pub async fn add(&mut self) -> anyhow::Result<()> {
-        let (index, listener) = (
-            self.nodes.len(),
-            TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?,
-        );
+        let index = self.nodes.len();
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let announced = listener.local_addr()?;
         self.nodes.push(Node {
             announced,
             running: None,
         });
-        self.wiring.send_modify(|it| it.listens.push(None));
-        self.wires
-            .spawn(wire(listener, index, self.wiring.subscribe()));
+        self.wiring.send_modify(|wiring| wiring.listens.push(None));
+        self.proxies
+            .spawn(proxy(listener, index, self.wiring.subscribe()));
         self.restart(index).await
     }
 
     /// Starts the process of a node, and returns when it serves clients.
     ///
     /// # Errors
-    /// It has ended instead; with what it said.
+    /// The process has exited or timed out instead. If it has exited, the error includes its log.
     pub async fn restart(&mut self, index: usize) -> anyhow::Result<()> {
         let log = self.directory(index).with_extension("log");
         let mut command = Command::new(&self.program);
@@ -137,15 +140,21 @@ impl Cluster {
             .args(["--id", &(index + 1).to_string(), "--dir"])
             .arg(self.directory(index));
         command.args(["--peer-announce", &self.nodes[index].announced.to_string()]);
+        // For the first node this is its own address, which makes it bootstrap.
         command.args(["--join", &self.nodes[0].announced.to_string()]);
         command.args(&self.options);
         command.stderr(File::create(&log)?);
+
         let (child, line) = select! {
             spawned = timeout(WAIT_TIME_MAX, spawn_and_read_line(&mut command)) => spawned??,
-            never = self.wire_early(index, &log) => match never {},
+            never = self.route_from_log(index, &log) => match never {},
         };
+        // The first line of output names the addresses for clients and for nodes.
         let line = line.unwrap_or_default();
-        let addresses: Vec<SocketAddr> = line.split(' ').filter_map(|it| it.parse().ok()).collect();
+        let addresses: Vec<SocketAddr> = line
+            .split(' ')
+            .filter_map(|word| word.parse().ok())
+            .collect();
         let [clients, nodes] = addresses[..] else {
             bail!(
                 "node {} does not start: {}",
@@ -154,19 +163,22 @@ impl Cluster {
             );
         };
         self.wiring
-            .send_modify(|it| it.listens[index] = Some(nodes));
+            .send_modify(|wiring| wiring.listens[index] = Some(nodes));
         self.nodes[index].running = Some((child, clients));
         Ok(())
     }
 
-    /// A node waits for its peers before it serves clients, and logs where they can reach it.
-    async fn wire_early(&self, index: usize, log: &Path) -> Infallible {
+    /// Points a starting node's proxy at the address in its log. The node waits for its peers
+    /// before it prints its addresses, so they must be able to reach it earlier.
+    async fn route_from_log(&self, index: usize, log: &Path) -> Infallible {
         loop {
             let text = fs::read_to_string(log).unwrap_or_default();
-            let rest = text.split_once("listening for nodes at ").map(|it| it.1);
-            if let Some((address, _)) = rest.and_then(|it| it.split_once('\n')) {
+            let rest = text
+                .split_once("listening for nodes at ")
+                .map(|parts| parts.1);
+            if let Some((address, _)) = rest.and_then(|rest| rest.split_once('\n')) {
                 self.wiring
-                    .send_modify(|it| it.listens[index] = address.parse().ok());
+                    .send_modify(|wiring| wiring.listens[index] = address.parse().ok());
                 return core::future::pending().await;
             }
             sleep(Duration::from_millis(10)).await;
@@ -175,7 +187,8 @@ impl Cluster {
 
     /// Kills a node with SIGKILL, and waits until it is gone.
     pub async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
-        self.wiring.send_modify(|it| it.listens[index] = None);
+        self.wiring
+            .send_modify(|wiring| wiring.listens[index] = None);
         let (mut child, _) = self.nodes[index]
             .running
             .take()
@@ -199,7 +212,8 @@ impl Cluster {
 
     /// Partitions these nodes from the others. An empty list heals the network.
     pub fn cut(&self, apart: &[usize]) {
-        self.wiring.send_modify(|it| it.apart = apart.into());
+        self.wiring
+            .send_modify(|wiring| wiring.apart = apart.into());
     }
 
     /// Where a running node serves clients.
@@ -213,25 +227,25 @@ impl Cluster {
     }
 
     /// Sends a command to a node, and returns the reply as text.
-    pub async fn ask(&self, index: usize, words: &[&str]) -> anyhow::Result<String> {
-        let words: Vec<_> = words.iter().map(|it| it.as_bytes()).collect();
+    pub async fn ask(&self, index: usize, args: &[&str]) -> anyhow::Result<String> {
+        let args: Vec<_> = args.iter().map(|word| word.as_bytes()).collect();
         let mut connection = Connection::open(self.address(index)).await?;
-        Ok(connection.call(&words, |reply| reply.to_string()).await?)
+        Ok(connection.call(&args, |reply| reply.to_string()).await?)
     }
 
     /// Repeats a command until its reply satisfies a condition.
     pub async fn wait(
         &self,
         index: usize,
-        words: &[&str],
+        args: &[&str],
         is_met: impl Fn(&str) -> bool,
     ) -> anyhow::Result<()> {
         let start = Instant::now();
         loop {
-            match self.ask(index, words).await {
+            match self.ask(index, args).await {
                 Ok(answer) if is_met(&answer) => return Ok(()),
                 answer if start.elapsed() > WAIT_TIME_MAX => {
-                    bail!("node {} answers {answer:?} to {words:?}", index + 1)
+                    bail!("node {} answers {answer:?} to {args:?}", index + 1)
                 }
                 _ => sleep(Duration::from_millis(20)).await,
             }
@@ -239,24 +253,35 @@ impl Cluster {
     }
 }
 
-/// Passes on what arrives for one node.
-async fn wire(listener: TcpListener, to: usize, wiring: watch::Receiver<Wiring>) -> io::Result<()> {
+/// Accepts the connections for node `to`, and forwards each of them.
+async fn proxy(
+    listener: TcpListener,
+    to: usize,
+    wiring: watch::Receiver<Wiring>,
+) -> io::Result<()> {
     let mut connections = JoinSet::new();
     loop {
-        connections.spawn(carry(listener.accept().await?.0, to, wiring.clone()));
+        connections.spawn(proxy_connection(
+            listener.accept().await?.0,
+            to,
+            wiring.clone(),
+        ));
+        // Reap the tasks of closed connections.
         while connections.try_join_next().is_some() {}
     }
 }
 
-/// Passes on one connection. If it meets a cut it is silent until that has healed, and then it breaks.
-async fn carry(
+/// Forwards one connection. During a partition between its two nodes it goes silent, and when the
+/// partition heals it is closed.
+async fn proxy_connection(
     mut dialer: TcpStream,
     to: usize,
     mut wiring: watch::Receiver<Wiring>,
 ) -> anyhow::Result<()> {
     let mut hello = Vec::new();
     let from = loop {
-        // The handshake of each release has the hello somewhere in it.
+        // Read until the hello shows which node has dialled. Its offset in the handshake depends on
+        // the release.
         let sender = |start| frame::take(&mut &hello[start..]).ok()??.sender();
         if let Some(from) = (0..hello.len()).find_map(sender) {
             break from.member().index();
@@ -264,7 +289,8 @@ async fn carry(
             return Ok(());
         }
     };
-    let is_cut = |it: &Wiring| it.apart.contains(&from) != it.apart.contains(&to);
+
+    let is_cut = |wiring: &Wiring| wiring.apart.contains(&from) != wiring.apart.contains(&to);
     let listens = wiring.borrow().listens[to];
     let mut node = TcpStream::connect(listens.context("the node does not run")?).await?;
     dialer.set_nodelay(true)?;
@@ -278,9 +304,11 @@ async fn carry(
         () = until(&mut wiring, is_cut) => {}
         _ = passing => return Ok(()),
     }
+
+    // The nodes are partitioned: discard the bytes, and keep the connection open.
     let mut sink = tokio::io::sink();
     select! {
-        () = until(&mut wiring, |it| !is_cut(it)) => {}
+        () = until(&mut wiring, |wiring| !is_cut(wiring)) => {}
         _ = tokio::io::copy(&mut dialer, &mut sink) => {}
     }
     Ok(())

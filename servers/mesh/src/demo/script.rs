@@ -15,28 +15,34 @@ use tokio::time::{sleep, timeout};
 pub(super) const COUNTER: &str = "visits";
 /// How many keys both sides write.
 pub(super) const SHARED: usize = 10;
-/// The names of the sides, as they stand in keys and values.
+/// The names of the sides, as they appear in keys and values.
 pub(super) const NAMES: [&str; 2] = ["west", "east"];
 /// How long a client waits for an answer before it asks another node.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(500);
-/// After a round of three writes and a read, and after a failure.
+/// The pause after a round of three writes and a read, and after a failure.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How much longer the cut may last, until each side that can write has written every shared key.
+/// How much longer the partition may last, until each side that can write has written every shared
+/// key.
 const OVERTIME_MAX: Duration = Duration::from_secs(120);
 
-/// What the client of one side was told.
+/// The results that the client on one side of the partition has observed.
 #[derive(Debug, Default)]
 pub(super) struct Side {
+    /// The number of writes that were acknowledged.
     pub(super) acknowledged: u64,
+    /// The number of writes that were refused or not answered.
     pub(super) failed: u64,
+    /// The longest time without an acknowledged write.
     pub(super) longest_wait: Duration,
+    /// The number of reads of the counter that missed an acknowledged increment.
     pub(super) stale_reads: u64,
     /// The rounds whose own key was acknowledged.
     pub(super) own: Vec<usize>,
     /// For each shared key, the last round whose write was acknowledged.
     pub(super) shared: [Option<usize>; SHARED],
+    /// The number of increments that were acknowledged.
     pub(super) increments: u64,
-    /// Increments that failed, and may have taken place all the same.
+    /// The number of increments that failed, but may have taken effect.
     pub(super) doubtful_increments: u64,
 }
 
@@ -48,33 +54,34 @@ pub(super) fn shared_key(round: usize) -> String {
     format!("seat:{}", round % SHARED)
 }
 
-/// Asks the nodes of its side, and turns to the next one after each failure.
+/// The client of one side. It switches to the next of its nodes after each failure.
 struct Client<'a> {
     nodes: &'a [SocketAddr],
     turn: usize,
     connection: Option<Connection>,
     last_write: Instant,
-    told: Side,
+    results: Side,
 }
 
 impl Client<'_> {
-    /// The answer, unless it is an error or does not come.
-    async fn ask(&mut self, words: &[&str]) -> Option<String> {
-        let words: Vec<_> = words.iter().map(|it| it.as_bytes()).collect();
-        let (node, connection) = (
-            self.nodes[self.turn % self.nodes.len()],
-            self.connection.take(),
-        );
+    /// Sends a command, and returns the reply, or `None` after an error or a timeout.
+    async fn ask(&mut self, args: &[&str]) -> Option<String> {
+        let args: Vec<_> = args.iter().map(|word| word.as_bytes()).collect();
+        let node = self.nodes[self.turn % self.nodes.len()];
+        // The connection is put back only after a success, so a late reply is never mistaken for
+        // the next one.
+        let connection = self.connection.take();
         let asking = async {
             let mut connection = match connection {
                 Some(connection) => connection,
                 None => Connection::open(node).await.ok()?,
             };
-            let answer = connection.call(&words, |it| {
-                (!matches!(it, Reply::Error(_))).then(|| it.to_string())
+            let answer = connection.call(&args, |reply| {
+                (!matches!(reply, Reply::Error(_))).then(|| reply.to_string())
             });
             Some((answer.await.ok()??, connection))
         };
+
         let Ok(Some((answer, connection))) = timeout(ANSWER_TIME_MAX, asking).await else {
             self.turn += 1;
             sleep(PAUSE).await;
@@ -84,71 +91,77 @@ impl Client<'_> {
         Some(answer)
     }
 
-    /// Whether the write was acknowledged.
-    async fn write(&mut self, words: &[&str]) -> bool {
-        let is_acknowledged = self.ask(words).await.is_some();
-        self.told.longest_wait = self.told.longest_wait.max(self.last_write.elapsed());
+    /// Sends a write, counts its outcome, and returns whether it was acknowledged.
+    async fn write(&mut self, args: &[&str]) -> bool {
+        let is_acknowledged = self.ask(args).await.is_some();
+        self.results.longest_wait = self.results.longest_wait.max(self.last_write.elapsed());
         if is_acknowledged {
             self.last_write = Instant::now();
-            self.told.acknowledged += 1;
+            self.results.acknowledged += 1;
         } else {
-            self.told.failed += 1;
+            self.results.failed += 1;
         }
         is_acknowledged
     }
 
+    /// Writes a key of this side and a shared key, increments the counter, and reads it back.
     /// `total` counts the increments that were acknowledged on either side.
     async fn round(&mut self, side: usize, round: usize, total: &Cell<u64>) {
         let value = own_key(side, round);
         if self.write(&["SET", &value, &value]).await {
-            self.told.own.push(round);
+            self.results.own.push(round);
         }
         if self.write(&["SET", &shared_key(round), &value]).await {
-            self.told.shared[round % SHARED] = Some(round);
+            self.results.shared[round % SHARED] = Some(round);
         }
         if self.write(&["INCR", COUNTER]).await {
-            self.told.increments += 1;
+            self.results.increments += 1;
             total.set(total.get() + 1);
         } else {
-            self.told.doubtful_increments += 1;
+            self.results.doubtful_increments += 1;
         }
+
+        // A linearizable read would see at least the increments acknowledged before it began.
         let before = total.get();
         if let Some(read) = self.ask(&["GET", COUNTER]).await {
-            self.told.stale_reads += u64::from(read.parse().unwrap_or(0) < before);
+            self.results.stale_reads += u64::from(read.parse().unwrap_or(0) < before);
         }
     }
 }
 
-/// Lets one client write on each side for `time`. With `is_always_writable` the side with one node must get through too.
+/// Runs one client on each side for at least `time`. The side with two nodes must write every
+/// shared key, and with `is_always_writable` so must the side with one node.
 pub(super) async fn run(
     sides: [&[SocketAddr]; 2],
     time: Duration,
     is_always_writable: bool,
 ) -> anyhow::Result<[Side; 2]> {
-    let (start, total) = (Instant::now(), Cell::new(0));
-    let is_through = [Cell::new(false), Cell::new(!is_always_writable)];
-    let all_are_through = || is_through.iter().all(Cell::get);
+    let start = Instant::now();
+    let total = Cell::new(0);
+    let is_done = [Cell::new(false), Cell::new(!is_always_writable)];
+    let all_are_done = || is_done.iter().all(Cell::get);
+
     let play = async |side: usize| {
         let mut client = Client {
             nodes: sides[side],
             turn: 0,
             connection: None,
             last_write: start,
-            told: Side::default(),
+            results: Side::default(),
         };
         for round in 0.. {
-            if start.elapsed() > time
-                && (all_are_through() || start.elapsed() > time + OVERTIME_MAX)
-            {
+            if start.elapsed() > time && (all_are_done() || start.elapsed() > time + OVERTIME_MAX) {
                 break;
             }
             client.round(side, round, &total).await;
-            is_through[side].update(|it| it || client.told.shared.iter().all(Option::is_some));
+            is_done[side]
+                .update(|was_done| was_done || client.results.shared.iter().all(Option::is_some));
             sleep(PAUSE).await;
         }
-        client.told
+        client.results
     };
-    let told = tokio::join!(play(0), play(1));
-    ensure!(all_are_through(), "a side that should take writes does not");
-    Ok(told.into())
+
+    let results = tokio::join!(play(0), play(1));
+    ensure!(all_are_done(), "a side that should take writes does not");
+    Ok(results.into())
 }

@@ -1,4 +1,5 @@
-//! The two stores behind one interface: three processes, and a network between them that can be cut.
+//! Puts mesh and kv behind one interface: three processes, and a network between them that can be
+//! partitioned.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -13,9 +14,10 @@ use tokio::time::sleep;
 
 use super::cluster::Cluster;
 
-/// Two minutes of them.
-const VOTE_LOOKS_MAX: u32 = 2_400;
+/// How often kv is polled until all its nodes are voters. This amounts to two minutes.
+const VOTE_POLLS_MAX: u32 = 2_400;
 
+/// The store that the demo runs against.
 pub(super) enum Subject {
     Mesh(Cluster),
     Kv(Group, Network),
@@ -31,16 +33,21 @@ impl Subject {
         let (network, addresses) = Network::between(&group.peer_addresses()).await?;
         group.announce(&addresses);
         group.found("raft").await?;
-        // Newcomers get their votes a little later.
-        for _ in 0..VOTE_LOOKS_MAX {
+
+        // A node that joins becomes a voter a little later. Wait for that, or the two nodes could
+        // not elect a leader.
+        for _ in 0..VOTE_POLLS_MAX {
             let leader = group.leader().await?;
             let mut connection = Connection::open(group.addresses()[leader]).await?;
             let status = connection
-                .call(&[b"RAFT.STATUS"], |it| it.to_string())
+                .call(&[b"RAFT.STATUS"], |reply| reply.to_string())
                 .await?;
-            let votes = status.matches(" Voter ").count() == NODES;
-            let is_told = |it: &Option<View>| it.as_ref().is_some_and(|it| it.applied >= it.commit);
-            if votes && group.views().await.iter().all(is_told) {
+            let all_vote = status.matches(" Voter ").count() == NODES;
+            let has_applied_all = |view: &Option<View>| {
+                view.as_ref()
+                    .is_some_and(|view| view.applied >= view.commit)
+            };
+            if all_vote && group.views().await.iter().all(has_applied_all) {
                 return Ok(Self::Kv(group, network));
             }
             sleep(Duration::from_millis(50)).await;
@@ -55,12 +62,13 @@ impl Subject {
         }
     }
 
-    /// Whether both sides of a cut write, so that a key can have several values.
+    /// Whether both sides of a partition accept writes, so that a key can have several values.
     pub(super) fn keeps_siblings(&self) -> bool {
         matches!(self, Self::Mesh(_))
     }
 
-    /// Cuts one node off, the leader if there is one. Returns where clients reach the two others, and that one.
+    /// Cuts one node off: the leader, if there is one. Returns the client addresses of the two
+    /// other nodes, and that of the isolated node.
     pub(super) async fn cut(&mut self) -> anyhow::Result<[Vec<SocketAddr>; 2]> {
         let (mut addresses, alone) = match self {
             Self::Mesh(cluster) => {
@@ -73,11 +81,11 @@ impl Subject {
             Self::Kv(group, network) => {
                 let leader = group.leader().await?;
                 let id = group.nodes()[leader].id;
-                let ways = group
+                let directions = group
                     .nodes()
                     .iter()
-                    .flat_map(|it| [(id, it.id), (it.id, id)]);
-                network.trouble(ways, Passage::Closed);
+                    .flat_map(|node| [(id, node.id), (node.id, id)]);
+                network.trouble(directions, Passage::Closed);
                 (group.addresses(), leader)
             }
         };

@@ -1,16 +1,17 @@
 //! Lets a client read back its last write, at whichever node it wrote.
 //!
-//! A write is acknowledged before its copies arrive. So before a node carries out requests, it asks
-//! each peer for a marker behind the copies of all writes that the peer has acknowledged. When the
-//! markers are here, so are those writes: a read sees them, and a write replaces them. All requests
-//! that have arrived share one such *barrier*.
+//! A write is acknowledged before its copies arrive. So before a node executes requests, it sends
+//! `Flush` to each peer. The peer answers with a marker, `Flushed`, which follows the copies of all
+//! writes that it has acknowledged. Once the markers have arrived, so have those writes: a read
+//! sees them, and a write replaces them. All requests that have arrived share one such *barrier*.
 //!
-//! What a peer has acknowledged before the connection began comes with its first repair, so a
-//! barrier also waits for the end of that. If that takes too long, no later barrier waits for it.
-//! Such a peer still answers in time, so requests can be forwarded to it.
+//! The writes that a peer acknowledged before the connection began arrive with its first repair, so
+//! a barrier also waits for the end of that repair. If the wait times out, no later barrier waits
+//! for the repair. Such a peer still answers in time, so requests can be forwarded to it.
 //!
-//! A peer that takes too long to answer is *stalled*, and is not waited for again until it has. So
-//! the timeout only decides whether two writes count as concurrent, never which of them survives.
+//! A peer that does not answer in time is *stalled*, and no barrier waits for it until it has
+//! answered. So the timeout only decides whether two writes count as concurrent, never which of
+//! them survives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,33 +22,42 @@ use super::{Link, Protocol};
 use crate::frame::Message;
 use crate::roster::Id;
 
-/// Longer pauses between two calls are this node's own, and are not held against its peers.
+/// The most time that one call of `advance` counts towards the timeout. A longer gap means that
+/// this node was paused, which is not the fault of its peers.
 const STEP_MAX: Duration = Duration::from_millis(100);
 
-/// A node without requests asks this often, so that it finds a stalled peer before a client does.
+/// An idle node issues a barrier this often, so that it finds a stalled peer before a client does.
 const IDLE_MAX: Duration = Duration::from_millis(200);
 
 /// The barriers of a node. They are numbered, and one is in flight at a time.
 #[derive(Debug)]
 pub struct Barrier {
-    /// How long a peer may take. Zero switches the wait off.
+    /// How long a barrier waits for a peer. With zero, requests do not wait at all.
     pub timeout: Duration,
+    /// The latest barrier that was sent to the peers.
     issued: u64,
+    /// The latest barrier that waits for no peer any more.
     passed: u64,
+    /// Whether the barrier after `issued` has been requested.
     is_wanted: bool,
+    /// The time since the latest barrier was issued.
     waited: Duration,
+    /// When `advance` was last called.
     last_call: Instant,
 }
 
-/// How far one peer has answered.
+/// One peer's progress in answering this node's barriers.
 #[derive(Debug, Default)]
 pub(super) struct Flush {
+    /// The latest barrier that was sent to the peer.
     asked: u64,
+    /// The latest barrier whose marker has arrived.
     answered: u64,
-    /// As `answered`, but all that came before the marker is in the store.
+    /// The latest answered barrier for which all writes before the marker are in the store.
     pub(super) complete: u64,
-    /// The keys whose deltas did not fit, until their whole states are here.
+    /// The keys whose deltas could not be applied, and whose whole states have not arrived yet.
     wanted: BTreeSet<Vec<u8>>,
+    /// Whether a barrier timed out on the peer, and is still not complete.
     pub(super) is_stalled: bool,
     /// Whether the peer's first repair has ended, or has outlasted a barrier.
     is_past_repair: bool,
@@ -67,52 +77,63 @@ impl Default for Barrier {
 }
 
 impl Barrier {
-    /// The barrier for a request that has arrived by now.
+    /// Returns the barrier that a request must wait for if it has arrived by now. That is 0, which
+    /// has always passed, if waiting is switched off.
     pub fn request(&mut self) -> u64 {
-        match self.timeout == Duration::ZERO {
-            true => 0,
-            false => self.demand(),
+        if self.timeout == Duration::ZERO {
+            0
+        } else {
+            self.demand()
         }
     }
 
-    /// Whether the peers were asked for this barrier.
+    /// Whether `barrier` was sent to the peers.
     pub fn is_issued(&self, barrier: u64) -> bool {
         self.issued >= barrier
     }
 
-    /// Whether the requests of this barrier may be carried out.
+    /// Whether the requests that wait for `barrier` may be executed.
     pub fn has_passed(&self, barrier: u64) -> bool {
         self.passed >= barrier
     }
 
-    /// As [`request`](Self::request), even if clients do not wait.
+    /// Like [`request`](Self::request), but asks for a barrier even if waiting is switched off.
     pub(super) fn demand(&mut self) -> u64 {
         self.is_wanted = true;
+        // The barrier in flight would miss writes that were acknowledged after it was sent.
         self.issued + 1
     }
 
+    /// Gives up on late peers, passes the current barrier if it can, and issues the next one.
     pub(super) fn advance(&mut self, now: Instant, links: &mut BTreeMap<Id, Link>) {
         let step = now.saturating_since(core::mem::replace(&mut self.last_call, now));
         self.waited = self.waited.saturating_add(step.min(STEP_MAX));
+
         let is_late = self.timeout > Duration::ZERO && self.waited > self.timeout;
         for (peer, link) in links.iter_mut() {
             if is_late && link.flush.is_awaited() {
                 let peer = peer.number();
                 link.flush.is_past_repair = true;
+                // A peer that has answered, and is late only with its repair, is not stalled.
                 link.flush.is_stalled = link.flush.complete < link.flush.asked;
-                match link.flush.is_stalled {
-                    true => warn!("node {peer} is slow, so requests no longer wait for its writes"),
-                    false => info!("requests no longer wait for the repair from node {peer}"),
+                if link.flush.is_stalled {
+                    warn!("node {peer} is slow, so requests no longer wait for its writes");
+                } else {
+                    info!("requests no longer wait for the repair from node {peer}");
                 }
             }
         }
+
         self.is_wanted |= self.timeout > Duration::ZERO && self.waited > IDLE_MAX;
+        // This loops because a new barrier passes at once if there is no peer to ask.
         while !links.values().any(|link| link.flush.is_awaited()) {
             self.passed = self.issued;
             if !core::mem::take(&mut self.is_wanted) {
                 break;
             }
-            (self.issued, self.waited) = (self.issued + 1, Duration::ZERO);
+
+            self.issued += 1;
+            self.waited = Duration::ZERO;
             for link in links.values_mut() {
                 if link.protocol == Protocol::Current && !link.flush.is_stalled {
                     link.flush.asked = self.issued;
@@ -133,16 +154,18 @@ impl Flush {
         self.is_past_repair = true;
     }
 
-    /// Says whether the key is not wanted yet.
+    /// Notes that the whole state of `key` is needed. Returns `false` if it was already requested.
     pub(super) fn want(&mut self, key: &[u8]) -> bool {
         self.wanted.insert(key.to_vec())
     }
 
+    /// Notes that the whole state of `key` has arrived.
     pub(super) fn handle_whole(&mut self, key: &[u8]) {
         self.wanted.remove(key);
         self.update();
     }
 
+    /// Whether the current barrier has to wait for this peer.
     fn is_awaited(&self) -> bool {
         let is_repairing = self.asked > 0 && !self.is_past_repair;
         (self.complete < self.asked || is_repairing) && !self.is_stalled

@@ -1,4 +1,7 @@
-//! The first frame of a connection, by which two nodes decide whether they may talk.
+//! The hello: the first frame of a connection, which carries the sender's id and roster.
+//!
+//! From it a node decides whether the sender is a valid node of the same mesh. The checks catch an
+//! id that is used twice, a wiped directory, a wrong address, and an expelled node.
 
 use node_io::Directory;
 
@@ -6,10 +9,10 @@ use super::{Node, Protocol, REPLACE};
 use crate::frame::{Damaged, Frame, Message, VERSION};
 use crate::roster::{Entry, Id, Roster};
 
-/// Why two nodes must not talk, in words for the operator.
+/// Why a connection between two nodes is refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
-    /// The cause and the cure.
+    /// The cause and the remedy, for the operator.
     pub why: String,
     is_final: bool,
 }
@@ -17,8 +20,10 @@ pub struct Refusal {
 impl Refusal {
     /// A refusal that may be temporary.
     pub fn new(why: impl Into<String>) -> Self {
-        let (why, is_final) = (why.into(), false);
-        Self { why, is_final }
+        Self {
+            why: why.into(),
+            is_final: false,
+        }
     }
 
     /// Whether the other node can never be a member again, and has to stop.
@@ -29,36 +34,43 @@ impl Refusal {
     /// The frame that answers the hello.
     pub fn frame(&self, protocol: Protocol) -> Vec<u8> {
         let mut frame = Vec::new();
-        match self.is_final && protocol == Protocol::Current {
-            true => Message::Expelled(&self.why).write(&mut frame),
-            false => Message::Refused(&self.why).write(&mut frame),
+        if self.is_final && protocol == Protocol::Current {
+            Message::Expelled(&self.why).write(&mut frame);
+        } else {
+            Message::Refused(&self.why).write(&mut frame);
         }
         frame
     }
 }
 
-/// Why the node with this entry is no member any more, if it is expelled.
+/// The message for the operator if `entry` is that of an expelled node, and otherwise `None`.
 pub(super) fn expulsion(id: Id, entry: &Entry) -> Option<String> {
+    if !entry.is_expelled() {
+        return None;
+    }
+
     let id = id.number();
-    let cause = match entry.is_expelled() {
-        true if entry.is_conflict() => format!("two nodes were given the same id {id}"),
-        true if *entry == Entry::RESERVED => format!("the id {id} is taken by restored data"),
-        true => format!("node {id} was removed, and has missed deletions that are forgotten now"),
-        false => return None,
+    let cause = if entry.is_conflict() {
+        format!("two nodes were given the same id {id}")
+    } else if *entry == Entry::RESERVED {
+        format!("the id {id} is taken by restored data")
+    } else {
+        format!("node {id} was removed, and has missed deletions that are forgotten now")
     };
     Some(format!(
         "{cause}; start it with a new --id, an empty directory and --join"
     ))
 }
 
-/// Refuses a node that `mesh` does not know, if it has missed an expulsion. It may have joined at
-/// the expelled node, and hold keys whose tombstones were collected without it.
+/// Refuses a `node` that is not in the roster `mesh`, if its own `roster` has missed an expulsion.
+/// It may have joined at the expelled node, and hold keys whose tombstones were collected without
+/// it.
 ///
 /// Both ends check this, because the node would pass once it had learned of the expulsion. The
 /// refusal is not final: a node that has joined at a member becomes known through that member.
 fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), Refusal> {
     let is_missed = |(id, entry): &(&Id, &Entry)| {
-        entry.is_expelled() && roster.0.get(id).is_some_and(|it| !it.is_expelled())
+        entry.is_expelled() && roster.0.get(id).is_some_and(|theirs| !theirs.is_expelled())
     };
     match mesh.0.iter().find(is_missed) {
         Some((expelled, _)) if !mesh.0.contains_key(&node) => Err(Refusal::new(format!(
@@ -71,15 +83,14 @@ fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), 
     }
 }
 
-/// Text from a peer, safe for a log.
-fn quote(text: &str) -> String {
+/// Shortens a peer's text and blanks its control characters, so that it is safe to log.
+fn sanitize(text: &str) -> String {
     let text = text.chars().take(512);
-    text.map(|it| if it.is_control() { ' ' } else { it })
-        .collect()
+    text.map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 impl<D: Directory> Node<D> {
-    /// The frame that begins a connection to the node with this incarnation.
+    /// The frame that begins a connection. `to` is the incarnation expected at the other end.
     pub fn hello(&self, to: Option<u64>, protocol: Protocol) -> Vec<u8> {
         let mut frame = Vec::new();
         Message::Hello {
@@ -92,11 +103,11 @@ impl<D: Directory> Node<D> {
         frame
     }
 
-    /// Checks the first frame of a connection, learns from it, and says which node has sent it.
-    /// The node may have a [`failure`](Self::failure) afterwards.
+    /// Checks the first frame of a connection, merges its roster, and returns the sender. This node
+    /// may have a [`failure`](Self::failure) afterwards.
     ///
     /// # Errors
-    /// The two nodes must not talk.
+    /// This node refuses the connection, or the frame is the peer's refusal.
     pub fn handle_hello(&mut self, frame: Frame<'_>) -> Result<Id, Refusal> {
         let (from, to, roster) = match frame {
             Frame::Message(Message::Hello {
@@ -105,23 +116,26 @@ impl<D: Directory> Node<D> {
                 to,
                 roster,
             }) if roster.0.contains_key(&from) => (from, to, roster),
-            Frame::Message(Message::Refused(why)) => return Err(Refusal::new(quote(why))),
+            Frame::Message(Message::Refused(why)) => return Err(Refusal::new(sanitize(why))),
             Frame::Message(Message::Expelled(why)) => {
-                self.failure = Some(quote(why));
-                return Err(Refusal::new(quote(why)));
+                self.failure = Some(sanitize(why));
+                return Err(Refusal::new(sanitize(why)));
             }
             _ => return Err(Refusal::new(Damaged.to_string())),
         };
+
         self.check_addressee(from, to, &roster)?;
         self.check_sender(from, &roster)?;
         check_expulsions(&self.meta.roster, (from, &roster))?;
         check_expulsions(&roster, (self.id, &self.meta.roster))?;
+
+        // The merged roster may show that this node is expelled.
         self.on_roster(&roster);
         self.failure()
             .map_or(Ok(from), |why| Err(Refusal::new(why)))
     }
 
-    /// Takes over the cluster id of a peer whose hello was accepted, if this node has none yet.
+    /// Adopts the cluster id of a peer whose hello was accepted, if this node has none yet.
     pub fn adopt_cluster(&mut self, cluster: Option<u64>) {
         if self.meta.cluster.is_none() && cluster.is_some() && !self.storage.is_full() {
             self.meta.cluster = cluster;
@@ -129,17 +143,22 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Refuses a hello that was meant for another incarnation, or comes from another mesh.
     fn check_addressee(
         &mut self,
         from: Id,
         to: Option<u64>,
         roster: &Roster,
     ) -> Result<(), Refusal> {
-        let (own, id) = (&self.meta.roster, self.id.number());
+        let own = &self.meta.roster;
+        let id = self.id.number();
         let is_alone = own.is_alone();
-        let known_as = roster.0.get(&self.id).map(|it| it.incarnation);
+        let known_as = roster.0.get(&self.id).map(|entry| entry.incarnation);
+
         if to.is_some_and(|to| to != own.0[&self.id].incarnation) {
-            // A foreign node that has its address does not stop a mesh with several members.
+            // The sender expects this id here, but with an earlier directory. Only a lone node
+            // stops for that: a foreign node that has its address must not stop a mesh with several
+            // members, and the mesh that a backup came from may still be running.
             if is_alone && known_as == to && !self.meta.is_restored {
                 self.failure = Some(format!(
                     "the id {id} is taken: node {} expects an earlier node at this address, so the \
@@ -152,6 +171,8 @@ impl<D: Directory> Node<D> {
                  its own directory and address",
             ));
         }
+
+        // A node that is about to join knows only itself, so its roster cannot overlap yet.
         if own.0.len() > 1 && roster.0.len() > 1 && !own.overlaps(roster) {
             return Err(Refusal::new(
                 "it belongs to another mesh; give each node its own directory and address",
@@ -160,19 +181,25 @@ impl<D: Directory> Node<D> {
         Ok(())
     }
 
-    /// A second node with a known id is refused before its roster can turn that id into a conflict.
+    /// Refuses an expelled sender, and a second node with a known id. The latter must be refused
+    /// before its roster is merged, which would turn that id into a conflict.
     fn check_sender(&self, from: Id, roster: &Roster) -> Result<(), Refusal> {
         let own = &self.meta.roster;
-        let is_stranger = |id: &Id| {
+        let has_other_incarnation = |id: &Id| {
             let pair = own.0.get(id).zip(roster.0.get(id));
             pair.is_some_and(|(own, theirs)| own.incarnation != theirs.incarnation)
         };
+
         if let Some(why) = own.0.get(&from).and_then(|entry| expulsion(from, entry)) {
+            // Only a node of the same mesh is told to stop.
             let is_final = own.overlaps(roster);
             return Err(Refusal { why, is_final });
         }
+
+        // If the sender knows this node's id as expelled, accept the hello: merging its roster then
+        // makes this node stop.
         let is_expelled = roster.0.get(&self.id).is_some_and(Entry::is_expelled);
-        let taken = [from, self.id].into_iter().find(is_stranger);
+        let taken = [from, self.id].into_iter().find(has_other_incarnation);
         let taken = taken.filter(|id| *id == from || !is_expelled);
         match taken.or((from == self.id).then_some(from)) {
             Some(id) => Err(Refusal::new(format!(

@@ -1,9 +1,9 @@
-//! What a node has to send to one peer, and what it knows of that peer.
+//! The outgoing frames for one peer, and this node's knowledge of that peer.
 //!
 //! Records, and the messages that refer to them, keep their order and pass through three buffers:
-//! `staged` until the next sync, `held` until the one that seals it, and then the outbox. Answers
-//! wait for one sync. All else goes to the outbox at once. On a congested link, the frames of the
-//! failure detector overtake it.
+//! `staged` until the next sync, `held` until the sync that seals that batch, and then the outbox.
+//! Answers wait for one sync. All other frames go to the outbox at once. On a congested link, the
+//! frames of the failure detector overtake the outbox.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -17,29 +17,31 @@ use crate::roster::{Id, Roster, View};
 use crate::store::Store;
 use crate::value::Change;
 
-/// A link that has this much to send is given up, and the repair catches its peer up later.
+/// A link with more unsent bytes than this is dropped, and the repair catches its peer up later.
 const BACKLOG_MAX: usize = 64 << 20;
-/// The peer's requests wait while this much is not sent.
+/// The peer's requests wait while the link has more unsent bytes than this.
 const BUSY_BYTES: usize = 4 << 20;
-/// While this much is not sent, the repair gets only its share.
+/// With more unsent bytes than this, the repair gets only a fixed share of the link.
 const REPAIR_BACKLOG_MAX: usize = 1 << 20;
-/// That share is one byte per this many bytes of copies, which can keep the backlog high for ever.
+/// That share is one byte per this many bytes of copies of writes. Without a share the repair could
+/// starve, because copies can keep the backlog high forever.
 const COPY_BYTES_PER_REPAIR_BYTE: usize = 8;
-/// A link is also given up if the peer answers no question of the repair for this long, although
-/// the failure detector reaches it through other nodes.
+/// A link is also dropped if the peer answers no request of the repair for this long, even if the
+/// failure detector reaches the peer through other nodes.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A link with more than this in transit is congested. Less may only await its receipt.
+/// A link with more bytes than this in transit is congested. Fewer may only be waiting for their
+/// acknowledgement.
 const CONGESTED_BYTES: usize = 64 << 10;
-/// For this long after a step of a long transfer, the peer is known to run.
+/// For this long after a long transfer has made progress, the peer counts as running.
 const CONTACT_TIME: Duration = Duration::from_secs(1);
 
-/// Which frames a peer knows.
+/// The set of frames that a peer understands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
-    /// Those of a278bbd8.
+    /// Only the frames of release a278bbd8.
     Released,
-    /// All.
+    /// All frames.
     Current,
 }
 
@@ -52,31 +54,39 @@ pub struct Link {
     pub(crate) urgent: Vec<u8>,
     /// The bytes that the connection has taken and not delivered yet.
     pub(crate) in_transit: usize,
-    /// When a long transfer in either direction has last advanced.
+    /// When a long transfer in either direction last made progress.
     pub(crate) contact: Option<Instant>,
-    /// The comparison with the peer.
+    /// The state of anti-entropy with the peer.
     pub repair: Repair,
-    /// Which frames the peer knows.
+    /// The set of frames that the peer understands.
     pub protocol: Protocol,
-    /// What the peer last said of itself.
+    /// The latest status that the peer has sent.
     pub(super) status: Option<Status>,
-    /// The roster under which the peer has sent all that this node lacked.
+    /// The roster under which the peer has sent all records that this node lacked.
     pub(super) caught_up: Option<View>,
     pub(super) flush: Flush,
     /// The peer's requests, each with the barrier that it waits for.
     pub(super) requests: VecDeque<(u64, Vec<u8>)>,
-    /// The keys whose records were sent ahead of a forwarded operation, during the first repair.
+    /// The hashes of the keys whose records were sent ahead of a forwarded operation, during the
+    /// first repair.
     pub(super) sent_ahead: BTreeSet<u64>,
+    /// Frames that wait for the next sync, and then for the seal.
     staged: Vec<u8>,
+    /// Frames whose changes are durable, and that wait for the seal.
     held: Vec<u8>,
+    /// Answers to the peer's requests, which wait for one sync.
     answers: Vec<u8>,
-    /// Whether a node waits for those frames. None does for the copies of writes.
+    /// Whether a node waits for a frame in `staged`. No node waits for the copies of writes.
     is_staged_awaited: bool,
+    /// The same for `held`.
     is_held_awaited: bool,
-    /// The changed sets, for a peer that knows no deltas. Each is sent once per batch.
+    /// The hashes of the changed sets, for a peer that does not understand deltas. Each set is sent
+    /// whole, once per batch.
     changed_sets: BTreeSet<u64>,
-    told: Option<Status>,
-    /// The bytes of copies for which the repair has not had its share. A long record makes a debt.
+    /// The latest status that was sent to the peer.
+    sent_status: Option<Status>,
+    /// The bytes of copies for which the repair has not had its share yet. A long record can make
+    /// this negative.
     repair_credit: isize,
 }
 
@@ -100,50 +110,56 @@ impl Link {
             is_staged_awaited: false,
             is_held_awaited: false,
             changed_sets: BTreeSet::new(),
-            told: None,
+            sent_status: None,
             repair_credit: 0,
         }
     }
 
-    /// Whether records may be sent. They may not before the peer's status has shown that it
-    /// remembers no more of this node than this node does.
+    /// Whether records may be sent. They must wait until the peer's status has shown that this node
+    /// has lost none of the batches that the peer remembers.
     pub(super) fn is_open(&self) -> bool {
         self.protocol == Protocol::Released || self.status.is_some()
     }
 
-    /// Whether this node has received all that it lacked from the peer.
+    /// Whether the peer has sent all records that this node lacked under `view`.
     pub(super) fn has_sent_all(&self, view: View) -> bool {
         match self.protocol {
             Protocol::Current => self.caught_up == Some(view),
-            // It does not say so, but its first round is as long as one of this node.
+            // Such a peer sends no `CaughtUp`, but its first round takes about as long as a round
+            // of this node.
             Protocol::Released => self.repair.is_level || self.repair.rounds >= 2,
         }
     }
 
+    /// Whether a node waits for a frame that only a sync can release.
     pub(super) fn is_awaited(&self) -> bool {
         self.is_staged_awaited || self.is_held_awaited
     }
 
+    /// Whether the backlog is so large that the peer's requests have to wait.
     pub(super) fn is_busy(&self) -> bool {
         self.backlog() > BUSY_BYTES
     }
 
+    /// Whether the link should be dropped, because the peer is silent or too far behind.
     pub(super) fn is_stuck(&self, now: Instant) -> bool {
         let is_old = |at| now.saturating_since(at) > SILENCE_MAX;
         let is_silent = self.repair.asked.is_some_and(is_old) && self.contact.is_none_or(is_old);
         is_silent || self.backlog() > BACKLOG_MAX
     }
 
-    /// Whether a long transfer advances, which may hold up the peer's answers.
+    /// Whether a long transfer is making progress, which may delay the peer's answers.
     pub(super) fn is_in_contact(&self, now: Instant) -> bool {
-        (self.contact).is_some_and(|at| now.saturating_since(at) < CONTACT_TIME)
+        self.contact
+            .is_some_and(|at| now.saturating_since(at) < CONTACT_TIME)
     }
 
     /// Sends a message whose order does not matter.
     pub(super) fn send_urgent(&mut self, message: &Message<'_>) {
-        match self.in_transit > CONGESTED_BYTES {
-            true => message.write(&mut self.urgent),
-            false => self.send_now(message),
+        if self.in_transit > CONGESTED_BYTES {
+            message.write(&mut self.urgent);
+        } else {
+            self.send_now(message);
         }
     }
 
@@ -165,58 +181,79 @@ impl Link {
 
     /// Sends a message after the copies of all writes that were acknowledged so far.
     pub(super) fn send_after_acknowledged(&mut self, message: &Message<'_>) {
+        // An acknowledged write is durable, so its copy has already left `staged`.
         self.is_held_awaited = !self.held.is_empty();
-        match self.is_held_awaited {
-            true => message.write(&mut self.held),
-            false => self.send_now(message),
+        if self.is_held_awaited {
+            message.write(&mut self.held);
+        } else {
+            self.send_now(message);
         }
     }
 
+    /// Sends a record when all changes so far are sealed.
     pub(super) fn send_record(&mut self, frame: &[u8]) {
         self.staged.extend_from_slice(frame);
     }
 
+    /// Sends the copy of a change that this node has made, and credits the repair with its size.
     pub(super) fn send_copy(&mut self, hash: Key, change: &Change) {
         let [records, delta] = change.compact();
-        let credit = (self.repair_credit).saturating_add_unsigned(records.len() + delta.len());
+        let credit = self
+            .repair_credit
+            .saturating_add_unsigned(records.len() + delta.len());
         self.repair_credit = credit.min(REPAIR_BACKLOG_MAX.cast_signed());
+
         match self.protocol {
-            // The first repair has not begun, and will find it.
-            Protocol::Current if !self.is_open() => return,
+            // The first repair has not begun, and will find this change.
+            Protocol::Current if !self.is_open() => {}
             Protocol::Current => {
                 self.staged.extend_from_slice(records);
-                return self.staged.extend_from_slice(delta);
+                self.staged.extend_from_slice(delta);
             }
-            Protocol::Released => self.staged.extend_from_slice(records),
+            Protocol::Released => {
+                self.staged.extend_from_slice(records);
+                if !delta.is_empty() {
+                    self.changed_sets.insert(hash.hash());
+                }
+            }
         }
-        self.changed_sets
-            .extend((!delta.is_empty()).then_some(hash.hash()));
     }
 
-    /// Sends this node's status if it has changed. Positions alone are no reason.
-    pub(super) fn tell(&mut self, status: &Status) {
-        let gist = |it: &Status| (it.cluster, it.settled, it.is_current, it.totals_floor);
-        if self.protocol == Protocol::Current && self.told.as_ref().map(gist) != Some(gist(status))
+    /// Sends this node's status if a field other than the positions has changed.
+    pub(super) fn send_status(&mut self, status: &Status) {
+        let essentials = |status: &Status| {
+            (
+                status.cluster,
+                status.settled,
+                status.is_current,
+                status.totals_floor,
+            )
+        };
+        if self.protocol == Protocol::Current
+            && self.sent_status.as_ref().map(essentials) != Some(essentials(status))
         {
-            self.told = Some(*status);
+            self.sent_status = Some(*status);
             self.send_now(&Message::Status(Box::new(*status)));
         }
     }
 
-    /// The roster is new to this connection.
-    pub(super) fn begin_again(&mut self, roster: &Roster) {
+    /// Sends a roster that is new to this connection, and restarts the repair under it.
+    pub(super) fn announce_roster(&mut self, roster: &Roster) {
         self.send(&Message::Roster(self.protocol.roster(roster)));
         self.repair.restart();
     }
 
-    /// Takes a step in the repair, which goes at the pace of the connection.
+    /// Takes a step in the repair, whose pace follows that of the connection.
     pub(super) fn advance(&mut self, now: Instant, store: &Store, view: View) {
         if !self.is_open() {
             return;
         }
-        let (len, rounds) = (self.staged.len(), self.repair.rounds);
+
+        let len = self.staged.len();
+        let rounds = self.repair.rounds;
         if self.backlog() <= REPAIR_BACKLOG_MAX {
-            (self.repair).advance(now, store, &mut self.staged, REPAIR_BACKLOG_MAX);
+            self.repair
+                .advance(now, store, &mut self.staged, REPAIR_BACKLOG_MAX);
         } else if let Ok(credit) = usize::try_from(self.repair_credit) {
             let limit = len + credit / COPY_BYTES_PER_REPAIR_BYTE;
             self.repair.advance(now, store, &mut self.staged, limit);
@@ -224,6 +261,8 @@ impl Link {
             self.repair_credit = self.repair_credit.saturating_sub_unsigned(spent);
         }
         self.is_staged_awaited |= self.staged.len() > len;
+
+        // The first round has just ended, so every record that the peer lacked is on its way.
         if rounds == 0 && self.repair.rounds > 0 {
             self.sent_ahead.clear();
             if self.protocol == Protocol::Current {
@@ -232,9 +271,14 @@ impl Link {
         }
     }
 
-    /// A batch is durable. It has a position if it holds a change of this node.
+    /// Moves the frames one buffer on, because a batch is durable. The batch has a `position` if it
+    /// holds a change of this node.
     pub(super) fn handle_synced(&mut self, position: Option<u64>, store: &Store) {
+        // This batch seals the previous one.
         self.outbox.append(&mut self.held);
+
+        // The position precedes the records of its batch, so a peer that has them also remembers
+        // the position.
         if let Some(position) = position
             && self.status.is_some()
         {
@@ -244,19 +288,22 @@ impl Link {
         for hash in core::mem::take(&mut self.changed_sets) {
             store
                 .sendable(hash)
-                .for_each(|it| self.held.extend_from_slice(it));
+                .for_each(|frame| self.held.extend_from_slice(frame));
         }
         self.is_held_awaited = core::mem::take(&mut self.is_staged_awaited);
     }
 
+    /// Moves the answers to the outbox. All changes of this node must be durable.
     pub(super) fn release_answers(&mut self) {
         self.outbox.append(&mut self.answers);
     }
 
+    /// Moves the records to the outbox. All changes of this node must be sealed.
     pub(super) fn release_all(&mut self) {
         self.outbox.append(&mut self.held);
         self.outbox.append(&mut self.staged);
-        (self.is_staged_awaited, self.is_held_awaited) = (false, false);
+        self.is_staged_awaited = false;
+        self.is_held_awaited = false;
     }
 
     fn backlog(&self) -> usize {
@@ -265,7 +312,7 @@ impl Link {
 }
 
 impl Protocol {
-    /// What a peer of this protocol is told of a roster.
+    /// The roster as it is sent to a peer of this protocol.
     pub(super) fn roster(self, roster: &Roster) -> Roster {
         match self {
             Self::Released => roster.without_conflicts(),

@@ -1,4 +1,7 @@
-//! What a node does with the frames of its peers.
+//! Handles the frames that a node receives from its peers.
+//!
+//! Records and deltas are joined into the store. Messages are passed to the part of the node that
+//! they belong to: the failure detector, the repair, the barrier, the routing or the sweep.
 
 use hashring::Key;
 use node_io::Directory;
@@ -17,7 +20,7 @@ use crate::state::{self, Joined};
 const FRAMES_AT_ONCE: usize = 64;
 
 impl<D: Directory> Node<D> {
-    /// Bytes have arrived: takes all whole frames from them. Call [`advance`](Self::advance)
+    /// Takes all complete frames from `bytes`, and handles them. Call [`advance`](Self::advance)
     /// afterwards.
     ///
     /// # Errors
@@ -38,18 +41,19 @@ impl<D: Directory> Node<D> {
             if frames.is_empty() {
                 return Ok(());
             }
-            self.store
-                .warm(frames.iter().filter_map(|frame| match frame {
-                    Frame::Record(record) => Some(Key::of(record.key)),
-                    Frame::Message(_) | Frame::Delta(_) | Frame::Note(_) => None,
-                }));
+
+            let keys = frames.iter().filter_map(|frame| match frame {
+                Frame::Record(record) => Some(Key::of(record.key)),
+                Frame::Message(_) | Frame::Delta(_) | Frame::Note(_) => None,
+            });
+            self.store.warm(keys);
             for frame in frames.drain(..) {
                 self.handle_frame(now, from, frame)?;
             }
         }
     }
 
-    /// One frame has arrived. It is ignored unless the peer is connected.
+    /// Handles one frame. It is ignored if the peer is not connected, or this node has failed.
     ///
     /// # Errors
     /// As [`handle_frames`](Self::handle_frames).
@@ -62,7 +66,9 @@ impl<D: Directory> Node<D> {
         if self.failure.is_some() || !self.links.contains_key(&from) {
             return Ok(());
         }
+
         match frame {
+            // The repair brings these again when the disk has room.
             Frame::Record(_) | Frame::Delta(_) if self.storage.is_full() => Ok(()),
             Frame::Record(record) => self.on_record(from, record),
             Frame::Delta(delta) => self.on_delta(from, delta),
@@ -79,12 +85,14 @@ impl<D: Directory> Node<D> {
 
     fn on_message(&mut self, now: Instant, from: Id, message: Message<'_>) -> Result<(), Damaged> {
         match message {
+            // These belong to the handshake, which is over.
             Message::Hello { .. } | Message::Refused(_) | Message::Expelled(_) => {
                 return Err(Damaged);
             }
             Message::Roster(roster) => self.on_roster(&roster),
             Message::Swim(frame) => self.swim.handle_frame(now, frame.0).map_err(|_| Damaged)?,
             Message::Compare(theirs) => {
+                // Bit `n` is set if segment `n` differs.
                 let pairs = self.store.summaries(from.member()).iter().zip(&theirs);
                 let differing = pairs.rev().fold(0, |bits, (own, theirs)| {
                     bits << 1 | u64::from(own != theirs)
@@ -94,9 +102,11 @@ impl<D: Directory> Node<D> {
             Message::Differing(segments) => self.link(from).repair.handle_differing(now, segments),
             Message::Reconcile(frame) if is_question(frame.0) => self.on_question(from, frame.0)?,
             Message::Reconcile(frame) => self.link(from).repair.handle_answer(frame.0)?,
+            // A record has two bytes for the length of its key.
             Message::Forward(_, key, _) if u16::try_from(key.0.len()).is_err() => {
                 return Err(Damaged);
             }
+            // The limit on the pattern bounds the time that matching takes.
             Message::Scan(
                 _,
                 Scan {
@@ -110,8 +120,10 @@ impl<D: Directory> Node<D> {
             ) if pattern.0.len() > PATTERN_LEN_MAX => {
                 return Err(Damaged);
             }
+            // Like a local request, it waits for a barrier. `advance_forwards` executes it.
             Message::Forward(..) | Message::Scan(..) => {
-                let (barrier, mut frame) = (self.barrier.request(), Vec::new());
+                let barrier = self.barrier.request();
+                let mut frame = Vec::new();
                 message.write(&mut frame);
                 self.link(from).requests.push_back((barrier, frame));
             }
@@ -139,8 +151,10 @@ impl<D: Directory> Node<D> {
         Ok(())
     }
 
+    /// Joins a peer's record with the stored one.
     pub(super) fn on_record(&mut self, from: Id, record: Record<'_>) -> Result<(), Damaged> {
-        let (hash, me) = (Key::of(record.key), (self.id.member(), self.meta.floor));
+        let hash = Key::of(record.key);
+        let me = (self.id.member(), self.meta.floor);
         let held = self.store.held(hash, record.key);
         match state::join(me, &held, record, &mut self.change.records)? {
             Joined::Plain => self.keep_change(hash),
@@ -151,12 +165,14 @@ impl<D: Directory> Node<D> {
                     slot.index() + 1,
                     record.key[..record.key.len().min(64)].escape_ascii()
                 );
+                // The rescue is a change of this node, so the other owners need copies.
                 self.publish_change(hash);
             }
         }
         Ok(())
     }
 
+    /// Applies the delta of a set, or asks the peer for the whole set if the delta does not fit.
     fn on_delta(&mut self, from: Id, delta: SetDelta<'_>) -> Result<(), Damaged> {
         let hash = Key::of(delta.key);
         let held = self.store.held(hash, delta.key);
@@ -166,12 +182,14 @@ impl<D: Directory> Node<D> {
                 link.send_now(&Message::Want(Bytes(delta.key)));
             }
         } else if !self.change.records.is_empty() {
+            // The journal gets only the delta, and the store the whole set.
             self.storage.pending.extend_from_slice(delta.frame);
             self.put_change(hash);
         }
         Ok(())
     }
 
+    /// Sends the whole state of a key to a peer that could not apply a delta.
     fn on_want(&mut self, from: Id, key: Bytes<'_>) {
         if let Some(link) = self.links.get_mut(&from) {
             let frames = self.store.sendable(Key::of(key.0).hash());
@@ -180,27 +198,37 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Checks that this node has lost no batch that the peer remembers, and learns from its status.
     fn on_status(&mut self, from: Id, status: Status) {
         let own = self.id.member().index();
         if self.meta.positions.is_lost(self.id, status.positions[own]) {
             return self.fail_with_amnesia(from);
         }
+
+        // Remembering the positions of third nodes lets this node detect their losses too.
         let others = (1..).map_while(|number| Id::try_from(number).ok());
         for (node, position) in others.zip(status.positions) {
             self.on_position(node, position);
         }
         self.adopt_cluster(status.cluster);
+
+        // All nodes adopt the highest floor for counters. See `Floor::totals`.
         let floor = status.totals_floor.min(TOTALS_FLOOR_MAX);
         if floor > self.meta.floor.totals && !self.storage.is_full() {
             self.meta.floor.totals = floor;
             self.store_meta();
         }
-        let (position, link) = (self.meta.positions.latest[own], self.link(from));
+
+        // The peer's first status has passed the check above, so the peer may now learn this node's
+        // position.
+        let position = self.meta.positions.latest[own];
+        let link = self.link(from);
         if link.protocol == Protocol::Current && link.status.replace(status).is_none() {
             link.send(&Message::Position(position));
         }
     }
 
+    /// Remembers a journal position of another node, and stores it if it is new.
     fn on_position(&mut self, node: Id, position: u64) {
         if node != self.id && self.meta.positions.observe(node, position) && !self.storage.is_full()
         {
@@ -208,6 +236,7 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Answers a request of the peer's `reconcile` session.
     #[inline(never)]
     fn on_question(&mut self, from: Id, question: &[u8]) -> Result<(), Damaged> {
         let mut buffer = [0; FRAME_LEN];

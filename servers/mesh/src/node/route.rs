@@ -1,4 +1,8 @@
 //! Routing: this node executes an operation if it has the key, and otherwise forwards it.
+//!
+//! The reachable nodes are ranked by how likely they are to have the latest state of the key. If
+//! the chosen node is lost, a read is routed again. A write is not, because it may have taken
+//! effect.
 
 use std::collections::BTreeMap;
 
@@ -13,24 +17,25 @@ use crate::roster::{COPIES, Id};
 use crate::scan::{Items, Scan};
 use crate::value::{Answer, Operation, Slot};
 
-/// While operations are in flight, this often those at silent nodes are looked for.
+/// How often forwarded operations are checked for a target that has stopped answering.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// What the reply to a forwarded read is taken to need, which bounds how many are in flight.
+/// The assumed size of the reply to a forwarded read, which bounds how many are in flight.
 const READ_BYTES_GUESS: usize = 16 << 10;
 
-/// An answer, or where it will arrive from another node.
+/// The answer to an operation, or the channel on which another node's answer will arrive.
 #[derive(Debug)]
 pub enum Outcome {
-    /// Send it when the node is [synced](Node::is_dirty).
+    /// The local answer. Send it only when the node is [synced](Node::is_dirty).
     Here(Answer),
-    /// If the sender is dropped, the other node was lost, and the write may have taken place.
+    /// A forwarded write. If the sender is dropped, the other node was lost, and the write may have
+    /// taken effect.
     Write(oneshot::Receiver<Answer>),
-    /// If the other node is lost, the read goes to the next one.
+    /// A forwarded read. If the other node is lost, the read goes to the next one.
     Read(oneshot::Receiver<Answer>),
 }
 
 impl Outcome {
-    /// About how large its reply is.
+    /// The approximate size of the reply.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Here(answer) => answer.bytes(),
@@ -43,11 +48,13 @@ impl Outcome {
 /// The operations that are in flight at other nodes.
 #[derive(Debug)]
 pub(super) struct Forwards {
+    /// The unanswered operations, by request number.
     pending: BTreeMap<u64, Pending>,
     last_number: u64,
     next_check: Option<Instant>,
 }
 
+/// An operation that was forwarded to `node`.
 #[derive(Debug)]
 struct Pending {
     node: Id,
@@ -56,14 +63,14 @@ struct Pending {
     read: Option<Vec<u8>>,
 }
 
-/// What becomes of the writes at a node that does not answer.
+/// Whether the writes that were forwarded to an unresponsive node keep waiting for its answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Writes {
     Await,
     Abandon,
 }
 
-/// How well a node can answer for a key, the best first.
+/// How well a node can answer for a key, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     /// An owner that has caught up.
@@ -72,7 +79,7 @@ enum Rank {
     Behind,
     /// A node that has caught up once. It may be a former owner that still has the key.
     Established,
-    /// Any of those that is slow to answer. Only a new node waits for it.
+    /// Any of the above that is slow to answer. Only a new node waits for it.
     Slow,
     /// A new node that owns the key.
     New,
@@ -82,6 +89,7 @@ impl Forwards {
     pub(super) fn new(last_number: u64) -> Self {
         Self {
             pending: BTreeMap::new(),
+            // Halved, so that counting up from a random number cannot overflow.
             last_number: last_number / 2,
             next_check: None,
         }
@@ -101,8 +109,8 @@ impl Forwards {
 }
 
 impl<D: Directory> Node<D> {
-    /// Carries out a client's operation, here or at another node. It sees the writes that other
-    /// nodes have acknowledged if the client has waited for the [`barrier`](Self::barrier).
+    /// Executes a client's operation, here or at another node. It sees the writes that other nodes
+    /// have acknowledged if the client has waited for the [`barrier`](Self::barrier).
     pub fn perform(&mut self, key: &[u8], operation: Operation<'_>) -> Outcome {
         let hash = Key::of(key);
         let node = match self.route(hash, self.view().known) {
@@ -112,11 +120,14 @@ impl<D: Directory> Node<D> {
             Some(node) => node,
             None => return Outcome::Here(removed()),
         };
-        let ((client, receiver), is_write) = (oneshot::channel(), operation.is_write());
+
+        let (client, receiver) = oneshot::channel();
+        let is_write = operation.is_write();
         self.forward(node, (hash, key), operation, client);
-        match is_write {
-            true => Outcome::Write(receiver),
-            false => Outcome::Read(receiver),
+        if is_write {
+            Outcome::Write(receiver)
+        } else {
+            Outcome::Read(receiver)
         }
     }
 
@@ -137,29 +148,34 @@ impl<D: Directory> Node<D> {
                 peer.number()
             ));
         }
+
         let peers: Vec<Id> = self
             .links
             .keys()
             .copied()
-            .filter(|it| self.reaches(*it))
+            .filter(|peer| self.reaches(*peer))
             .collect();
         let asked: MemberSet = peers
             .iter()
             .chain([&self.id])
-            .map(|it| it.member())
+            .map(|peer| peer.member())
             .collect();
+
         // A new node has not received its keys yet, so it cannot stand in for other owners.
-        let is_new = |node: &&Id| self.standing(**node).0.is_empty();
+        let is_new = |node: &&Id| self.progress_of(**node).0.is_empty();
         let new: MemberSet = peers
             .iter()
             .chain([&self.id])
             .filter(is_new)
-            .map(|it| it.member())
+            .map(|node| node.member())
             .collect();
         let members = self.view().members - new;
-        if !(members - asked).is_empty() && (members - asked).len() >= COPIES.min(members.len()) {
+        // Fewer missing members than a key has owners leave every key with an owner that is asked.
+        let missing = members - asked;
+        if !missing.is_empty() && missing.len() >= COPIES.min(members.len()) {
             return Err("TRYAGAIN all owners of some keys are unreachable; see MESH.NODES".into());
         }
+
         let scan = Scan {
             cursor,
             count,
@@ -168,7 +184,8 @@ impl<D: Directory> Node<D> {
         };
         let mut outcomes = vec![Outcome::Here(self.scan_here(&scan))];
         for node in peers {
-            let (number, (client, receiver)) = (self.forwards.next_number(), oneshot::channel());
+            let number = self.forwards.next_number();
+            let (client, receiver) = oneshot::channel();
             let mut frame = Vec::new();
             Message::Scan(number, scan).write(&mut frame);
             if let Some(link) = self.links.get_mut(&node) {
@@ -192,30 +209,42 @@ impl<D: Directory> Node<D> {
         for peer in Vec::from_iter(waiting.map(|(peer, _)| *peer)) {
             while self.answer_next(peer).is_some() {}
         }
+
         if self.forwards.pending.is_empty() {
             self.forwards.next_check = None;
-        } else if now
-            >= *self
-                .forwards
-                .next_check
-                .get_or_insert(now.saturating_add(CHECK_INTERVAL))
-        {
-            self.forwards.next_check = None;
-            self.forwards.pending.retain(|_, it| !it.client.is_closed());
-            let silent = self.links.keys().filter(|it| !self.reaches(**it));
-            let silent: MemberSet = silent.map(|it| it.member()).collect();
-            // A new node may have no other choice, and waits until the connection ends.
-            if !self.is_new() {
-                self.retry_forwards(|node| silent.contains(node.member()), Writes::Await);
-            }
+            return;
+        }
+        let after_interval = now.saturating_add(CHECK_INTERVAL);
+        if now < *self.forwards.next_check.get_or_insert(after_interval) {
+            return;
+        }
+
+        self.forwards.next_check = None;
+        self.forwards
+            .pending
+            .retain(|_, pending| !pending.client.is_closed());
+        let silent = self.links.keys().filter(|peer| !self.reaches(**peer));
+        let silent: MemberSet = silent.map(|peer| peer.member()).collect();
+        // A new node may have no other node to ask, so it waits until the connection ends.
+        if !self.is_new() {
+            self.retry_forwards(|node| silent.contains(node.member()), Writes::Await);
         }
     }
 
+    /// Reroutes the reads that were forwarded to the nodes for which `is_lost` holds. `writes`
+    /// decides about the writes at those nodes.
     pub(super) fn retry_forwards(&mut self, is_lost: impl Fn(Id) -> bool, writes: Writes) {
-        let is_meant =
-            |it: &Pending| is_lost(it.node) && (it.read.is_some() || writes == Writes::Abandon);
-        let meant = self.forwards.pending.iter().filter(|(_, it)| is_meant(it));
-        for number in Vec::from_iter(meant.map(|(number, _)| *number)) {
+        let is_affected = |pending: &Pending| {
+            is_lost(pending.node) && (pending.read.is_some() || writes == Writes::Abandon)
+        };
+        let affected = self
+            .forwards
+            .pending
+            .iter()
+            .filter(|(_, pending)| is_affected(pending));
+        for number in Vec::from_iter(affected.map(|(number, _)| *number)) {
+            // A write is only removed. That drops its sender, which tells the client that the
+            // outcome is uncertain.
             let Some(Pending {
                 client,
                 read: Some(frame),
@@ -224,10 +253,12 @@ impl<D: Directory> Node<D> {
             else {
                 continue;
             };
-            // The part of a scan is not repeated, because the other parts depend on who was asked.
+            // A part of a scan is not repeated, because the other parts depend on which nodes were
+            // asked.
             let Some(Message::Forward(_, key, operation)) = reread(&frame) else {
                 continue;
             };
+
             let hash = Key::of(key.0);
             match self.route(hash, self.view().known) {
                 Some(node) if node == self.id => {
@@ -239,12 +270,14 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Executes the oldest request of `peer`. Returns `None` if there is none, or it has to wait.
     fn answer_next(&mut self, peer: Id) -> Option<()> {
         let is_batch_full = self.is_batch_full();
         let link = self.links.get_mut(&peer)?;
         if is_batch_full || link.is_busy() || !self.barrier.has_passed(link.requests.front()?.0) {
             return None;
         }
+
         let (_, frame) = link.requests.pop_front()?;
         let answer = match reread(&frame)? {
             Message::Forward(number, key, operation) => {
@@ -257,6 +290,7 @@ impl<D: Directory> Node<D> {
         Some(())
     }
 
+    /// Executes an operation on this node's own records.
     fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
         if self.storage.is_full() && operation.may_grow() {
             let id = self.id.number();
@@ -264,13 +298,15 @@ impl<D: Directory> Node<D> {
                 "OOM the disk of node {id} is full; free some space"
             ));
         }
-        // It would say that the key does not exist, and a deletion would have no effect.
+        // A new node has not received its keys. A read would say that the key does not exist, and a
+        // deletion would have no effect.
         if self.is_new() && !operation.may_grow() {
             return Answer::Error(
                 "TRYAGAIN this node is new and reaches no node that has the key; use another node"
                     .into(),
             );
         }
+
         let slot = Slot {
             me: self.id.member(),
             floor: self.meta.floor,
@@ -288,12 +324,15 @@ impl<D: Directory> Node<D> {
         self.meta.settled.is_empty()
     }
 
+    /// This node's part of a scan. Of the nodes asked, it lists the keys that it would route to
+    /// itself.
     fn scan_here(&self, scan: &Scan<'_>) -> Answer {
         scan.run(&self.store, |hash| {
             self.route(hash, scan.asked) == Some(self.id)
         })
     }
 
+    /// Sends an operation to `node`, whose answer will go to `client`.
     fn forward(
         &mut self,
         node: Id,
@@ -301,79 +340,110 @@ impl<D: Directory> Node<D> {
         operation: Operation<'_>,
         client: oneshot::Sender<Answer>,
     ) {
-        let (number, is_write) = (self.forwards.next_number(), operation.is_write());
-        let (message, mut frame) = (Message::Forward(number, Bytes(key), operation), Vec::new());
+        let number = self.forwards.next_number();
+        let is_write = operation.is_write();
+        let message = Message::Forward(number, Bytes(key), operation);
+        let mut frame = Vec::new();
         message.write(&mut frame);
+
         let link = self.links.get_mut(&node).expect("it was reached");
         if link.repair.rounds > 0 {
             link.outbox.extend_from_slice(&frame);
         } else {
-            // The other node may still lack what this one has acknowledged while they were apart.
+            // Until the first repair ends, the other node may lack writes that this one
+            // acknowledged while they were disconnected. So the key's records go first.
             if self.owners.of(hash).contains(node.member()) && link.sent_ahead.insert(hash.hash()) {
                 self.store
                     .sendable(hash.hash())
-                    .for_each(|it| link.send_record(it));
+                    .for_each(|frame| link.send_record(frame));
             }
             link.send(&message);
         }
+
         let read = (!is_write).then_some(frame);
         self.forwards
             .pending
             .insert(number, Pending { node, client, read });
     }
 
-    /// For which members a node has its keys, and whether it has caught up.
-    fn standing(&self, node: Id) -> (MemberSet, bool) {
+    /// The `settled` and `is_current` of a node's status. `node` must be this node or a connected
+    /// peer.
+    fn progress_of(&self, node: Id) -> (MemberSet, bool) {
         match self.links.get(&node).map(|link| link.status) {
+            // This node has no link to itself.
             None => (self.meta.settled, self.is_current),
             Some(Some(status)) => (status.settled, status.is_current),
-            // A node of a278bbd8 does not say.
+            // A node of release a278bbd8 sends no status.
             Some(None) => (self.view().members, true),
         }
     }
 
-    /// The best of the reachable `candidates` for a key. If no owner is reachable that is this
-    /// node, which then keeps a write until it can hand it over, unless it is removed.
+    /// The best of the reachable `candidates` for a key.
+    ///
+    /// If no owner is reachable, the result is this node, which then keeps a write until it can
+    /// hand it over. A removed node returns `None` instead.
     fn route(&self, hash: Key, candidates: MemberSet) -> Option<Id> {
-        let (owners, me) = (self.owners.of(hash), self.id.member());
+        let owners = self.owners.of(hash);
+        let me = self.id.member();
         if self.is_caught_up() && owners.contains(me) {
             return Some(self.id);
         }
+
         let is_quick = |node: Id| node == self.id || self.reaches(node);
+        // A new node cannot answer reads itself, so it also considers slow peers.
         let is_awaited =
             |node: &Id| self.is_new() && self.links.get(node).is_some_and(Link::is_open);
         let is_reachable =
             |node: &Id| candidates.contains(node.member()) && (is_quick(*node) || is_awaited(node));
-        let (mut best, mut has_owner) = (None, false);
+
+        let mut best = None;
+        let mut has_owner = false;
         for node in self.owners.in_order(hash).filter(is_reachable) {
-            let ((settled, is_current), member) = (self.standing(node), node.member());
+            let (settled, is_current) = self.progress_of(node);
+            let member = node.member();
             let is_owner = owners.contains(member);
+            // After a change of the roster, an owner is only sure to have the key if it also owned
+            // it among the members that it last caught up with.
             let has_key = is_owner
                 && (settled == self.view().members
                     || self.owners.among(hash, settled).contains(member));
-            let rank = match has_key {
-                _ if !is_quick(node) && settled.is_empty() => continue,
-                _ if !is_quick(node) => Rank::Slow,
-                true if is_current => Rank::Current,
-                true => Rank::Behind,
-                false if !settled.is_empty() => Rank::Established,
-                false if is_owner => Rank::New,
-                false => continue,
+            let is_new = settled.is_empty();
+            let rank = if !is_quick(node) {
+                if is_new {
+                    continue;
+                }
+                Rank::Slow
+            } else if has_key && is_current {
+                Rank::Current
+            } else if has_key {
+                Rank::Behind
+            } else if !is_new {
+                Rank::Established
+            } else if is_owner {
+                Rank::New
+            } else {
+                continue;
             };
+
             has_owner |= is_owner;
-            // Only owners get each other's writes, so of the other nodes all must choose the same.
+            // On a tie, this node prefers itself only if it has the key. Only owners get each
+            // other's writes, so among the other nodes all must choose the same one: the first in
+            // the key's order.
             let is_better = |(best, _)| rank < best || (rank == best && has_key && node == self.id);
             if best.is_none_or(is_better) {
                 best = Some((rank, node));
             }
         }
-        match has_owner {
-            true => best.map(|(_, node)| node),
-            false => self.view().members.contains(me).then_some(self.id),
+
+        if has_owner {
+            best.map(|(_, node)| node)
+        } else {
+            self.view().members.contains(me).then_some(self.id)
         }
     }
 }
 
+/// The answer of a removed node that reaches no owner of the key.
 fn removed() -> Answer {
     Answer::Error(
         "TRYAGAIN this node is removed and reaches no owner of the key; use another node".into(),

@@ -6,12 +6,12 @@
 //! **A tombstone** may go only when no older state of its key exists anywhere, because that would
 //! revive the key. The first owner of the key leads three steps, which need all admitted nodes:
 //!
-//! 1. `Prepare`: each node joins the tombstone with what it holds, and confirms when that is
+//! 1. `Prepare`: each node joins the tombstone with its own record, and confirms when the result is
 //!    sealed. It declines unless it has caught up with every peer under the same roster, so from
-//!    then on no record is in flight to a node that is no owner.
+//!    then on no record is in flight to a node that is not an owner.
 //! 2. `Collect`: no node has an older state any more, but one may still be in flight. So each node
 //!    waits for a barrier that every peer has answered.
-//! 3. It drops its record unless that has changed, and raises its [floor](crate::slots).
+//! 3. Each node drops its record unless it has changed, and raises its [floor](crate::slots).
 //!
 //! A round can be abandoned at any point: the repair spreads the tombstone again. A removed node
 //! takes part like any other, because it may hold writes that no other node has. If it stays away
@@ -31,15 +31,18 @@ use crate::{slots, state};
 
 /// How long a removed node may stay away before it can no longer hand over its writes.
 pub const EXPULSION_DELAY: Duration = Duration::from_secs(600);
-/// Between two passes through the store.
+/// The pause between two passes through the store.
 const REST: Duration = Duration::from_secs(2);
+/// A round that is not confirmed within this time is abandoned.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(10);
-/// One step examines this many records, and takes this many bytes of them.
+/// A step ends when it has examined this many records.
 const STEP_RECORDS_MAX: usize = 8192;
+/// A step also ends when it has found this many bytes of records to drop.
 const STEP_BYTES_MAX: usize = 256 << 10;
-/// Between two steps that have found nothing.
+/// The pause after a step that has found nothing.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 
+/// The kind of record that a pass through the store looks for. The two alternate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Job {
     #[default]
@@ -51,58 +54,63 @@ enum Job {
 #[derive(Debug)]
 struct Round {
     job: Job,
+    /// The frames of the records to drop.
     records: Vec<u8>,
+    /// The peers that have not confirmed yet.
     awaited: MemberSet,
     deadline: Instant,
 }
 
-/// Where the sweep of a node stands.
+/// The progress of a node's sweep.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     job: Job,
-    /// Of [`Store::walk`](crate::store::Store::walk), for each job. A pass that has to wait for a
-    /// peer goes on from there, so a peer that keeps failing does not hide the end of the store.
+    /// For each job, the cursor of [`Store::walk`](crate::store::Store::walk). A pass that has to
+    /// wait for a peer resumes there, so a peer that keeps failing does not hide the end of the
+    /// store.
     cursors: [u64; 2],
     next_step: Option<Instant>,
     /// The number of the latest round.
     rounds: u64,
     round: Option<Round>,
-    /// For each leader, its latest round and the tombstones of that.
+    /// For each leader, the number and the tombstones of its latest round.
     prepared: BTreeMap<Id, (u64, Vec<u8>)>,
     /// Tombstones that all nodes have prepared, each with the barrier that it waits for.
     collecting: VecDeque<(u64, Vec<u8>)>,
-    /// Since when only removed nodes are missing.
+    /// Since when tombstones have waited only for removed nodes that are not connected.
     blocked_since: Option<Instant>,
 }
 
 impl Sweep {
-    /// A connection has ended, or the roster has changed.
+    /// Abandons all rounds, for example because a connection has ended or the roster has changed.
     pub(super) fn abandon(&mut self) {
-        (self.round, self.blocked_since) = (None, None);
+        self.round = None;
+        self.blocked_since = None;
         self.prepared.clear();
         self.collecting.clear();
     }
 }
 
 impl<D: Directory> Node<D> {
-    /// Whether it has strays that it is about to drop. While a member is away or not upgraded, they
-    /// may have to stay.
+    /// Whether this node has strays that it is about to drop. While a member is away or not
+    /// upgraded, they may have to stay, and do not count.
     pub fn is_handing_over(&self) -> bool {
         self.store.strays() > 0
             && self.view().members.is_subset(self.connected())
             && self
                 .links
                 .values()
-                .all(|it| it.protocol == Protocol::Current)
+                .all(|link| link.protocol == Protocol::Current)
     }
 
     pub(super) fn advance_sweep(&mut self, now: Instant) {
         if self.storage.is_full() {
             return self.sweep.abandon();
         }
+
         self.collect();
         self.sweep.round.take_if(|round| now > round.deadline);
-        if let Some(round) = self.sweep.round.take_if(|it| it.awaited.is_empty()) {
+        if let Some(round) = self.sweep.round.take_if(|round| round.awaited.is_empty()) {
             self.finish_round(&round);
         }
         if self.sweep.round.is_none() && self.sweep.next_step.is_none_or(|next| now >= next) {
@@ -110,10 +118,13 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Confirms the strays that preceded this message. With a full disk they were discarded, and
+    /// under another roster this node may not own them.
     pub(super) fn on_confirm(&mut self, from: Id, round: u64, view: View) {
         self.confirm(from, round, view == self.view() && !self.storage.is_full());
     }
 
+    /// Handles the first step of a round of tombstones that `from` leads.
     pub(super) fn on_prepare(
         &mut self,
         from: Id,
@@ -129,7 +140,8 @@ impl<D: Directory> Node<D> {
                 if is_held || self.owners.of(hash).contains(self.id.member()) {
                     self.on_record(from, record)?;
                 } else {
-                    // It is read again when it is collected.
+                    // This only validates the tombstone, which is decoded again when it is
+                    // collected.
                     state::merge(record, record, &mut Vec::new())?;
                 }
             }
@@ -139,6 +151,7 @@ impl<D: Directory> Node<D> {
         Ok(())
     }
 
+    /// Counts a peer's answer to the current round. One refusal ends the round.
     pub(super) fn on_confirmed(&mut self, from: Id, round: u64, is_done: bool) {
         match &mut self.sweep.round {
             Some(own) if round == self.sweep.rounds && is_done => {
@@ -149,17 +162,20 @@ impl<D: Directory> Node<D> {
         }
     }
 
+    /// Queues the tombstones that this node prepared in `round`, to be dropped after a barrier.
     pub(super) fn on_collect(&mut self, from: Id, round: u64) {
         let prepared = self.sweep.prepared.remove(&from);
-        if let Some((_, records)) = prepared.filter(|it| it.0 == round) {
+        if let Some((_, records)) = prepared.filter(|prepared| prepared.0 == round) {
             self.sweep
                 .collecting
                 .push_back((self.barrier.demand(), records));
         }
     }
 
-    /// A confirmation is a promise, so it takes a position that peers remember.
+    /// Answers the leader of a round.
     fn confirm(&mut self, to: Id, round: u64, is_done: bool) {
+        // The leader relies on a confirmation, so it counts as a change of this node. Its batch
+        // gets a position, by which peers can detect that it was lost.
         self.is_dirty |= is_done;
         if let Some(link) = self.links.get_mut(&to) {
             link.send(&Message::Confirmed(round, is_done));
@@ -171,7 +187,9 @@ impl<D: Directory> Node<D> {
         let view = self.view();
         let is_ready = |link: &Link| {
             link.caught_up == Some(view)
-                && link.status.is_some_and(|it| it.settled == view.members)
+                && link
+                    .status
+                    .is_some_and(|status| status.settled == view.members)
                 && !link.flush.is_stalled
         };
         let ready = self.links.iter().filter(|(_, link)| is_ready(link));
@@ -187,13 +205,17 @@ impl<D: Directory> Node<D> {
         missing
     }
 
+    /// Whether all admitted nodes are ready for a round of tombstones, and the queue has room for
+    /// one.
     fn has_all_nodes(&self) -> bool {
         self.missing_nodes().is_empty() && self.sweep.collecting.len() < 2 * NODES_MAX
     }
 
-    /// Looks through the next part of the store, and begins a round if it finds something.
+    /// Examines the next part of the store, and begins a round if it finds records to drop.
     fn step(&mut self, now: Instant) {
-        let (job, me, ready) = (self.sweep.job, self.id, self.ready_peers());
+        let job = self.sweep.job;
+        let me = self.id;
+        let ready = self.ready_peers();
         let has_work = match job {
             Job::Strays => self.store.strays() > 0 && !ready.is_empty(),
             Job::Tombstones => {
@@ -201,16 +223,20 @@ impl<D: Directory> Node<D> {
                 self.store.tombstones() > 0 && self.has_all_nodes()
             }
         };
+
         let is_due = |entry: &Entry| match job {
+            // A residue has no owners. This node is not in `ready`, so its own keys do not match.
             Job::Strays => !entry.owners.is_empty() && entry.owners.is_subset(ready),
             Job::Tombstones => {
+                // Only the first owner of a key leads the round for its tombstone.
                 let mut order = self.owners.in_order(entry.key());
                 entry.record().presence == Presence::Tombstone
-                    && order.find(|it| entry.owners.contains(it.member())) == Some(me)
+                    && order.find(|node| entry.owners.contains(node.member())) == Some(me)
                     && self.meta.floor.admits(entry.record())
             }
         };
-        let (mut records, mut examined) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut examined = 0;
         let visit = |entry: &Entry| {
             if is_due(entry) {
                 records.extend_from_slice(&entry.frame);
@@ -223,6 +249,8 @@ impl<D: Directory> Node<D> {
             next = self.store.walk(self.sweep.cursors[job as usize], visit);
             self.sweep.cursors[job as usize] = next.unwrap_or(0);
         }
+
+        // `next` is `None` if the pass is over, or the job has no work.
         let pause = match (next, job) {
             (Some(_), _) if !records.is_empty() => Duration::ZERO,
             (Some(_), _) | (None, Job::Strays) => STEP_PAUSE,
@@ -234,22 +262,27 @@ impl<D: Directory> Node<D> {
             (None, Job::Strays) => Job::Tombstones,
             (None, Job::Tombstones) => Job::Strays,
         };
+
         if !records.is_empty() {
             self.begin_round(now, job, records);
         }
     }
 
+    /// Sends tombstones to all peers, or strays to their owners, and asks for confirmations.
     fn begin_round(&mut self, now: Instant, job: Job, records: Vec<u8>) {
         self.sweep.rounds += 1;
-        let (number, view, mut awaited) = (self.sweep.rounds, self.view(), MemberSet::EMPTY);
+        let number = self.sweep.rounds;
+        let view = self.view();
+        let mut awaited = MemberSet::EMPTY;
         for (peer, link) in &mut self.links {
             let is_owner =
-                |it: &Record<'_>| self.owners.of(Key::of(it.key)).contains(peer.member());
+                |record: &Record<'_>| self.owners.of(Key::of(record.key)).contains(peer.member());
             let message = match job {
                 Job::Tombstones => Message::Prepare(number, view, Bytes(&records)),
                 Job::Strays => {
                     let owned = frame::records(&records).filter(is_owner);
-                    if owned.map(|it| link.send_record(it.frame)).count() == 0 {
+                    let sent = owned.map(|record| link.send_record(record.frame)).count();
+                    if sent == 0 {
                         continue;
                     }
                     Message::Confirm(number, view)
@@ -258,6 +291,7 @@ impl<D: Directory> Node<D> {
             link.send(&message);
             awaited.insert(peer.member());
         }
+
         // The tombstones may have come from a peer, and not be synced yet.
         self.is_dirty |= job == Job::Tombstones;
         let deadline = now.saturating_add(ROUND_TIME_MAX);
@@ -269,6 +303,7 @@ impl<D: Directory> Node<D> {
         });
     }
 
+    /// Completes a round that all peers have confirmed: queues its tombstones, or drops its strays.
     fn finish_round(&mut self, round: &Round) {
         if round.job == Job::Tombstones {
             let message = Message::Collect(self.sweep.rounds);
@@ -276,19 +311,26 @@ impl<D: Directory> Node<D> {
             let collecting = (self.barrier.demand(), round.records.clone());
             return self.sweep.collecting.push_back(collecting);
         }
+
         for record in frame::records(&round.records) {
             let hash = Key::of(record.key);
             let held = self.store.held(hash, record.key)[record.kind as usize - 1];
+            // The owners have confirmed only the state that was sent. A later one needs another
+            // round.
             if held.is_none_or(|held| held.frame != record.frame) {
                 continue;
             }
+
+            // This node must not reuse its dots. The floor ensures that for a string, and a residue
+            // for a set or a counter.
             if record.kind == Kind::Text {
                 self.meta.floor.cover(self.id.member(), record);
             }
             slots::residue(self.id.member(), record, &mut self.change.records);
-            match self.change.records.is_empty() {
-                true => self.drop_record(hash, record),
-                false => self.keep_change(hash),
+            if self.change.records.is_empty() {
+                self.drop_record(hash, record);
+            } else {
+                self.keep_change(hash);
             }
         }
         self.store_meta();
@@ -302,16 +344,19 @@ impl<D: Directory> Node<D> {
                 .values()
                 .any(|link| link.flush.complete < *barrier)
             {
-                // A peer that was stalled has not been asked.
+                // The barrier has passed without a stalled peer, so an older state may still be in
+                // flight from there. Give these rounds up.
                 if self.barrier.has_passed(*barrier) {
                     self.sweep.collecting.clear();
                 }
                 return;
             }
+
             let (_, records) = self.sweep.collecting.pop_front().unwrap_or_default();
             for tombstone in frame::records(&records) {
                 let hash = Key::of(tombstone.key);
                 let held = self.store.held(hash, tombstone.key)[tombstone.kind as usize - 1];
+                // A record that has changed since the round began must stay.
                 let is_covered = |held: Record<'_>| {
                     held.frame == tombstone.frame
                         || state::merge(tombstone, held, &mut Vec::new()) == Ok(false)
@@ -325,14 +370,18 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// The caller stores the floor in the same batch.
+    /// Removes a record from the store and the journal. The caller stores the floor in the same
+    /// batch.
     fn drop_record(&mut self, hash: Key, record: Record<'_>) {
         Note::Drop(record.kind, Bytes(record.key)).write(&mut self.storage.pending);
         self.store.remove(hash, record.kind, record.key);
     }
 
+    /// Expels the removed nodes that have held up tombstones for `EXPULSION_DELAY`.
     fn expel_absent(&mut self, now: Instant) {
         let missing = self.missing_nodes();
+        // Members and connected nodes are never expelled. While one of them is not ready, expelling
+        // others would not help.
         let excused = self.view().members | self.connected();
         if missing.is_empty() || !(missing & excused).is_empty() || self.store.tombstones() == 0 {
             self.sweep.blocked_since = None;

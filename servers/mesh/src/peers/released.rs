@@ -1,7 +1,7 @@
-//! The handshake of a278bbd8: one [`Message::Hello`] in each direction.
+//! The handshake of release a278bbd8: one [`Message::Hello`] in each direction.
 //!
-//! Today's handshake carries the same frame as the program's part, so this only wraps and unwraps
-//! it.
+//! The current handshake carries the same frame as its application data, so this module only wraps
+//! and unwraps that frame.
 
 use node_io::NodeId;
 use node_io::peer::{Greeting, Legacy, Parsed};
@@ -9,13 +9,13 @@ use node_io::peer::{Greeting, Legacy, Parsed};
 use crate::frame::{self, Frame, Message};
 use crate::storage::PROGRAM;
 
-/// More than a roster of 16 nodes with long addresses.
+/// The maximum length of a hello. It exceeds a roster of 16 nodes with long addresses.
 const HELLO_LEN_MAX: u32 = 8 << 10;
 
 #[derive(Debug)]
 pub(super) struct Handshake;
 
-/// A hello, or the text of a refusal.
+/// Parses a hello, or the text of a refusal.
 fn read(bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
     if bytes
         .first_chunk()
@@ -23,6 +23,7 @@ fn read(bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
     {
         return Parsed::Invalid;
     }
+
     let mut rest = bytes;
     let frame = frame::take(&mut rest);
     let len = bytes.len() - rest.len();
@@ -62,11 +63,12 @@ impl Legacy for Handshake {
     }
 
     fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8> {
-        own.map(|it| self.hello(it)).unwrap_or_else(|why| {
-            let mut bytes = Vec::new();
-            Message::Refused(why).write(&mut bytes);
-            bytes
-        })
+        own.map(|greeting| self.hello(greeting))
+            .unwrap_or_else(|why| {
+                let mut bytes = Vec::new();
+                Message::Refused(why).write(&mut bytes);
+                bytes
+            })
     }
 
     fn read_answer(&self, _: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>> {

@@ -9,13 +9,14 @@ use super::{Pair, Task, protocol};
 use crate::roster::Id;
 use crate::server::Server;
 
-/// Carries frames in both directions, until either end gives up.
+/// Sends and receives frames until a connection ends or the node drops the link, and returns why.
 pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> Closed {
     let Pair {
         mut outgoing,
         mut incoming,
         early,
     } = pair;
+    // The peer may have been expelled since the handshake.
     if server.node.borrow().meta.roster.0[&peer].is_expelled() {
         return Closed::Replaced;
     }
@@ -23,6 +24,7 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
         .node
         .borrow_mut()
         .handle_connected(server.now(), peer, protocol(&outgoing));
+
     let handle = |mut frames: &[u8]| {
         let handled = server
             .node
@@ -38,6 +40,7 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
             link.contact = Some(server.now());
         }
     };
+
     let receiving = async {
         handle(&early)?;
         loop {
@@ -45,14 +48,16 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
                 Some(frames) => handle(frames)?,
                 None => note_contact(),
             }
-            // A peer with much to say must not keep clients and the journal waiting.
+            // A peer that sends a lot must not keep clients and the journal waiting.
             let is_batch_full = server.node.borrow().is_batch_full();
-            match is_batch_full {
-                true => server.next_sync().await,
-                false => yield_now().await,
+            if is_batch_full {
+                server.next_sync().await;
+            } else {
+                yield_now().await;
             }
         }
     };
+
     let sending = async {
         loop {
             let was_flushed = outgoing.is_flushed();
@@ -67,17 +72,21 @@ pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> 
             if is_flushed && !was_flushed {
                 server.advance();
             }
+
             let mut node = server.node.borrow_mut();
             let link = node.links.get_mut(&peer).ok_or(Closed::Silent)?;
             if !link.urgent.is_empty() {
                 outgoing.queue_urgent(&mut link.urgent);
             }
+            // Frames stay in the outbox until the connection has sent the previous ones. There they
+            // count as backlog, which slows the repair and the peer's requests.
             if is_flushed && !link.outbox.is_empty() {
                 outgoing.queue(&mut link.outbox);
             }
             link.in_transit = outgoing.backlog();
         }
     };
+
     let Err::<core::convert::Infallible, _>(closed) = select! {
         ended = receiving => ended,
         ended = sending => ended,

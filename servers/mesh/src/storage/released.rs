@@ -1,29 +1,30 @@
-//! Reads the journal of a278bbd8: the files `journal-1`, `journal-2` and so on.
+//! Reads the journal of release a278bbd8: the files `journal-1`, `journal-2` and so on.
 //!
-//! A file is a line with the version, then batches. A batch has its length, a checksum of its
-//! frames, and a checksum of these two and of its position. Only the last batch can be torn by a
-//! crash; a bad batch before a good one is damage.
+//! A file is a line with the version, followed by batches. The header of a batch has its length, a
+//! checksum of its frames, and a checksum of these two and of its position. Only the last batch can
+//! be torn by a crash, so a bad batch before a good one means corruption.
 
 use node_io::{Directory, Error, file};
 
 const MAGIC: &[u8] = b"mesh journal 1\n";
 const HEADER_LEN: usize = 12;
 
-/// The released program reads this file first, and refuses it before it changes anything.
+/// The file that locks release a278bbd8 out of a migrated directory. That release reads it first,
+/// and refuses it before changing anything.
 pub(super) const GUARD: &str = "journal-0";
 pub(super) const GUARD_TEXT: &[u8] =
     b"This file keeps older releases of mesh from using this directory. Do not delete it.\n";
 
-/// The files that there are, the oldest first.
+/// The names of the journal files, oldest first. The guard is not among them.
 pub(super) fn names(directory: &mut dyn Directory) -> Result<Vec<String>, Error> {
     let number = |name: &String| name.strip_prefix("journal-")?.parse::<u64>().ok();
     let mut names = directory.names().map_err(Error::io("the directory"))?;
-    names.retain(|name| number(name).is_some_and(|it| it > 0));
+    names.retain(|name| number(name).is_some_and(|index| index > 0));
     names.sort_by_key(number);
     Ok(names)
 }
 
-/// Gives the frames of each batch in a file to `replay`, which says whether it can read them.
+/// Passes the frames of each batch in a file to `replay`, which returns whether it can read them.
 pub(super) fn read(
     directory: &mut dyn Directory,
     name: &str,
@@ -36,6 +37,7 @@ pub(super) fn read(
     if !file.starts_with(MAGIC) {
         return Err(Error::damaged(name, 0, "it is not a mesh journal"));
     }
+
     let mut end = MAGIC.len();
     while let Some(frames) = batch(&file, end) {
         if !replay(frames) {
@@ -43,6 +45,8 @@ pub(super) fn read(
         }
         end += HEADER_LEN + frames.len();
     }
+
+    // The length of a bad batch cannot be trusted, so look for a good one at every later byte.
     if (end..file.len()).any(|position| batch(&file, position).is_some()) {
         return Err(Error::damaged(name, end as u64, "a checksum is wrong"));
     }
@@ -52,28 +56,31 @@ pub(super) fn read(
     Ok(())
 }
 
+/// The header that a batch with these frames has at `position`.
 fn header(position: u64, frames: &[u8]) -> Option<[u8; HEADER_LEN]> {
     let mut header = [0; HEADER_LEN];
     header[..4].copy_from_slice(&u32::try_from(frames.len()).ok()?.to_le_bytes());
     header[4..8].copy_from_slice(&crc32fast::hash(frames).to_le_bytes());
-    let seal = seal(position, &header[..8]);
-    header[8..].copy_from_slice(&seal);
+    let checksum = header_checksum(position, &header[..8]);
+    header[8..].copy_from_slice(&checksum);
     Some(header)
 }
 
-/// With the position in it, a value that looks like a batch is not taken for one.
-fn seal(position: u64, header: &[u8]) -> [u8; 4] {
+/// The checksum includes the position, so that a stored value that looks like a batch is not taken
+/// for one.
+fn header_checksum(position: u64, header: &[u8]) -> [u8; 4] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&position.to_le_bytes());
     hasher.update(header);
     hasher.finalize().to_le_bytes()
 }
 
-/// The frames of the batch at this position, if there is a sound one.
+/// The frames of the batch at `position`, if there is a valid one.
 fn batch(file: &[u8], position: usize) -> Option<&[u8]> {
     let (found, rest) = file.get(position..)?.split_first_chunk::<HEADER_LEN>()?;
     let len = u32::from_le_bytes(*found.first_chunk()?) as usize;
-    if len == 0 || len > rest.len() || found[8..] != seal(position as u64, &found[..8]) {
+    // The cheap checksum of the header comes first, because this runs at every byte of a torn tail.
+    if len == 0 || len > rest.len() || found[8..] != header_checksum(position as u64, &found[..8]) {
         return None;
     }
     (header(position as u64, &rest[..len])? == *found).then(|| &rest[..len])
