@@ -18,10 +18,11 @@ use resp::reply::{self, Reply};
 /// The timeout for establishing a connection.
 pub const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// How long an answer may take: longer than any election, so that it means a node that hangs.
+/// The timeout for sending and for receiving. It is longer than any election, so it expires only if
+/// a node hangs.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
 
-/// How much room there has to be before a read.
+/// The free space that the input buffer has before each read.
 const READ_LEN: usize = 64 * 1024;
 
 /// The connection failed, or a reply was malformed. Unanswered requests may or may not have taken
@@ -43,8 +44,9 @@ pub struct Connection<S = TcpStream> {
     stream: S,
     /// Requests that were not sent yet.
     out: Vec<u8>,
-    /// What has arrived, from `parsed` on not looked at yet.
+    /// The input buffer.
     arrived: Vec<u8>,
+    /// The number of bytes in `arrived` whose replies have been returned.
     parsed: usize,
 }
 
@@ -85,10 +87,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         encode::request(&mut self.out, args);
     }
 
-    /// Sends what is queued.
+    /// Sends the queued requests.
     ///
     /// # Errors
-    /// The connection broke; part of it may have arrived.
+    /// The connection broke or timed out. Some of the requests may have arrived.
     pub async fn send(&mut self) -> Result<(), Lost> {
         let sending = async {
             self.stream.write_all(&self.out).await?;
@@ -103,37 +105,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Waits for the next reply and passes it to `look`.
+    /// Waits for the next reply and passes it to `read_reply`.
     ///
     /// # Errors
     /// The connection failed, or the reply timed out or was malformed.
-    pub async fn receive<T>(&mut self, look: impl FnOnce(&Reply<'_>) -> T) -> Result<T, Lost> {
+    pub async fn receive<T>(
+        &mut self,
+        read_reply: impl FnOnce(&Reply<'_>) -> T,
+    ) -> Result<T, Lost> {
         loop {
-            let fresh = self.arrived.get(self.parsed..).unwrap_or_default();
-            let parsed = reply::parse(fresh).map_err(|error| Lost(error.to_string()))?;
+            let unparsed = self.arrived.get(self.parsed..).unwrap_or_default();
+            let parsed = reply::parse(unparsed).map_err(|error| Lost(error.to_string()))?;
             if let Some((reply, len)) = parsed {
-                let seen = look(&reply);
+                let result = read_reply(&reply);
                 self.parsed += len;
-                return Ok(seen);
+                return Ok(result);
             }
             self.fill().await?;
         }
     }
 
-    /// Passes the next reply to `look` if it has already arrived.
+    /// Passes the next reply to `read_reply` if it has already arrived.
     ///
     /// # Errors
     /// The reply is malformed.
     pub fn receive_arrived<T>(
         &mut self,
-        look: impl FnOnce(&Reply<'_>) -> T,
+        read_reply: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<Option<T>, Lost> {
-        let fresh = self.arrived.get(self.parsed..).unwrap_or_default();
-        let parsed = reply::parse(fresh).map_err(|error| Lost(error.to_string()))?;
+        let unparsed = self.arrived.get(self.parsed..).unwrap_or_default();
+        let parsed = reply::parse(unparsed).map_err(|error| Lost(error.to_string()))?;
         Ok(parsed.map(|(reply, len)| {
-            let seen = look(&reply);
+            let result = read_reply(&reply);
             self.parsed += len;
-            seen
+            result
         }))
     }
 
@@ -144,13 +149,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub async fn call<T>(
         &mut self,
         args: &[&[u8]],
-        look: impl FnOnce(&Reply<'_>) -> T,
+        read_reply: impl FnOnce(&Reply<'_>) -> T,
     ) -> Result<T, Lost> {
         self.push(args.iter().copied());
         self.send().await?;
-        self.receive(look).await
+        self.receive(read_reply).await
     }
 
+    /// Discards the parsed input, and waits for more.
     async fn fill(&mut self) -> Result<(), Lost> {
         self.arrived.drain(..self.parsed);
         self.parsed = 0;

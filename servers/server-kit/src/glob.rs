@@ -6,74 +6,86 @@
 
 /// Whether `text` matches `pattern`.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    matches_within(pattern, text, usize::MAX).is_some_and(|(is_met, _)| is_met)
+    matches_within(pattern, text, usize::MAX).is_some_and(|(is_match, _)| is_match)
 }
 
 /// Whether `text` matches `pattern`, and the number of steps that took. `None` if it takes more
 /// than `steps_max`. A step examines one byte of the pattern.
 pub fn matches_within(pattern: &[u8], text: &[u8], steps_max: usize) -> Option<(bool, usize)> {
-    let (mut pattern, mut text, mut steps) = (pattern, text, 0usize);
-    // What stands behind the last `*`, and the text that it was not tried for yet.
+    let mut pattern = pattern;
+    let mut text = text;
+    let mut steps = 0usize;
+    // The backtracking point: the pattern after the last `*`, and the text that it is being matched
+    // against.
     let mut retry: Option<(&[u8], &[u8])> = None;
     while steps <= steps_max {
         if let [b'*', rest @ ..] = pattern {
             if rest.is_empty() {
                 return Some((true, steps));
             }
-            (pattern, steps) = (rest, steps.saturating_add(1));
+            pattern = rest;
+            steps = steps.saturating_add(1);
             retry = Some((pattern, text));
             continue;
         }
+
         let [byte, rest @ ..] = text else {
             return Some((pattern.is_empty(), steps));
         };
-        let (is_met, behind) = one(pattern, *byte);
-        steps = steps.saturating_add(pattern.len() - behind.len());
-        if is_met {
-            (pattern, text) = (behind, rest);
+        let (is_match, after) = match_token(pattern, *byte);
+        steps = steps.saturating_add(pattern.len() - after.len());
+        if is_match {
+            pattern = after;
+            text = rest;
             continue;
         }
-        let Some((behind, [_, shorter @ ..])) = retry else {
+
+        // On a mismatch, the last `*` consumes one more byte, and matching resumes after it.
+        let Some((after, [_, shorter @ ..])) = retry else {
             return (steps <= steps_max).then_some((false, steps));
         };
-        (pattern, text) = (behind, shorter);
-        retry = Some((behind, shorter));
+        pattern = after;
+        text = shorter;
+        retry = Some((after, shorter));
     }
     None
 }
 
-/// Whether the first part of a pattern stands for this byte, and what follows that part.
-fn one(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
+/// Matches `byte` against the first token of `pattern`. Returns whether it matches, and the rest of
+/// the pattern.
+fn match_token(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     match pattern {
         [] => (false, pattern),
         [b'?', rest @ ..] => (true, rest),
         [b'[', b'^', rest @ ..] => {
-            let (is_in, rest) = class(rest, byte);
-            (!is_in, rest)
+            let (is_in_class, rest) = match_class(rest, byte);
+            (!is_in_class, rest)
         }
-        [b'[', rest @ ..] => class(rest, byte),
+        [b'[', rest @ ..] => match_class(rest, byte),
         [b'\\', escaped, rest @ ..] => (*escaped == byte, rest),
         [plain, rest @ ..] => (*plain == byte, rest),
     }
 }
 
-/// Whether a byte is among those up to the next `]`, and what follows that.
-fn class(mut pattern: &[u8], byte: u8) -> (bool, &[u8]) {
-    let mut is_in = false;
+/// Matches `byte` against the character class up to the next `]`. Returns whether it is in the
+/// class, and the rest of the pattern.
+fn match_class(mut pattern: &[u8], byte: u8) -> (bool, &[u8]) {
+    let mut is_in_class = false;
     loop {
         pattern = match pattern {
-            [] => return (is_in, pattern),
-            [b']', rest @ ..] => return (is_in, rest),
+            // As in Redis, an unclosed class ends with the pattern.
+            [] => return (is_in_class, pattern),
+            [b']', rest @ ..] => return (is_in_class, rest),
             [b'\\', escaped, rest @ ..] => {
-                is_in |= *escaped == byte;
+                is_in_class |= *escaped == byte;
                 rest
             }
             [from, b'-', to, rest @ ..] => {
-                is_in |= (*from.min(to)..=*from.max(to)).contains(&byte);
+                is_in_class |= (*from.min(to)..=*from.max(to)).contains(&byte);
                 rest
             }
             [plain, rest @ ..] => {
-                is_in |= *plain == byte;
+                is_in_class |= *plain == byte;
                 rest
             }
         };
@@ -109,7 +121,10 @@ mod tests {
                 "{pattern}"
             );
         }
-        let (many, long) = ("*a".repeat(50) + "b", "a".repeat(5000));
+
+        // Backtracking over every `*` would never finish this match.
+        let many = "*a".repeat(50) + "b";
+        let long = "a".repeat(5000);
         assert!(!matches(many.as_bytes(), long.as_bytes()), "in no time");
         assert_eq!(matches_within(b"*[xyz]", b"abc", 16), Some((false, 16)));
         assert_eq!(matches_within(b"*[xyz]", b"abc", 15), None);

@@ -1,4 +1,5 @@
-//! The one option of `ok-to-stop`, as a flag and as the query of a route.
+//! The option `allow-outage` of the `ok-to-stop` check, as a command-line flag and as an HTTP
+//! query.
 
 use node_io::health::SmallGroups;
 
@@ -11,7 +12,7 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// What the flag asks for.
+    /// The policy for groups of one or two nodes that the flag selects.
     #[must_use]
     pub fn small_groups(self) -> SmallGroups {
         if self.allow_outage {
@@ -22,10 +23,10 @@ impl Outage {
     }
 }
 
-/// Reads the query of `/ok-to-stop`.
+/// Reads the same policy from the query of `/ok-to-stop`.
 ///
 /// # Errors
-/// The query has anything else. To ignore an `id` would give a yes for the wrong node.
+/// The query has any other parameter. Ignoring an `id` would approve stopping the wrong node.
 pub fn small_groups(query: Option<&str>) -> Result<SmallGroups, &'static str> {
     match query {
         None | Some("" | "allow-outage=false") => Ok(SmallGroups::Protect),

@@ -1,4 +1,7 @@
-//! Keeps HTTP requests away from a RESP port, which a web page can make a browser send to loopback.
+//! Keeps HTTP requests away from a RESP port.
+//!
+//! A web page can make a browser send a request to a loopback port, and the server would execute
+//! the lines of its body as commands.
 
 use std::sync::Once;
 

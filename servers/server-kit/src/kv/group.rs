@@ -1,4 +1,4 @@
-//! The three server processes: bootstraps, starts, kills, restarts and cleans up after them.
+//! Runs the three server processes of a kv group: bootstraps, kills, pauses and restarts them.
 //!
 //! Everything goes through the public command line; nothing here knows a node's internals.
 //! The processes are started by [`process::spawn`], so none outlives its parent.
@@ -31,8 +31,8 @@ pub const WAIT_TIME_MAX: Duration = Duration::from_secs(20);
 /// The timeout for `kv init` and `kv join`: longer than the latter retries.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// How long to wait between looks at something that should happen soon.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// The pause between two polls of the nodes' views.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How much of the end of a log is shown when its process has ended by itself.
 const LOG_TAIL_LEN: usize = 2000;
@@ -52,18 +52,19 @@ impl core::error::Error for CommandFailed {}
 /// One node: its directory, its addresses, and its process while it runs.
 #[derive(Debug)]
 pub struct Node {
-    /// Its id in the group.
+    /// The node's id in the group.
     pub id: u64,
-    /// Where clients reach it.
+    /// Where the node serves clients.
     pub address: SocketAddr,
     peer_address: SocketAddr,
-    /// Where other nodes reach it, if not there.
+    /// Where other nodes reach this one, if not at `peer_address`.
     announced: Option<SocketAddr>,
     directory: PathBuf,
     log: PathBuf,
     process: Option<Child>,
+    /// Whether the process is paused by SIGSTOP.
     is_stopped: bool,
-    /// It was removed from the group, so that its process ends by itself.
+    /// Whether the node is being removed from the group, so that its process may exit by itself.
     is_leaving: bool,
 }
 
@@ -71,7 +72,7 @@ pub struct Node {
 #[derive(Debug)]
 pub struct Group {
     program: PathBuf,
-    /// Before the directory, so that the processes end first when both are dropped.
+    /// Declared before the directory, so that the processes end before it is removed.
     nodes: Vec<Node>,
     directory: TempDir,
 }
@@ -139,22 +140,23 @@ impl Group {
     pub async fn found(&mut self, protocol: impl AsRef<str>) -> anyhow::Result<()> {
         let member = self.nodes[0].address.to_string();
         for index in 0..NODES {
-            match index {
-                0 => {
-                    let words = ["--protocol", protocol.as_ref()];
-                    self.run(index, "init", &words).await?;
-                }
-                _ => self.run(index, "join", &["--member", &member]).await?,
+            if index == 0 {
+                let args = ["--protocol", protocol.as_ref()];
+                self.run(index, "init", &args).await?;
+            } else {
+                self.run(index, "join", &["--member", &member]).await?;
             }
             self.start(index)?;
+
+            // The next node joins only when there is a leader, and all nodes so far have caught up.
             self.wait(|views| {
-                let leads = views.iter().flatten().any(View::is_leader);
-                let applies = |view: &View| view.applied > 0 && view.applied >= view.commit;
-                leads
+                let has_leader = views.iter().flatten().any(View::is_leader);
+                let is_caught_up = |view: &View| view.applied > 0 && view.applied >= view.commit;
+                has_leader
                     && views
                         .iter()
                         .take(index + 1)
-                        .all(|view| view.as_ref().is_some_and(applies))
+                        .all(|view| view.as_ref().is_some_and(is_caught_up))
             })
             .await
             .with_context(|| format!("n{} does not come up", index + 1))?;
@@ -162,18 +164,18 @@ impl Group {
         Ok(())
     }
 
-    /// Runs a command that makes a node's directory and ends.
-    async fn run(&self, index: usize, word: &str, more: &[&str]) -> anyhow::Result<()> {
+    /// Runs `kv init` or `kv join`, which creates a node's directory and exits.
+    async fn run(&self, index: usize, subcommand: &str, extra_args: &[&str]) -> anyhow::Result<()> {
         let node = &self.nodes[index];
         let mut command = Command::new(&self.program);
         command
-            .arg(word)
+            .arg(subcommand)
             .args(["--id", &node.id.to_string()])
             .args(["--listen", &node.address.to_string()])
             .args(["--peer-listen", &node.peer_address.to_string()])
             .arg("--dir")
             .arg(&node.directory)
-            .args(more);
+            .args(extra_args);
         if let Some(address) = node.announced {
             command.args(["--peer-announce", &address.to_string()]);
         }
@@ -181,11 +183,16 @@ impl Group {
             .stdin(Stdio::null())
             .process_group(0)
             .kill_on_drop(true);
+
         let ended = timeout(COMMAND_TIME_MAX, command.output()).await;
-        let output = ended.with_context(|| format!("`kv {word}` does not end"))??;
+        let output = ended.with_context(|| format!("`kv {subcommand}` does not end"))??;
         if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            let text = format!("`kv {word}` failed for n{}: {}", node.id, said.trim());
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            let text = format!(
+                "`kv {subcommand}` failed for n{}: {}",
+                node.id,
+                stderr.trim()
+            );
             match output.status.code() {
                 Some(1) => bail!(CommandFailed(text)),
                 _ => bail!("{text} ({})", output.status),
@@ -215,7 +222,7 @@ impl Group {
     /// Kills the process of a node with SIGKILL and waits until it is gone.
     ///
     /// # Errors
-    /// The process had ended by itself, which it should not; with the end of its log.
+    /// A process had already exited by itself. The error includes the end of its log.
     pub async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
         self.check()?;
         if let Some(mut process) = self.nodes[index].process.take() {
@@ -244,7 +251,7 @@ impl Group {
     /// Sets a node's wall clock `ahead` milliseconds ahead.
     ///
     /// # Errors
-    /// The process does not hear of it.
+    /// The node has no process, or its standard input cannot be written.
     pub async fn set_clock(&mut self, index: usize, ahead: i64) -> anyhow::Result<()> {
         let process = self.nodes[index].process.as_mut();
         let stdin = process.and_then(|process| process.stdin.as_mut());
@@ -296,7 +303,7 @@ impl Group {
     /// `kv join` failed. After [`CommandFailed`], this can be called again.
     pub async fn join_again(&mut self, index: usize, member: usize) -> anyhow::Result<()> {
         if let Some(mut process) = self.nodes[index].process.take() {
-            // It has ended already, unless it has not heard of it.
+            // The process has already exited, unless it has not learned of its removal.
             let _ = process.kill().await;
         }
         // A refused join leaves no directory.
@@ -312,7 +319,7 @@ impl Group {
     /// Makes sure that no process has ended by itself.
     ///
     /// # Errors
-    /// One has; with the end of its log.
+    /// A process has exited. The error includes the end of its log.
     pub fn check(&mut self) -> anyhow::Result<()> {
         for node in self.nodes.iter_mut().filter(|node| !node.is_leaving) {
             let Some(process) = &mut node.process else {
@@ -329,7 +336,7 @@ impl Group {
         Ok(())
     }
 
-    /// What every node says about itself now; `None` for those that do not answer.
+    /// The current view of each node, or `None` for a node that does not answer.
     pub async fn views(&self) -> Vec<Option<View>> {
         let mut views = Vec::with_capacity(NODES);
         for node in &self.nodes {
@@ -353,7 +360,8 @@ impl Group {
         match self.wait_for(WAIT_TIME_MAX, is_met).await? {
             Ok(views) => Ok(views),
             Err(views) => {
-                let (seconds, logs) = (WAIT_TIME_MAX.as_secs(), self.log_tails());
+                let seconds = WAIT_TIME_MAX.as_secs();
+                let logs = self.log_tails();
                 bail!(
                     "not within {seconds} s; the nodes say {views:?}; their logs end with:\n{logs}"
                 );
@@ -368,10 +376,10 @@ impl Group {
     /// A process ended by itself.
     pub async fn wait_for(
         &mut self,
-        patience: Duration,
+        time_max: Duration,
         mut is_met: impl FnMut(&[Option<View>]) -> bool,
     ) -> anyhow::Result<Result<Vec<Option<View>>, Vec<Option<View>>>> {
-        let end = Instant::now() + patience;
+        let end = Instant::now() + time_max;
         loop {
             self.check()?;
             let views = self.views().await;
@@ -381,7 +389,7 @@ impl Group {
             if Instant::now() > end {
                 return Ok(Err(views));
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -426,7 +434,7 @@ impl Group {
     pub async fn clean_up(mut self) -> anyhow::Result<()> {
         for node in &mut self.nodes {
             if let Some(mut process) = node.process.take() {
-                // One that has ended already is just as good.
+                // An error means that the process has already exited.
                 let _ = process.kill().await;
             }
         }
@@ -436,7 +444,8 @@ impl Group {
     }
 }
 
-/// Of those who say that they lead, the one of the latest term: the others do not know yet.
+/// The index of the leader with the highest term. Any other leader has not learned yet that it was
+/// deposed.
 fn leader_of(views: &[Option<View>]) -> Option<usize> {
     let known = views.iter().zip(0..);
     let leaders = known.filter_map(|(view, index)| Some((view.as_ref()?, index)));
