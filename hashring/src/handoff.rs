@@ -38,9 +38,11 @@
 //! ```
 //!
 //! # Bounds
+//!
 //! 8 bytes per slot and 64 per source. Routing a slot that is held takes constant time, and a step
 //! takes time in proportion to its slots and the sources.
 
+mod recovery;
 mod types;
 
 use core::ops::Range;
@@ -49,10 +51,7 @@ pub use types::{
     Access, Applied, Claim, Inbound, Move, Phase, Route, Run, Slots, StepError, Transfer,
 };
 
-/// How far [`Handoff::adopt`] raises the generation, which counts a slot's changes of owner. The
-/// result must exceed any generation that a lost shard may have issued unnoticed.
-const ADOPTION_GAP: u32 = 256;
-
+/// A shard's state for one slot: the latest known claim, and whether this shard has the data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Slot {
@@ -93,8 +92,9 @@ pub struct Handoff<const SLOTS: usize, const SOURCES: usize> {
     id: u16,
     slots: [Slot; SLOTS],
     next_number: u64,
+    /// The move of which this shard is the source. There is at most one at a time.
     outgoing: Option<(Move, Phase)>,
-    /// The entries in use come first.
+    /// The state for each source. The entries in use come first.
     inbound: [Option<Inbound>; SOURCES],
 }
 
@@ -114,7 +114,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// Rebuilds a shard from a snapshot. Each argument is the result of the method with its name.
     ///
     /// # Errors
-    /// [`StepError::Invalid`] or [`StepError::Exhausted`] if that does not fit this type.
+    /// [`StepError::Invalid`] or [`StepError::Exhausted`] if the snapshot does not fit this type.
     pub fn restore(
         id: u16,
         next_number: u64,
@@ -123,7 +123,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         inbound: &[Inbound],
     ) -> Result<Self, StepError> {
         let mut shard = Self::new(id);
-        (shard.next_number, shard.outgoing) = (next_number, outgoing);
+        shard.next_number = next_number;
+        shard.outgoing = outgoing;
         for run in runs {
             shard.slots_mut(run.slots)?.fill(Slot {
                 is_held: run.is_held,
@@ -157,7 +158,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .saturating_sub(1)
     }
 
-    /// The move of which this shard is the source. A new leader resumes from this.
+    /// The move of which this shard is the source. A new leader resumes the move from here.
     #[must_use]
     pub const fn outgoing(&self) -> Option<(Move, Phase)> {
         self.outgoing
@@ -203,19 +204,19 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     pub fn runs(&self) -> impl Iterator<Item = Run> {
         let mut slots = (0..=u16::MAX).zip(&self.slots).peekable();
         core::iter::from_fn(move || {
-            let (first, known) = slots.next()?;
+            let (first, state) = slots.next()?;
             let mut last = first;
             // Not `next_if`, which would link in a panicking assertion.
             while let Some(&(slot, next)) = slots.peek()
-                && next == known
+                && next == state
             {
                 slots.next();
                 last = slot;
             }
             Some(Run {
                 slots: Slots { first, last },
-                claim: known.claim(),
-                is_held: known.is_held,
+                claim: state.claim(),
+                is_held: state.is_held,
             })
         })
     }
@@ -232,6 +233,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
                 _ => Route::Here,
             };
         }
+
         // The source may have committed `give` for the slot already, and would redirect the client
         // back here.
         if self
@@ -240,6 +242,9 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         {
             return Route::Wait;
         }
+
+        // Generation 0 means that no owner is known. A hint that names this shard is of no use
+        // either, because this shard does not have the data.
         match self.claim(slot) {
             Claim {
                 generation: 1..,
@@ -255,6 +260,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// Another move is in progress, `number` is not the next one, or the slots are not held.
     pub fn freeze(&mut self, number: u64, slots: Slots, target: u16) -> Result<Move, StepError> {
         match self.outgoing {
+            // A duplicate of the step that began the current move.
             Some((of, Phase::Frozen))
                 if (of.number, of.slots, of.target) == (number, slots, target) =>
             {
@@ -265,10 +271,13 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             None if target == self.id => return Err(StepError::Invalid),
             None => {}
         }
+
         let range = self.slots_mut(slots)?;
         if !range.iter().all(|slot| slot.is_held) {
             return Err(StepError::NotHeld);
         }
+
+        // The target's claim must be newer than the current claim of every slot in the range.
         let generation = generation_after(range, 1)?;
         self.next_number = number.checked_add(1).ok_or(StepError::Exhausted)?;
         let of = Move {
@@ -301,6 +310,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         if of.number <= self.closed(of.source) {
             return Err(StepError::Stale);
         }
+
+        // Chunks must arrive in order, and agree with the first one about the move and its size.
         let is_same = |open: &&Transfer| (open.of.source, open.of.number) == (of.source, of.number);
         let received = match self.transfers().find(is_same) {
             Some(open) if (open.of, open.total) != (*of, total) => return Err(StepError::Invalid),
@@ -313,6 +324,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         if bytes.start != received {
             return Err(StepError::Incomplete);
         }
+
+        // A source runs one move at a time, so all of its earlier moves have ended.
         let entry = self.inbound_entry(of.source)?;
         entry.closed = of.number.saturating_sub(1);
         entry.open = Some(Transfer {
@@ -329,6 +342,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// [`StepError::Stale`]: the move was aborted or is over.
     pub fn give(&mut self, number: u64) -> Result<Applied, StepError> {
         let (of, applied) = self.decide(number, Phase::Given)?;
+        // The target's claim is newer, so this gives the slots up and leaves a hint to the target.
         self.learn(of.slots, of.claim());
         Ok(applied)
     }
@@ -360,6 +374,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         {
             return Err(StepError::Incomplete);
         }
+
         for slot in self.slots_mut(of.slots)? {
             if slot.claim() <= of.claim() {
                 *slot = Slot::held(of.claim());
@@ -386,6 +401,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// # Errors
     /// [`StepError::Stale`]: the move is not decided.
     pub fn done(&mut self, number: u64) -> Result<(), StepError> {
+        // A duplicate finds no move to end, but still succeeds because its number is settled.
         self.outgoing
             .take_if(|(of, phase)| of.number == number && *phase != Phase::Frozen);
         (number <= self.settled())
@@ -410,53 +426,14 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
     }
 
-    /// Takes ownership, without data, of those `slots` that this shard does not hold.
-    ///
-    /// The caller must know that no other shard serves them.
-    ///
-    /// # Errors
-    /// The slots do not exist, or the generation would overflow.
-    pub fn adopt(&mut self, slots: Slots) -> Result<(), StepError> {
-        let generation = generation_after(&self.slots, ADOPTION_GAP)?;
-        let adopted = Slot::held(Claim {
-            generation,
-            owner: self.id,
-        });
-        let range = self.slots_mut(slots)?;
-        for slot in range.iter_mut().filter(|slot| !slot.is_held) {
-            *slot = adopted;
-        }
-        Ok(())
-    }
-
-    /// Resumes after the tail of this shard's log was lost. `next_number` must exceed every move
-    /// number that the shard may have used.
-    ///
-    /// The shard must not serve or freeze until every other shard has [closed](Self::close) all
-    /// numbers below that one, and this shard has then [learnt](Self::learn) each one's claims.
-    pub fn recover(&mut self, next_number: u64) {
-        self.next_number = self.next_number.max(next_number);
-        self.abort();
-    }
-
-    /// Ends all moves from and to a shard that is gone for good. The caller must reject its chunks
-    /// from now on.
-    pub fn forget(&mut self, shard: u16) {
-        self.outgoing.take_if(|(of, _)| of.target == shard);
-        let mut kept = self
-            .inbound
-            .into_iter()
-            .flatten()
-            .filter(|entry| entry.source != shard);
-        self.inbound.fill_with(|| kept.next());
-    }
-
+    /// Aborts the outgoing move, unless it is already decided.
     fn abort(&mut self) {
         if let Some((_, phase @ Phase::Frozen)) = &mut self.outgoing {
             *phase = Phase::Thawed;
         }
     }
 
+    /// Commits or aborts the outgoing move. A decision may be repeated, but never changed.
     fn decide(&mut self, number: u64, decision: Phase) -> Result<(Move, Applied), StepError> {
         match self.outgoing.as_mut().filter(|(of, _)| of.number == number) {
             Some((of, phase @ Phase::Frozen)) => {
@@ -468,6 +445,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
     }
 
+    /// The state of these slots. Fails if the range is empty or out of bounds.
     fn slots_mut(&mut self, slots: Slots) -> Result<&mut [Slot], StepError> {
         let range = self
             .slots
@@ -477,6 +455,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .ok_or(StepError::Invalid)
     }
 
+    /// The entry for `source`, which is created if there is none yet.
     fn inbound_entry(&mut self, source: u16) -> Result<&mut Inbound, StepError> {
         let mut entries = self.inbound.iter_mut();
         let entry = entries.find(|entry| entry.is_none_or(|used| used.source == source));
@@ -489,6 +468,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     }
 }
 
+/// The highest generation among `slots`, plus `gap`.
 fn generation_after(slots: &[Slot], gap: u32) -> Result<u32, StepError> {
     let highest = slots.iter().map(|slot| slot.generation).max();
     highest

@@ -75,6 +75,7 @@ pub struct HotKeys<const N: usize> {
     total: u64,
 }
 
+/// A tracked key. Its count is stored separately, in the sorted `HotKeys::counts`.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Slot {
@@ -120,17 +121,21 @@ impl<const N: usize> HotKeys<N> {
         };
         let mut slots = [empty; N];
         let mut slot_by_rank = [0; N];
+
         // Give slot `i` the rank `i`. A `const fn` cannot use iterators.
-        let (mut rest, mut order) = (slots.as_mut_slice(), slot_by_rank.as_mut_slice());
+        let mut slots_left = slots.as_mut_slice();
+        let mut entries_left = slot_by_rank.as_mut_slice();
         let mut rank = 0;
-        while let (Some((slot, slots)), Some((entry, entries))) =
-            (rest.split_first_mut(), order.split_first_mut())
+        while let (Some((slot, later_slots)), Some((entry, later_entries))) =
+            (slots_left.split_first_mut(), entries_left.split_first_mut())
         {
             slot.rank = rank;
             *entry = rank;
             rank += 1;
-            (rest, order) = (slots, entries);
+            slots_left = later_slots;
+            entries_left = later_entries;
         }
+
         Self {
             slots,
             chain_heads: [NO_SLOT; N],
@@ -172,6 +177,7 @@ impl<const N: usize> HotKeys<N> {
             let count = self.counts.get(usize::from(slot.rank))?;
             Some(slot.hot_key(*count))
         });
+        // A key without a counter has had at most as many requests as the smallest count.
         counted.unwrap_or(HotKey {
             key,
             requests_min: 0,
@@ -223,9 +229,12 @@ impl<const N: usize> HotKeys<N> {
             .copied()
             .unwrap_or(NO_SLOT);
         let count = self.counts.last().copied().unwrap_or(0);
+        // A slot with a count of 0 has never been used, so it is in no chain.
         if count > 0 {
             self.unlink(slot_index);
         }
+
+        // Put the slot at the head of the new key's chain.
         let chain = self.chain_heads.get_mut(chain::<N>(key));
         if let (Some(slot), Some(first)) = (self.slots.get_mut(usize::from(slot_index)), chain) {
             slot.key = key;
@@ -244,6 +253,7 @@ impl<const N: usize> HotKeys<N> {
         let Some(first) = self.chain_heads.get_mut(chain::<N>(key)) else {
             return;
         };
+
         let mut current = *first;
         if current == slot_index {
             *first = next;
@@ -267,6 +277,8 @@ impl<const N: usize> HotKeys<N> {
         else {
             return;
         };
+
+        // Of equal counts, only the first can grow without breaking the descending order.
         let first = match usize::from(rank) {
             rank if rank >= self.first_smallest => self.first_smallest,
             rank => self.first_of_count(rank),
@@ -277,6 +289,9 @@ impl<const N: usize> HotKeys<N> {
         if first < usize::from(rank) {
             self.swap(slot_index, rank, first);
         }
+
+        // If one of the smallest counts has grown, the others now start one rank later. If there
+        // are no others, a higher count has become the smallest.
         if first == self.first_smallest {
             self.first_smallest += 1;
             if self.first_smallest == N {
@@ -297,6 +312,7 @@ impl<const N: usize> HotKeys<N> {
         }
     }
 
+    /// Recomputes `first_smallest`.
     fn find_smallest(&mut self) {
         self.first_smallest = self.first_of_count(N - 1);
     }
@@ -310,12 +326,16 @@ impl<const N: usize> HotKeys<N> {
         if let Some(entry) = self.slot_by_rank.get_mut(usize::from(rank)) {
             *entry = other;
         }
-        let first = self
+
+        // The other slot's old rank equals `first`, and is already a `u16`.
+        let other_rank = self
             .slots
             .get_mut(usize::from(other))
             .map(|slot| core::mem::replace(&mut slot.rank, rank));
-        if let (Some(first), Some(slot)) = (first, self.slots.get_mut(usize::from(slot_index))) {
-            slot.rank = first;
+        if let (Some(other_rank), Some(slot)) =
+            (other_rank, self.slots.get_mut(usize::from(slot_index)))
+        {
+            slot.rank = other_rank;
         }
     }
 }

@@ -95,18 +95,24 @@ impl Placement for JumpBack {
         // overshoot `count`. `lower_shard` is the last jump in all lower ranges.
         let low_mask = mask_below_top_bit(count - 1);
         let top_bit = low_mask + 1;
+
         let word = mix64(key.hash());
         let (high, low) = halves(word);
         // Bit `i` says whether the key jumped within `2^i..2^(i + 1)`, which has probability 1/2.
         let jumps = high ^ low;
         let lower_jumps = jumps & low_mask;
+
         // Consecutive jumps take their targets from different halves of the word, so that they are
         // independent.
         let (top_target, target) = halves(word.rotate_left(lower_jumps.count_ones() % 2 * 32));
+        // The highest set bit selects the range, and `target` the shard within it.
         let mask = mask_below_top_bit(lower_jumps);
         let lower_shard = (lower_jumps & !mask) | (target & mask);
+
+        // The last jump within the top range, or 0 if the key did not jump there.
         let last = select_unpredictable(jumps & top_bit == 0, 0, top_bit | (top_target & low_mask));
         let last = last_jump_below(last, count, key);
+        // If no jump below `count` is in the top range, the lower ranges decide.
         select_unpredictable(last > low_mask, last, lower_shard)
     }
 

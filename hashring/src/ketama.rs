@@ -159,7 +159,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
         normalise: impl Fn(&'a [u8]) -> &'a [u8],
         positions: impl Fn(&'a [u8]) -> Positions,
     ) -> Result<Self, Refused<I>> {
-        let mut points = 0_u64;
+        let mut point_count = 0_u64;
         for (index, server) in servers.iter().enumerate() {
             let count = count(server);
             if count == 0 {
@@ -170,20 +170,22 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
             if earlier.any(|other| other.node == server.node || normalise(other.name) == name) {
                 return Err(Refused::Duplicate(server.node));
             }
-            points = points.checked_add(count).ok_or(Refused::Overweight)?;
+            point_count = point_count.checked_add(count).ok_or(Refused::Overweight)?;
         }
-        if points == 0 {
+        if point_count == 0 {
             return Err(Refused::NoNodes);
         }
+
         // Check before writing anything, and before computing the points of a huge weight, which
-        // would take hours.
-        let needed = usize::try_from(points)
+        // would take hours. The table needs one slot more than it has points.
+        let needed = usize::try_from(point_count)
             .ok()
-            .and_then(|points| points.checked_add(1));
+            .and_then(|point_count| point_count.checked_add(1));
         let needed = needed.ok_or(Refused::Overweight)?;
         if memory.as_ref().len() < needed {
             return Err(Refused::NoRoom { needed });
         }
+
         let points = servers.iter().flat_map(|server| {
             let count = usize::try_from(count(server)).unwrap_or(usize::MAX);
             let positions = positions(normalise(server.name)).take(count);

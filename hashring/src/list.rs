@@ -27,7 +27,8 @@ pub(crate) fn check_distinct<T, I: Identifier>(
 pub(crate) fn weight_sum_and_min<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
 ) -> Result<(u32, u32), Refused<I>> {
-    let (mut sum, mut smallest) = (0_u32, u32::MAX);
+    let mut sum = 0_u32;
+    let mut smallest = u32::MAX;
     for node in nodes {
         let Weighted { node, weight } = (*node).into();
         if weight == 0 {

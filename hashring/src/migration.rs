@@ -169,6 +169,7 @@ pub struct Pace {
 pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
     plan: Plan<Old, New, K>,
     pace: Pace,
+    /// The chunks whose keys have two owners, in no particular order.
     chunks: [Option<Chunk<Old::Node>>; W],
     /// The rest of the move that is being split into chunks, or `None` if no move is left.
     next: Option<Move<Old::Node>>,
@@ -191,6 +192,7 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Chunk<I> {
     moving: Move<I>,
+    /// The start of the latest attempt to copy the chunk.
     started_at: Duration,
     state: State,
 }
@@ -259,6 +261,8 @@ where
         if self.next_chunk_at > self.now {
             return None;
         }
+
+        // Retries come before new chunks, because a failed chunk holds up the progress.
         let now = self.now;
         let mut open_chunks = self.chunks.iter_mut().flatten();
         if let Some(chunk) = open_chunks.find(|chunk| chunk.retry_at().is_some_and(|at| at <= now))
@@ -267,6 +271,8 @@ where
             chunk.started_at = now;
             return Some(chunk.moving);
         }
+
+        // All replicas of one range of positions are started before the next range.
         let slot = self.chunks.iter_mut().find(|chunk| chunk.is_none())?;
         let (moving, replica) = match self.next_replica {
             Some(next_replica) => next_replica,
@@ -279,6 +285,7 @@ where
                 (moving, 0)
             }
         };
+
         let index = replica + 1;
         let next_replica = (index < K).then(|| self.plan.move_at(moving.positions, index));
         self.next_replica = next_replica.flatten().map(|moving| (moving, index));
@@ -295,6 +302,7 @@ where
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
         let has_room = self.chunks.iter().any(Option::is_none);
+        // A new chunk waits only for the rate limit. Otherwise the earliest retry is next.
         let at = if has_room && (self.next_replica.is_some() || self.next.is_some()) {
             Duration::ZERO
         } else {
@@ -302,6 +310,7 @@ where
             waiting.filter_map(Chunk::retry_at).min()?
         };
         let at = at.max(self.next_chunk_at);
+
         // The deadline may come from a wrong clock reading, which only another reading can reveal.
         let recheck = self.clock.poll_timeout();
         Some(recheck.map_or(at, |soon| at.min(Duration::from_micros(soon.as_micros()))))
@@ -316,8 +325,13 @@ where
             return;
         };
         chunk.state = State::Moved;
+
+        // The size is known only now, so the chunk counts against the rate limit in retrospect:
+        // from its start, or from the end of the time that earlier reports have used up.
         let started_at = chunk.started_at;
         self.next_chunk_at = self.next_chunk_at.max(started_at).saturating_add(copy_time);
+
+        // Free the slots of moved chunks, except those that still wait for an earlier chunk.
         let moved = self.progress().moved;
         for slot in &mut self.chunks {
             *slot = slot.filter(|chunk| {
@@ -373,6 +387,7 @@ where
     #[must_use]
     pub fn progress(&self) -> Progress {
         let next = self.next.map_or(Progress::END, first_position);
+        // `moved` is the lowest position with a replica that is not started or not yet copied.
         let mut moved = self
             .next_replica
             .map_or(next, |(moving, _)| first_position(moving));
@@ -387,7 +402,7 @@ where
         }
     }
 
-    /// Records a clock reading.
+    /// Records a clock reading. If the clock was corrected, all stored times move back with it.
     fn advance(&mut self, now: Duration) {
         let reading = Instant::ZERO.saturating_add(now.into());
         if let Reading::Corrected { by } = self.clock.observe(reading) {
@@ -419,15 +434,15 @@ fn split_chunk<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>,
     let Positions { first, last } = moving.positions;
     let end = first.saturating_add(positions_max.get() - 1).min(last);
     let chunk = Positions { first, last: end };
-    let left = (end < last).then(|| Positions {
+    let rest = (end < last).then(|| Positions {
         first: end.saturating_add(1),
         last,
     });
-    let with = |positions| Move {
+    let with_positions = |positions| Move {
         positions,
         ..moving
     };
-    (with(chunk), left.map(with))
+    (with_positions(chunk), rest.map(with_positions))
 }
 
 /// Subtracts in microseconds, because core's subtraction of durations links a path to a panic.

@@ -233,7 +233,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Partitions<I, M, basis::History>
     /// bound. They go where [`bounded`](Self::bounded) would put them.
     ///
     /// With an `excess_percent` of 0, a new node gets its full share at once. With more, it gets
-    /// only what exceeds the others' bounds, which may be nothing.
+    /// only the partitions that exceed the others' bounds, which may be none.
     ///
     /// # Errors
     ///
@@ -251,17 +251,22 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Partitions<I, M, basis::History>
     {
         let partitions = self.count();
         let mut quotas = Quotas::new(nodes, partitions, excess_percent, scratch)?;
+
         // Charge each node for the partitions that it has. A negative quota is then its surplus.
         for owner in self.owners() {
             if let Some(remaining) = quotas.remaining(*owner) {
                 *remaining -= 1;
             }
         }
+
         let mut moved = 0;
         for (partition, owner) in (0..partitions).zip(self.owners.as_mut()) {
             match quotas.remaining(*owner) {
+                // The owner is within its bound, and keeps the partition.
                 Some(remaining) if *remaining >= 0 => continue,
+                // The owner has a surplus, which shrinks by this partition.
                 Some(remaining) => *remaining += 1,
+                // The owner is no longer in `nodes`.
                 None => {}
             }
             *owner = quotas.assign(partition, source).unwrap_or(*owner);
@@ -282,6 +287,7 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Placement for Partitions<I, M, B> {
 
     /// The nodes that own a partition, in ascending order. This scans the table once per node.
     fn nodes(&self) -> impl Iterator<Item = I> {
+        // The smallest owner above `last`. `None` is below every owner, so it starts the sequence.
         let next = |last: Option<I>| {
             let owners = self.owners().iter().copied();
             owners.filter(|owner| Some(*owner) > last).min()

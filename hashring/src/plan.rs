@@ -125,7 +125,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
             .flat_map(|change| (0..K).map_while(move |index| change.nth_move(index)))
     }
 
-    /// What can be deleted once everything has moved, and on which node, in order of position.
+    /// The ranges that can be deleted once everything has moved, each with the node that deletes
+    /// it, in order of position.
     pub fn drops(&self) -> impl Iterator<Item = (Positions, Old::Node)> {
         self.changes().flat_map(|change| {
             (0..K).map_while(move |index| Some((change.positions, change.nth_leaving(index)?)))
@@ -154,11 +155,13 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         let mut minimum = Share::default();
         let mut nodes = self.new.nodes().fuse();
         loop {
-            // What each node gains and loses.
+            // The positions that each node gains and loses. Without an allocator, only a fixed
+            // number of nodes can be counted in one pass.
             let mut balances = [(); NODES_PER_PASS].map(|()| Some((nodes.next()?, 0_u64, 0_u64)));
             if balances.iter().all(Option::is_none) {
                 return minimum;
             }
+
             for change in self.changes() {
                 let size = change.positions.share().positions();
                 for (node, gained, lost) in balances.iter_mut().flatten() {
@@ -169,6 +172,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
                     }
                 }
             }
+
+            // Only a node's net gain has to be sent to it.
             for (_, gained, lost) in balances.into_iter().flatten() {
                 minimum = minimum.plus(Share(gained.saturating_sub(lost)));
             }
@@ -209,9 +214,12 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         loop {
             let (owners, mut last) = self.holders_at(first);
             let Some((before, after)) = owners else {
+                // This range keeps its holders, so skip it.
                 first = last.checked_add(1)?;
                 continue;
             };
+
+            // Merge the following ranges while they have the same old and new holders.
             while let Some(next) = last.checked_add(1) {
                 let (next_owners, end) = self.holders_at(next);
                 if next_owners != owners {

@@ -55,6 +55,7 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rendezvous<I, M> {
+    /// The first node of the list. A lookup starts with it, and so needs no case for an empty list.
     first: I,
     pub(crate) nodes: M,
 }
@@ -85,7 +86,8 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
     #[inline]
     fn owner(&self, key: Key) -> I {
         let scorer = Scorer::new(key);
-        let (mut highest, mut owner) = (0, self.first);
+        let mut highest = 0;
+        let mut owner = self.first;
         for node in self.nodes.as_ref() {
             let score = scorer.score(*node);
             // The comparison is unpredictable, and a mispredicted branch would cost more than the
@@ -107,6 +109,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
         let scorer = Scorer::new(key);
         let mut last = None;
         core::iter::from_fn(move || {
+            // Scores never tie, so the next node has the highest score below the previous one.
             let scores = self.nodes().map(|node| (scorer.score(node), node));
             let (score, node) = scores
                 .filter(|(score, _)| last.is_none_or(|last| *score < last))

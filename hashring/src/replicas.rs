@@ -175,6 +175,8 @@ where
             let fits = |node: &P::Node, minimum| {
                 is_unused(node) && self.sharing(*node, others()) <= minimum
             };
+
+            // Usually one of the next few offers qualifies, which saves a scan of all nodes.
             let mut found = offers
                 .by_ref()
                 .take(OFFERS_BEFORE_SCAN)
@@ -183,14 +185,17 @@ where
                 match self.min_sharing(is_unused, others) {
                     Some(sharing) if sharing <= sharing_max => {
                         if sharing != minimum {
+                            // The minimum has risen, so skipped offers may qualify now.
                             minimum = sharing;
                             offers = self.placement.offers(self.key);
                         }
                     }
+                    // Every node is used, or shares too many failure domains.
                     _ => return count,
                 }
                 found = offers.find(|node| fits(node, minimum));
             }
+
             match found {
                 Some(node) => *slot = node,
                 None => return count,
@@ -233,6 +238,7 @@ where
         let mut sharing = [0; LEVELS];
         for other in others {
             let domain_pairs = domains.iter().zip((self.domains_of)(other));
+            // Stop at the first difference: racks in different zones may have the same number.
             let shared = domain_pairs.take_while(|(here, there)| *here == there);
             for (count, _) in sharing.iter_mut().zip(shared) {
                 *count += 1;

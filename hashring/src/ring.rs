@@ -82,6 +82,7 @@ where
     I: Identifier,
     M: AsRef<[Point<I>]>,
 {
+    /// The number of points per unit of weight.
     points: NonZeroU16,
     table: Table<I, M>,
 }
@@ -109,6 +110,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
     pub fn stored(memory: M, points: NonZeroU16) -> Option<Self> {
         let table = Table::sorted(memory)?;
         let ring = Self { points, table };
+
+        // Each node must have its points from number 0 on, for a whole number of units of weight.
         let mut verified = 0;
         for node in ring.nodes() {
             let point_count = points_of(node, u32::MAX)
@@ -119,6 +122,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
             }
             verified += point_count;
         }
+        // If any point was not counted, it is not part of a node's sequence.
         (verified == ring.table.len()).then_some(ring)
     }
 
@@ -152,6 +156,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
     #[must_use]
     pub fn weight(&self, node: I) -> Option<u32> {
         let positions = Positions::of(node.into());
+        // The weight is not stored, so look up the first point of each unit until one is missing.
         let weight_units = (0..=u32::MAX)
             .step_by(usize::from(self.points.get()))
             .take_while(|first| {
@@ -210,6 +215,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
             memory,
             counted.flat_map(|(node, point_count)| points_of(node, point_count)),
         );
+
+        // The table only saw the points that fit, so the errors from counting take precedence.
         match needed? {
             1 => Err(Refused::NoNodes),
             needed if needed > slot_count => Err(Refused::NoRoom { needed }),
@@ -232,6 +239,9 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
         if self.contains(node.node) {
             return Err(Refused::Duplicate(node.node));
         }
+
+        // Check for room first, so that the node is never inserted in part. The table needs one
+        // slot more than it has points.
         let needed = Self::slots_needed(self.table.len() + 1, point_count)?;
         if needed > self.table.len_max() + 1 {
             return Err(Refused::NoRoom { needed });
@@ -250,6 +260,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
     pub fn remove(&mut self, node: I) -> Result<(), Refused<I>> {
         let weight = self.weight(node).ok_or(Refused::Unknown(node))?;
         let point_count = Self::points_for(self.points, Weighted::new(node, weight))?;
+        // A node that has all the points is the last one.
         if usize::try_from(point_count).is_ok_and(|point_count| point_count >= self.table.len()) {
             return Err(Refused::NoNodes);
         }

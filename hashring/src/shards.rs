@@ -67,6 +67,7 @@ pub struct Shards<K, I, const N: usize> {
     others: Vec<(K, Ownership<I>), N>,
 }
 
+/// A shard's state apart from its range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Ownership<I> {
@@ -137,20 +138,25 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
         K: Borrow<Q>,
     {
         let (start, end) = (range.start_bound(), range.end_bound());
+
+        // The indexes of the first and the last shard that overlap the range.
         let from = match start {
             Bound::Included(key) | Bound::Excluded(key) => self.index(key),
             Bound::Unbounded => 0,
         };
         let to = match end {
             Bound::Included(key) => self.index(key),
+            // A shard that starts exactly at an excluded end does not overlap.
             Bound::Excluded(key) => self
                 .others
                 .partition_point(|(start, _)| start.borrow() < key),
             Bound::Unbounded => self.others.len(),
         };
-        let count = match is_empty(start, end) {
-            true => 0,
-            false => (to + 1).saturating_sub(from),
+
+        let count = if is_empty(start, end) {
+            0
+        } else {
+            (to + 1).saturating_sub(from)
         };
         (from..).take(count).map(|index| self.shard_at(index))
     }
@@ -165,6 +171,7 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
             .partition_point(|(start, _)| start.borrow() <= key)
     }
 
+    /// The state of the shard with this index. Shard 0 is `first`, so `others` starts at shard 1.
     #[inline]
     fn ownership(&self, index: usize) -> &Ownership<I> {
         let entry = index

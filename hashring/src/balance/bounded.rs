@@ -48,6 +48,8 @@ impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
             .offers(key)
             .filter_map(|id| available.place(id))
             .find(|index| limit.has_room_at(available, *index));
+
+        // All nodes of the placement are full or unavailable, so take any node that has room.
         preferred.or_else(|| {
             let mut indexes = available.in_turn().map(|(index, _)| index);
             indexes.find(|index| limit.has_room_at(available, *index))
@@ -55,16 +57,19 @@ impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
     }
 }
 
-/// The totals from which each node's limit follows: `requests * its capacity / capacity`.
+/// The totals that determine each node's limit. A node may have the same fraction of `requests` as
+/// it has of `capacity`.
 struct LoadLimit {
     /// The requests in flight plus the new one, increased by the excess, in hundredths of a
     /// request.
     requests: u128,
+    /// The total capacity of the available nodes.
     capacity: u128,
 }
 
 impl LoadLimit {
     fn of<I: Identifier>(available: &Open<'_, I, ()>, excess_percent: u16) -> Self {
+        // The count starts at 1, for the new request.
         let (in_flight, capacity) =
             available
                 .in_turn()

@@ -34,13 +34,17 @@ impl HalfLife {
         }
     }
 
-    /// What is left of `value` after `elapsed` nanoseconds.
+    /// The decayed `value` after `elapsed` nanoseconds.
     #[inline]
     pub(super) fn decay(self, value: u64, elapsed: u64) -> u64 {
         // The elapsed half-lives have 64 fractional bits, of which `fraction` keeps the top 16.
         let halvings = u128::from(elapsed) * u128::from(self.rate);
-        let (whole, fraction) = (halvings >> 64, low_64_bits(halvings) >> 48);
+        let whole = halvings >> 64;
+        let fraction = low_64_bits(halvings) >> 48;
+
+        // `2^-fraction` with 32 fractional bits, by the approximation given at `CURVATURE`.
         let factor = ONE - (fraction << 15) - ((fraction * (65_536 - fraction) * CURVATURE) >> 16);
+        // After 64 half-lives every value is 0. The other 32 bits remove the scale of `factor`.
         let shift = low_64_bits(whole.min(64)) + 32;
         low_64_bits((u128::from(value) * u128::from(factor)) >> shift)
     }

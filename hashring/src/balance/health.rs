@@ -70,12 +70,12 @@ impl Default for Caution {
     }
 }
 
-/// A [`Caution`], converted to internal units.
+/// A [`Caution`], converted to internal units. All times are in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct HealthConfig {
     failure_half_life: HalfLife,
-    /// What a failure adds to the load.
+    /// The load that one failure adds to a node's penalty.
     failure_load: u64,
     failures_max: u32,
     ejection_time: u64,
@@ -108,6 +108,7 @@ pub(super) struct Health {
     slow_start_end: u64,
     /// The failure penalty as of the last failure.
     failure_load: u64,
+    /// The time of the last failure, from which the penalty decays.
     failed_at: u64,
     /// The failures since the last success.
     failures: u32,
@@ -134,7 +135,8 @@ impl Health {
         if !self.is_suspended() {
             self.unavailable_until = 0;
         }
-        (self.slow_start_end, self.failure_load) = (0, 0);
+        self.slow_start_end = 0;
+        self.failure_load = 0;
     }
 
     pub(super) fn suspend(&mut self) {
@@ -145,7 +147,7 @@ impl Health {
         self.unavailable_until == SUSPENDED
     }
 
-    /// Whether the node is available at `time`.
+    /// Whether the node is neither ejected nor suspended at `time`.
     #[inline]
     pub(super) fn is_available(&self, time: u64) -> bool {
         self.unavailable_until <= time
@@ -159,6 +161,7 @@ impl Health {
     }
 
     pub(super) fn on_failure(&mut self, started_at: u64, now: u64, config: &HealthConfig) {
+        // Every failure adds to the penalty, even one that does not count towards ejection.
         self.failure_load = self
             .failure_penalty(now, config)
             .saturating_add(config.failure_load);
@@ -166,12 +169,16 @@ impl Health {
         if !self.counts_outcome(started_at) {
             return;
         }
+
+        // Only a success resets the count, so a node that returns from an ejection is ejected again
+        // by its first failure.
         self.failures = self.failures.saturating_add(1);
         if self.failures >= config.failures_max && config.ejection_time > 0 {
             let time = config
                 .ejection_time
                 .saturating_mul(1 << self.ejections.min(DOUBLINGS_MAX));
             self.ejections = self.ejections.saturating_add(1);
+            // The cap keeps a very long ejection from being mistaken for a suspension.
             self.unavailable_until = now.saturating_add(time).min(TIME_MAX);
             self.slow_start_end = self
                 .unavailable_until

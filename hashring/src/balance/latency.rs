@@ -47,6 +47,7 @@ impl PeakLatency {
 pub struct Latency {
     /// In nanoseconds, or 0 if unknown.
     estimate: u64,
+    /// The time at which the node's last request succeeded or failed, in nanoseconds.
     updated_at: u64,
 }
 
@@ -67,8 +68,10 @@ impl Cost for PeakLatency {
     #[inline]
     fn cost(&self, latency: &Latency, load: u64, now_nanos: u64) -> u64 {
         let expected = match (latency.estimate, load) {
+            // A new, idle node costs nothing, so that it is probed.
             (0, 0) => 0,
             (0, _) => UNKNOWN_NANOS,
+            // An idle node's estimate decays, so that it is eventually probed again.
             (estimate, 0) => self
                 .half_life
                 .decay(estimate, now_nanos.saturating_sub(latency.updated_at)),
@@ -80,12 +83,16 @@ impl Cost for PeakLatency {
 
     #[inline]
     fn learn(&mut self, latency: &mut Latency, feedback: Lesson) {
+        // At least 1, because an estimate of 0 means unknown.
         let measured = feedback.latency_nanos.max(1);
         let elapsed = feedback.now_nanos.saturating_sub(latency.updated_at);
         latency.updated_at = feedback.now_nanos;
+
         latency.estimate = match (latency.estimate, feedback.has_failed) {
+            // A node may fail fast, so a failure neither gives a first estimate nor lowers one.
             (0, true) => 0,
             (estimate, true) => estimate.max(measured),
+            // The estimate rises to a higher measurement at once, and decays towards a lower one.
             (estimate, false) => {
                 measured
                     + self

@@ -48,9 +48,10 @@ pub(super) fn cheapest<I: Identifier, C: Cost>(
     let none_yet = (None, CostRatio::INFINITE);
     let (best, _) = available.in_turn().fold(none_yet, |best, (index, node)| {
         let cost_ratio = cost_ratio(cost, available, node);
-        match cost_ratio.is_below(best.1) {
-            true => (Some(index), cost_ratio),
-            false => best,
+        if cost_ratio.is_below(best.1) {
+            (Some(index), cost_ratio)
+        } else {
+            best
         }
     });
     best

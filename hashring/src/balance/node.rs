@@ -33,7 +33,7 @@ impl<I: Identifier, T> Node<I, T> {
         self.weight
     }
 
-    /// The number of its requests that have not ended.
+    /// The number of requests that were sent to this node and have not ended.
     #[inline]
     #[must_use]
     pub const fn in_flight(&self) -> u32 {
@@ -139,11 +139,14 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     /// order. A closed node has a capacity of zero.
     #[inline]
     pub fn shares(&mut self) -> impl Iterator<Item = (usize, u64, &mut T)> {
-        let (now, available_at, config) = (self.now, self.available_at, self.config);
+        let now = self.now;
+        let available_at = self.available_at;
+        let config = self.config;
         (0..).zip(&mut *self.nodes).map(move |(index, node)| {
-            let capacity = match node.health.is_available(available_at) {
-                true => node.capacity(now, config),
-                false => 0,
+            let capacity = if node.health.is_available(available_at) {
+                node.capacity(now, config)
+            } else {
+                0
             };
             (index, capacity, &mut node.note)
         })

@@ -21,11 +21,11 @@ pub enum Outcome {
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Lesson {
-    /// Whether it failed.
+    /// Whether the request failed.
     pub has_failed: bool,
     /// The time from the pick to the end, in nanoseconds.
     pub latency_nanos: u64,
-    /// When it ended, in nanoseconds since the caller's origin.
+    /// When the request ended, in nanoseconds since the caller's origin.
     pub now_nanos: u64,
 }
 

@@ -31,14 +31,18 @@ impl<I: Identifier> Policy<I> for SmoothRoundRobin {
     type Note = i64;
 
     fn choose(&mut self, available: &mut Open<'_, I, i64>, _: Key) -> Option<usize> {
-        let (mut total, mut credit_sum) = (0, 0);
+        let mut total = 0;
+        let mut credit_sum = 0;
         for (_, capacity, credit) in available.shares() {
             total += capacity.cast_signed();
             credit_sum += *credit;
         }
+        // The total changes with the weights, with availability and during a slow start. The sum is
+        // nonzero if a node was removed together with its credit.
         if total != self.total || credit_sum != 0 {
             self.rescale(available, total);
         }
+
         let mut best: Option<(usize, &mut i64)> = None;
         for (index, capacity, credit) in available.shares().filter(|(_, capacity, _)| *capacity > 0)
         {
@@ -47,6 +51,7 @@ impl<I: Identifier> Policy<I> for SmoothRoundRobin {
                 best = Some((index, credit));
             }
         }
+
         let (index, credit) = best?;
         *credit -= total;
         Some(index)
@@ -58,12 +63,15 @@ impl SmoothRoundRobin {
     /// rest, so that the sum is 0 again.
     #[cold]
     fn rescale<I: Identifier>(&mut self, available: &mut Open<'_, I, i64>, total: i64) {
-        let (old, new) = (i128::from(self.total.max(1)), i128::from(total));
+        let old_total = i128::from(self.total.max(1));
+        let new_total = i128::from(total);
         let mut deficit = 0;
         for (_, _, credit) in available.shares() {
-            *credit = i64::try_from(i128::from(*credit) * new / old).unwrap_or(0);
+            *credit = i64::try_from(i128::from(*credit) * new_total / old_total).unwrap_or(0);
             deficit -= *credit;
         }
+
+        // Share the deficit equally. The first nodes each take one unit of the remainder.
         let count = i64::try_from(available.places()).unwrap_or(i64::MAX).max(1);
         let (per_node, mut remainder) = (deficit / count, deficit % count);
         for (_, _, credit) in available.shares() {

@@ -52,6 +52,7 @@ impl<I: Identifier, C: Cost> Policy<I> for TwoChoices<C> {
                 return Some(if is_second_cheaper { second } else { first });
             }
         }
+
         // Most nodes are unavailable, or there is only one.
         cheapest(&self.cost, available)
     }

@@ -53,7 +53,7 @@ impl Slots {
 pub struct Claim {
     /// Rises with every change of owner. It is 0 before the first owner.
     pub generation: u32,
-    /// The id of the shard.
+    /// The id of the shard that owns the slot.
     pub owner: u16,
 }
 
@@ -62,7 +62,7 @@ pub struct Claim {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Run {
-    /// The slots.
+    /// The range of slots.
     pub slots: Slots,
     /// Their latest known owner.
     pub claim: Claim,
@@ -75,13 +75,13 @@ pub struct Run {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Move {
-    /// The shard that has them.
+    /// The shard that holds the slots.
     pub source: u16,
-    /// The shard that is to get them.
+    /// The shard that is to receive the slots.
     pub target: u16,
-    /// Rises with every attempt of this source.
+    /// The move's sequence number, which rises with every attempt of this source.
     pub number: u64,
-    /// The slots.
+    /// The slots to move.
     pub slots: Slots,
     /// The generation that the slots have once the move is committed.
     pub generation: u32,
@@ -116,9 +116,9 @@ pub enum Phase {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transfer {
-    /// The move.
+    /// The move that the chunks belong to.
     pub of: Move,
-    /// The bytes that have arrived.
+    /// The number of bytes that have arrived.
     pub received: u64,
     /// The total size of all chunks, in bytes.
     pub total: u64,
@@ -137,7 +137,7 @@ impl Transfer {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Inbound {
-    /// The source.
+    /// The id of the source shard.
     pub source: u16,
     /// The source's moves up to this number have ended.
     pub closed: u64,
@@ -150,9 +150,9 @@ pub struct Inbound {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Access {
-    /// It only reads.
+    /// The request only reads.
     Read,
-    /// It may change data.
+    /// The request may change data.
     Write,
 }
 
@@ -165,7 +165,7 @@ pub enum Route {
     Here,
     /// The owner depends on a move that is not decided yet. Retry.
     Wait,
-    /// At that shard, or at one to which it redirects.
+    /// At the shard with this id, or at one to which it redirects.
     Elsewhere(u16),
     /// Nowhere: the slot has no owner yet, or its data was lost.
     Down,
@@ -178,7 +178,7 @@ pub enum Route {
 pub enum Applied {
     /// The step took effect. The caller must now make the matching change to its data.
     Now,
-    /// It was a duplicate.
+    /// The step was a duplicate, and changed nothing.
     Before,
 }
 

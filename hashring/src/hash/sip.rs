@@ -24,6 +24,7 @@ pub const fn sip24(secret: &[u8; 16], bytes: &[u8]) -> u64 {
         state = state.absorb(u64::from_le_bytes(*word));
         rest = after;
     }
+
     // The last word holds the remaining bytes, at most seven. Its top byte is the message length,
     // modulo 256.
     let mut last = (bytes.len() as u64) << 56;
@@ -36,6 +37,7 @@ pub const fn sip24(secret: &[u8; 16], bytes: &[u8]) -> u64 {
     state.absorb(last).finish()
 }
 
+/// The four words of internal state, which the paper calls `v0` to `v3`.
 #[derive(Clone, Copy)]
 struct State(u64, u64, u64, u64);
 
@@ -49,18 +51,21 @@ impl State {
         )
     }
 
+    /// Mixes in one word of the message, with the two rounds of SipHash-2-4.
     const fn absorb(self, word: u64) -> Self {
         let Self(a, b, c, d) = self;
         let Self(a, b, c, d) = Self(a, b, c, d ^ word).round().round();
         Self(a ^ word, b, c, d)
     }
 
+    /// Computes the hash, with the four final rounds of SipHash-2-4.
     const fn finish(self) -> u64 {
         let Self(a, b, c, d) = self;
         let Self(a, b, c, d) = Self(a, b, c ^ 0xff, d).round().round().round().round();
         a ^ b ^ c ^ d
     }
 
+    /// One `SipRound`. Each line computes two independent steps.
     const fn round(self) -> Self {
         let Self(a, b, c, d) = self;
         let (a, c) = (a.wrapping_add(b), c.wrapping_add(d));

@@ -1,5 +1,6 @@
 //! XXH64, for bytes.
 
+// The five primes of the specification.
 const P1: u64 = 0x9e37_79b1_85eb_ca87;
 const P2: u64 = 0xc2b2_ae3d_27d4_eb4f;
 const P3: u64 = 0x1656_67b1_9e37_79f9;
@@ -25,6 +26,8 @@ pub const fn xx64(seed: u64, bytes: &[u8]) -> u64 {
         (hash, rest) = stripes(seed, bytes);
     }
     hash = hash.wrapping_add(bytes.len() as u64);
+
+    // Mix in the bytes after the last stripe: eight at a time, then four, then one at a time.
     while let Some((word, after)) = rest.split_first_chunk::<8>() {
         hash ^= round(0, u64::from_le_bytes(*word));
         hash = hash.rotate_left(27).wrapping_mul(P1).wrapping_add(P4);
@@ -40,6 +43,8 @@ pub const fn xx64(seed: u64, bytes: &[u8]) -> u64 {
         hash = hash.rotate_left(11).wrapping_mul(P1);
         rest = after;
     }
+
+    // The final avalanche makes every output bit depend on every input bit.
     hash = (hash ^ (hash >> 33)).wrapping_mul(P2);
     hash = (hash ^ (hash >> 29)).wrapping_mul(P3);
     hash ^ (hash >> 32)
@@ -54,6 +59,7 @@ const fn stripes(seed: u64, bytes: &[u8]) -> (u64, &[u8]) {
     let mut c = seed;
     let mut d = seed.wrapping_sub(P1);
     while let Some((stripe, after)) = rest.split_first_chunk::<32>() {
+        // The pattern always matches. It splits the stripe without a bounds check that could panic.
         if let ([w, x, y, z], _) = stripe.as_chunks::<8>() {
             a = round(a, u64::from_le_bytes(*w));
             b = round(b, u64::from_le_bytes(*x));
@@ -62,6 +68,7 @@ const fn stripes(seed: u64, bytes: &[u8]) -> (u64, &[u8]) {
         }
         rest = after;
     }
+
     let hash = a
         .rotate_left(1)
         .wrapping_add(b.rotate_left(7))
@@ -70,12 +77,14 @@ const fn stripes(seed: u64, bytes: &[u8]) -> (u64, &[u8]) {
     (merge(merge(merge(merge(hash, a), b), c), d), rest)
 }
 
+/// Mixes one word of input into a lane.
 const fn round(lane: u64, word: u64) -> u64 {
     lane.wrapping_add(word.wrapping_mul(P2))
         .rotate_left(31)
         .wrapping_mul(P1)
 }
 
+/// Mixes the final value of a lane into the hash.
 const fn merge(hash: u64, lane: u64) -> u64 {
     (hash ^ round(0, lane)).wrapping_mul(P1).wrapping_add(P4)
 }

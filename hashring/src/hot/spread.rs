@@ -19,11 +19,14 @@ impl<const N: usize> HotKeys<N> {
         // `key_load / total` is the key's load in fair shares. The comparisons multiply by `total`
         // instead of dividing.
         let key_load = u128::from(self.requests(key).requests_min).saturating_mul(nodes as u128);
+
         let rounded_up = width.min(nodes).max(1).checked_next_power_of_two();
         let mut width = rounded_up.unwrap_or(nodes);
         while width < nodes && key_load > total.saturating_mul(width as u128) {
             width = width.saturating_mul(2);
         }
+        // At half the width, each node would have `2 * key_load / (total * width)` fair shares.
+        // Requiring that to be at most a half gives the factor of 4.
         while width > 1 && key_load.saturating_mul(4) <= total.saturating_mul(width as u128) {
             width /= 2;
         }
@@ -49,6 +52,7 @@ impl<const N: usize> HotKeys<N> {
 #[must_use]
 #[doc(alias = "serving_node")]
 pub fn reader<I: Identifier>(nodes: &[I], client: u64) -> Option<I> {
+    // This is rendezvous hashing, with the client as the key.
     let client = hash::mix64(client);
     let score = |node: I| hash::mix64(client ^ hash::mix64(node.into()));
     let by_score = |one: &I, other: &I| score(*one).cmp(&score(*other)).then(other.cmp(one));

@@ -29,6 +29,8 @@ pub fn composite_token(columns: &[&[u8]]) -> Option<i64> {
     if let [only] = columns {
         return Some(token(only));
     }
+
+    // Each column is encoded as its length in two bytes, its value and a zero byte.
     let mut hash = Murmur3::default();
     for column in columns {
         hash.write(&u16::try_from(column.len()).ok()?.to_be_bytes());
@@ -41,8 +43,7 @@ pub fn composite_token(columns: &[&[u8]]) -> Option<i64> {
 /// The node whose range holds `token`, or `None` if the ring is empty.
 ///
 /// `ring` lists every token with its node, sorted by token. A node's range ends with its token,
-/// inclusive.
-/// Further replicas depend on the keyspace's strategy, which is not computed here.
+/// inclusive. Further replicas depend on the keyspace's strategy, which is not computed here.
 ///
 /// ```
 /// use hashring::interop::cassandra::owner;
@@ -63,6 +64,7 @@ struct Murmur3 {
     lanes: [u64; 2],
     /// The current block, padded with zeros.
     block: [[u8; 8]; 2],
+    /// The number of bytes written so far.
     len: usize,
 }
 
@@ -73,6 +75,8 @@ impl Murmur3 {
                 *slot = *byte;
             }
             self.len = self.len.wrapping_add(1);
+
+            // Mix each complete block into the lanes, and start an empty one.
             if self.len.is_multiple_of(16) {
                 let block = core::mem::take(&mut self.block);
                 let [low, high] = self.absorb(block.map(u64::from_le_bytes));
@@ -97,6 +101,7 @@ impl Murmur3 {
         if self.len == 0 {
             return i64::MIN;
         }
+
         // Sign extension flips the higher bytes of the word, as in Cassandra.
         let append_signed_byte = |word: i64, byte: &u8| (word << 8) ^ i64::from(byte.cast_signed());
         let tail = self
@@ -105,6 +110,8 @@ impl Murmur3 {
         let [low, high] = self.absorb(tail).map(|lane| lane ^ self.len as u64);
         let low = low.wrapping_add(high);
         let hash = finalise(low).wrapping_add(finalise(high.wrapping_add(low)));
+
+        // The minimum token is reserved for the empty key.
         match hash.cast_signed() {
             i64::MIN => i64::MAX,
             token => token,

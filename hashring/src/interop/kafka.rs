@@ -39,11 +39,13 @@ fn murmur2(key: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     let multiply = |word: u32| word.wrapping_mul(0x5bd1_e995);
     let xor_shift = |word: u32, bits: u32| word ^ (word >> bits);
+
     let (words, tail) = key.as_chunks::<4>();
     let (_, len) = halves(key.len() as u64);
     let mut hash = words.iter().fold(SEED ^ len, |hash, word| {
         multiply(hash) ^ multiply(xor_shift(multiply(u32::from_le_bytes(*word)), 24))
     });
+    // The last one to three bytes form a little-endian word.
     if !tail.is_empty() {
         let word = tail
             .iter()

@@ -55,6 +55,7 @@ impl Placement for Jump {
         let mut state = key.hash();
         let mut owner = 0;
         loop {
+            // The linear congruential generator of the published code.
             state = state
                 .wrapping_mul(2_862_933_555_777_941_757)
                 .wrapping_add(1);
@@ -84,6 +85,7 @@ fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
     let divisor = u64::from(divisor.get());
     let product = from << 31;
     let (next, remainder) = (product / divisor, product % divisor);
+
     // The two roundings have a relative error of at most 2^-52. In units of the remainder, that is
     // less than this margin. If the remainder is further than that from both 0 and `divisor`,
     // rounding cannot change the integer part.
@@ -95,7 +97,7 @@ fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
     }
 }
 
-/// The same, emulating the floating-point steps of the published code.
+/// Computes `next_jump` by emulating the floating-point steps of the published code.
 #[cold]
 fn next_jump_rounded(from: u64, divisor: u64) -> u64 {
     // Compute the significand of `2^31 / divisor`: a 53-bit `quotient`, scaled by `2^(21 + bits)`.
@@ -106,9 +108,11 @@ fn next_jump_rounded(from: u64, divisor: u64) -> u64 {
     let remainder = ((1 << first_shift) % divisor) << second_shift;
     let quotient = (((1 << first_shift) / divisor) << second_shift) + remainder / divisor;
     let remainder = remainder % divisor;
+    // The first rounding, to nearest with ties to even.
     let rounds_up = 2 * remainder > divisor || (2 * remainder == divisor && quotient % 2 == 1);
     let quotient = quotient + u64::from(rounds_up);
 
+    // Multiply by `from`, and round the product to 53 bits too.
     let product = u128::from(from) * u128::from(quotient);
     let excess_bits = (u128::BITS - product.leading_zeros()).saturating_sub(53);
     // Round to nearest, ties to even: add half a unit in the last place, minus one if that place is

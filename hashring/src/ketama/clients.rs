@@ -53,15 +53,15 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
     ///
     /// As for [`memcached`](Self::memcached).
     pub fn uhashring(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
-        let (total, digests) = (
-            total_weight(servers),
-            DIGESTS_PER_SERVER.saturating_mul(servers.len() as u64),
-        );
+        let total = total_weight(servers);
+        let digests = DIGESTS_PER_SERVER.saturating_mul(servers.len() as u64);
+        // No weight exceeds the total, so after this check the product in `count` cannot overflow.
         digests.checked_mul(total).ok_or(Refused::Overweight)?;
         let count = |server: &Server<'_, I>| {
             let share = (digests * u64::from(server.weight)).checked_div(total);
             share.unwrap_or(0).saturating_mul(4)
         };
+
         // In uhashring, a key that lies exactly on a point belongs to the next point. Moving every
         // point back by one has the same effect.
         let positions = |name| positions(name).map(|position| position.wrapping_sub(1));

@@ -85,6 +85,7 @@ pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
     let mut state = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
     let mut block = [0; 64];
     let mut filled = 0;
+
     // The padding is a 1 bit, zeros up to the last eight bytes of a block, and the length in bits.
     for byte in parts.into_iter().flatten().chain(&[0x80]) {
         if let Some(slot) = block.get_mut(filled) {
@@ -97,6 +98,8 @@ pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
             filled = 0;
         }
     }
+
+    // If the length does not fit into this block, it goes into another one.
     if filled > 56 {
         state = process_block(state, &block);
         block = [0; 64];
@@ -107,11 +110,13 @@ pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
     process_block(state, &block)
 }
 
+/// MD5's compression function: mixes one block into the state, in four rounds.
 fn process_block(state: [u32; 4], block: &[u8; 64]) -> [u32; 4] {
     let mut words = [0; 16];
     for (word, bytes) in words.iter_mut().zip(block.as_chunks::<4>().0) {
         *word = u32::from_le_bytes(*bytes);
     }
+
     let [first, second, third, fourth] = &SINES;
     let mixed = round::<1, 0>(state, &words, first, [7, 12, 17, 22], |b, c, d| {
         (b & c) | (!b & d)
@@ -123,6 +128,7 @@ fn process_block(state: [u32; 4], block: &[u8; 64]) -> [u32; 4] {
     let mixed = round::<7, 0>(mixed, &words, fourth, [6, 10, 15, 21], |b, c, d| {
         c ^ (b | !d)
     });
+
     let [a, b, c, d] = mixed;
     let [e, f, g, h] = state;
     [

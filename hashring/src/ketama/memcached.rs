@@ -90,7 +90,8 @@ pub(super) fn weighted_count<I>(
     let len = u32::try_from(servers.len()).map_err(|_| Refused::Overweight)?;
     let len = SoftF32::new(u64::from(len));
     Ok(move |server: &Server<'_, I>| {
-        let share = SoftF32::new(u64::from(server.weight)).over(total);
+        let share = SoftF32::new(u64::from(server.weight)).divided_by(total);
+        // Each step rounds, so their order must be that of the other programs.
         4 * share
             .times(SoftF32::new(DIGESTS_PER_SERVER))
             .times(len)
@@ -98,6 +99,7 @@ pub(super) fn weighted_count<I>(
     })
 }
 
+/// Strips memcached's default port, which libmemcached and twemproxy do not hash.
 pub(super) fn without_default_port(name: &[u8]) -> &[u8] {
     name.strip_suffix(b":11211").unwrap_or(name)
 }
@@ -144,11 +146,13 @@ impl SoftF32 {
     const fn rounded(significand: u64, exponent: i32) -> Self {
         let length = u64::BITS - significand.leading_zeros();
         let Some(excess) = length.checked_sub(24) else {
+            // The value has fewer than 24 bits, so it is exact and only needs normalising.
             return Self {
                 significand: significand << (24 - length),
                 exponent: exponent - (24 - length).cast_signed(),
             };
         };
+
         let kept = significand >> excess;
         let twice_dropped = (significand - (kept << excess)) << 1;
         // Round up if the dropped bits exceed half a unit, or equal it and `kept` is odd.
@@ -166,8 +170,9 @@ impl SoftF32 {
         )
     }
 
-    /// Divides. Dividing by zero gives zero.
-    const fn over(self, other: Self) -> Self {
+    /// The rounded quotient. Dividing by zero gives zero.
+    const fn divided_by(self, other: Self) -> Self {
+        // The shift gives the quotient more bits than are kept, so that it can be rounded.
         let dividend = self.significand << 27;
         let Some(quotient) = dividend.checked_div(other.significand) else {
             return other;

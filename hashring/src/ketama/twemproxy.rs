@@ -14,6 +14,7 @@ impl Program for Twemproxy {
     /// The lower half of the 64-bit FNV-1a, with each byte taken as signed.
     #[inline]
     fn position(key: &[u8]) -> u32 {
+        // The constants are the lower halves of FNV's 64-bit offset basis and prime.
         key.iter().fold(0x8422_2325, |hash, byte| {
             (hash ^ i32::from(byte.cast_signed()).cast_unsigned()).wrapping_mul(0x1b3)
         })

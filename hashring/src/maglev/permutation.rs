@@ -34,6 +34,7 @@ impl Permutation {
     #[inline]
     pub(super) fn advance(&mut self, entries: u32) -> u32 {
         let entry = self.next;
+        // Comparing with the distance to the end avoids both a division and an overflow.
         let to_end = entries.saturating_sub(self.step);
         self.next = match entry.checked_sub(to_end) {
             Some(wrapped) => wrapped,
@@ -43,7 +44,7 @@ impl Permutation {
     }
 }
 
-/// The first entry in the permutation of `node` that it owns.
+/// The first entry in the permutation of `node` that the table assigns to that node.
 pub(super) fn first_owned_entry<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
     let entries = ranges::count(table);
     let is_owned = |entry: &usize| table.get(*entry) == Some(&node);

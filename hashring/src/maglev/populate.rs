@@ -23,6 +23,8 @@ pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
     scratch: &mut [u32],
 ) -> Result<(), Refused<I>> {
     let total_weight = check(nodes, ranges::count(table))?;
+
+    // The scratch memory holds the nodes' states, followed by a bitmap of the claimed entries.
     let needed = super::scratch(nodes.len(), table.len());
     let (states, taken) = scratch
         .get_mut(..needed)
@@ -33,6 +35,7 @@ pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
     let (states, _) = states.as_chunks_mut::<NODE_STATE_WORDS>();
     init_states(nodes, states, ranges::count(table))?;
     taken.fill(0);
+
     let mut free_entries = ranges::count(table);
     while free_entries > 0 {
         for state in &mut *states {
@@ -68,6 +71,8 @@ fn init_states<I: Identifier, N: Copy + Into<Weighted<I>>>(
     }
     let id_of = |state: &NodeState| node_of(nodes, state).map(|weighted| weighted.node);
     sort(states, id_of);
+
+    // After sorting, duplicates are adjacent.
     let mut previous = None;
     for state in states {
         let node = id_of(state);
@@ -123,6 +128,7 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
         next: *next,
         step: *step,
     };
+
     // An entry costs the average weight. To stay in integers, credit and cost are both multiplied
     // by the number of nodes, so the cost is the total weight.
     let mut credit = u64::from(*saved_credit) + u64::from(weight) * nodes.len() as u64;
@@ -136,7 +142,9 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
             *entry = node;
         }
     }
+
     *next = permutation.next;
+    // Unless the table is full, the credit is now below the total weight, so it fits in 32 bits.
     *saved_credit = halves(credit).1;
     free_entries
 }
@@ -154,6 +162,7 @@ fn try_claim(taken: &mut [u32], entry: usize) -> bool {
     }
 }
 
+/// The node and weight that `state` belongs to.
 #[inline]
 fn node_of<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],

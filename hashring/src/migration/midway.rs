@@ -36,9 +36,10 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
     type Basis = basis::History;
 
     fn owner(&self, key: Key) -> Old::Node {
-        match self.has_moved(key.position()) {
-            true => self.new.owner(key),
-            false => self.old.owner(key),
+        if self.has_moved(key.position()) {
+            self.new.owner(key)
+        } else {
+            self.old.owner(key)
         }
     }
 
@@ -51,6 +52,7 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
     /// The key's candidates in the placement that applies to it, followed by the nodes of both.
     fn offers(&self, key: Key) -> impl Iterator<Item = Old::Node> {
         let has_moved = self.has_moved(key.position());
+        // The two iterators have different types, so both are chained, and one of them is empty.
         let new = has_moved.then(|| self.new.offers(key));
         let old = (!has_moved).then(|| self.old.offers(key));
         new.into_iter()
@@ -62,9 +64,10 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
     /// The nodes that store the key in the new placement if it has moved, and otherwise in the old
     /// one. No other node has the data, so none is added even if there are fewer nodes than copies.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Old::Node, K> {
-        match self.has_moved(key.position()) {
-            true => self.new.holders(key),
-            false => self.old.holders(key),
+        if self.has_moved(key.position()) {
+            self.new.holders(key)
+        } else {
+            self.old.holders(key)
         }
     }
 }

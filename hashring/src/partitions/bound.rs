@@ -26,6 +26,7 @@ impl<'a, N: Copy> Quotas<'a, N> {
         let (total_weight, _) = list::weight_sum_and_min(nodes)?;
         // Called only to reject duplicate nodes.
         list::check_distinct(nodes, |node| (*node).into().node)?;
+
         let needed = nodes.len();
         let remaining = scratch
             .get_mut(..needed)
@@ -93,6 +94,8 @@ fn bound(partitions: u32, weight: u32, total_weight: u32, excess_percent: u16) -
     let total_weight = u64::from(total_weight.max(1));
     let percent = 100 + u64::from(excess_percent);
     let share = u64::from(partitions) * u64::from(weight);
+
+    // `whole` counts hundredths of a partition, and `rest` counts `1 / (100 * total_weight)`.
     let whole = share / total_weight * percent;
     let rest = share % total_weight * percent + whole % 100 * total_weight;
     let bound = whole / 100 + rest.div_ceil(100 * total_weight);

@@ -15,6 +15,7 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
         candidates: impl FnOnce() -> O,
     ) -> Self {
         let mut holders = [owner; K];
+        // A single copy needs only the owner, so the candidates are not even computed.
         if K > 1 {
             let mut candidates = candidates().into_iter();
             let mut filled = 1;
@@ -34,6 +35,7 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
     /// Each node once, the owner first. Fewer than `K` if there are not as many.
     #[must_use]
     pub fn nodes(&self) -> &[I] {
+        // The nodes end where the padding begins, at the first repetition of the owner.
         let owner = self.0.first();
         let others = self.0.iter().skip(1);
         let others = others.take_while(|node| Some(*node) != owner).count();
@@ -44,7 +46,7 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
         self.0.contains(&node)
     }
 
-    /// Each node once.
+    /// Each node once, like `nodes`, but by value.
     pub(super) fn iter(self) -> impl Iterator<Item = I> {
         let owner = self.0.first().copied();
         let others = self.0.into_iter().skip(1);

@@ -66,8 +66,8 @@ impl Share {
     #[must_use]
     pub fn of(self, total: u64) -> u64 {
         let product = u128::from(self.0) * u128::from(total);
-        // Adding 2^31 rounds to nearest. It cannot overflow, because the product is at most (2^64 -
-        // 1)^2.
+        // Adding 2^31 rounds to nearest. It cannot overflow, because the product is at most
+        // (2^64 - 1)^2.
         u64::try_from((product + (1 << 31)) >> 32).unwrap_or(u64::MAX)
     }
 

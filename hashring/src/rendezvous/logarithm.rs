@@ -53,12 +53,17 @@ const SLOPES: [u32; 33] = [
 /// two. That varies little, so it can be interpolated.
 #[inline]
 pub(super) fn logarithm(score: u64) -> u64 {
+    // Setting the lowest bit keeps the shift below 64, even for a score of 0.
     let zeros = (score | 1).leading_zeros();
     // The distance below the next power of two, as a fraction with 63 bits.
     let distance = !((score | 1) << zeros);
     let slope = slope(distance);
-    let (high, low) = (distance >> 32, distance & 0xffff_ffff);
+
+    // Multiply the distance by the slope in two halves, so that each product fits in 64 bits.
+    let high = distance >> 32;
+    let low = distance & 0xffff_ffff;
     let fraction = (high * slope + ((low * slope) >> 32)) >> 5;
+    // Adding 1 keeps the result from being zero.
     (u64::from(zeros) << 57) + fraction + 1
 }
 
@@ -73,6 +78,7 @@ pub(super) const fn logarithm_min(score: u64) -> u64 {
 #[inline]
 fn slope(distance: u64) -> u64 {
     const OFFSET_BITS: u32 = 26;
+    // The top bits of the distance select the segment, and the next ones the offset within it.
     let offset = (distance >> (63 - SEGMENTS_LOG2 - OFFSET_BITS)) & ((1 << OFFSET_BITS) - 1);
     let segment = (distance >> (63 - SEGMENTS_LOG2)) & ((1 << SEGMENTS_LOG2) - 1);
     let segment = usize::try_from(segment).unwrap_or(0);

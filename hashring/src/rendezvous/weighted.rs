@@ -33,6 +33,7 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct WeightedRendezvous<I, M> {
+    /// The first node of the list. A lookup starts with it, and so needs no case for an empty list.
     first: I,
     pub(crate) nodes: M,
 }
@@ -67,13 +68,15 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
     #[inline]
     fn owner(&self, key: Key) -> I {
         let scorer = Scorer::new(key);
-        let (mut highest, mut owner) = (WeightedScore::NONE, self.first);
+        let mut highest = WeightedScore::NONE;
+        let mut owner = self.first;
         for entry in self.nodes.as_ref() {
             // Few scores come close to the highest so far, so a cheap bound avoids most logarithms.
             let unweighted = scorer.score(entry.node);
             if highest.surely_beats(entry.weight, unweighted) {
                 continue;
             }
+
             let score = WeightedScore::new(entry.weight, unweighted);
             let beats = score.beats(highest);
             owner = select_unpredictable(beats, entry.node, owner);
@@ -97,6 +100,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
         let scorer = Scorer::new(key);
         let mut last: Option<WeightedScore> = None;
         core::iter::from_fn(move || {
+            // Scores never tie, so the next node has the highest score below the previous one.
             let mut next: Option<(WeightedScore, I)> = None;
             for entry in self.nodes.as_ref() {
                 let score = WeightedScore::new(entry.weight, scorer.score(entry.node));
@@ -140,10 +144,12 @@ impl WeightedScore {
         }
     }
 
+    /// Whether this ratio is higher, by cross-multiplication.
     #[inline]
     fn beats(self, other: Self) -> bool {
         let own_product = u128::from(self.weight) * u128::from(other.logarithm);
         let other_product = u128::from(other.weight) * u128::from(self.logarithm);
+        // `|` and `&` do not short-circuit, so the comparison needs no branch.
         (own_product > other_product)
             | ((own_product == other_product) & (self.unweighted > other.unweighted))
     }

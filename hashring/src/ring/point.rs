@@ -27,12 +27,14 @@ impl<I> Point<I> {
 
 /// The positions of one node's points.
 ///
-/// Points are numbered by replica. Hashing the concatenated node and replica numbers would make
+/// A node's points are numbered from 0. Hashing the concatenated node and point numbers would make
 /// point 1 of node 11 collide with point 11 of node 1. Instead, the node selects a permutation of
-/// all positions, and the replica indexes into it. So no two points of a node coincide.
+/// all positions, and the point's number indexes into it. So no two points of a node coincide.
 #[derive(Clone, Copy)]
 pub(super) struct Positions {
+    /// The key of the permutation's first round.
     inner: u32,
+    /// The key of its second round.
     outer: u32,
 }
 
@@ -42,8 +44,9 @@ impl Positions {
         Self { inner, outer }
     }
 
-    pub(super) const fn at(self, replica: u32) -> u32 {
-        mix32(mix32(replica ^ self.inner) ^ self.outer)
+    /// The position of the node's point with the number `index`.
+    pub(super) const fn at(self, index: u32) -> u32 {
+        mix32(mix32(index ^ self.inner) ^ self.outer)
     }
 }
 

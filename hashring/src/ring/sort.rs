@@ -25,6 +25,8 @@ pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
         let mut has_large_bucket = false;
         let mut rest = &mut *points;
         while let Some(&first) = rest.first() {
+            // A bucket is a run of points that agree in the bits sorted so far. In the first pass
+            // the shift is out of range, and all points form one bucket.
             let is_in_same_bucket = |point: &&Point<I>| {
                 let difference = first.position ^ point.position;
                 difference.checked_shr(unsorted_bits).unwrap_or(0) == 0
@@ -53,6 +55,7 @@ fn distribute<I: Copy>(points: &mut [Point<I>], shift: u32) {
             *len += 1;
         }
     }
+
     let mut rest = points;
     // The unfilled rest of each bucket.
     let mut buckets = lens.map(|len| rest.split_off_mut(..len).unwrap_or_default());
@@ -83,6 +86,8 @@ fn insertion_sort<I: Copy + Ord>(points: &mut [Point<I>]) {
         else {
             return;
         };
+
+        // Shift the larger points up by one, and put this point into the slot that they free.
         let point = *free;
         let mut free = free;
         for larger in sorted.iter_mut().rev() {

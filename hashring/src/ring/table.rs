@@ -56,6 +56,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         if !points.is_sorted_by(|point, next| point < next) {
             return None;
         }
+
         // Use the largest number of homes for which no point is before its home.
         let homes = (1..).zip(points).map(|(slots_used, point)| {
             let beyond = u64::from(point.position) + 1;
@@ -89,13 +90,15 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         }
     }
 
-    /// The slot that holds the successor of `position`.
+    /// The first slot, from the home of `position` on, whose position is not smaller.
     #[inline]
     pub(crate) fn find(&self, position: u32) -> usize {
         let home = home(position, self.homes);
         let Some(slots) = self.slots.as_ref().get(home..) else {
             return home;
         };
+
+        // The slots are sorted, so the number of smaller ones is the offset of the successor.
         if let Some(window) = slots.first_chunk::<WINDOW>() {
             let before: usize = window
                 .iter()
@@ -157,6 +160,9 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
     ) -> Result<(Self, Option<I>), Refused<I>> {
         let memory = slots.as_mut();
         let slot_count = memory.len();
+
+        // Collect the points at the end of the memory, where `spread` expects them. Those that do
+        // not fit are still counted, so that the error can say how many slots are needed.
         let mut free = memory.iter_mut().rev();
         let mut len = 0_usize;
         for point in points {
@@ -169,11 +175,14 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         if slot_count < needed {
             return Err(Refused::NoRoom { needed });
         }
+
         let sorted = memory.get_mut(slot_count - len..).unwrap_or_default();
         sort(sorted);
         let Some(&Point { node: first, .. }) = sorted.first() else {
             return Err(Refused::NoNodes);
         };
+
+        // A duplicate looks like a gap, so `first_gap` finds it and `compact` removes it.
         let duplicate =
             first_gap(sorted).and_then(|target| sorted.get(target).map(|point| point.node));
         let mut table = Self {
@@ -222,8 +231,11 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         if self.len <= 1 || self.used_slots().get(target) != Some(&point) {
             return false;
         }
-        let (homes, end, sentinel) = (self.homes, self.end, self.sentinel());
+        let homes = self.homes;
+        let end = self.end;
+        let sentinel = self.sentinel();
         let slots = self.slots.as_mut();
+
         // Shift the following points back by one slot, until one is already at its home. A gap also
         // ends the shift, because the point that it copies has its home further on.
         let mut freed = target;
@@ -238,9 +250,13 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             next = sentinel;
         }
         write(slots, freed, next);
+
         // The gaps before the removed point held copies of it, and must now copy its successor.
         let successor = slots.get(target).copied().unwrap_or(sentinel);
         let first_copy = replace_back(slots, target, successor, |_, slot| *slot == point);
+
+        // The last used slot was freed. If it held the removed point, the gaps before it have
+        // become sentinels too.
         if freed + 1 == end {
             self.end = if freed == target { first_copy } else { freed };
         }
@@ -263,19 +279,24 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
     /// Inserts a new point at the slot `target`, unless that would use the last slot.
     fn insert_at(&mut self, point: Point<I>, target: usize) -> bool {
         let end = self.end;
+        // The first free slot from `target` on: a gap, or else a slot after the last point.
         let gap = match self.used_slots().get(target..) {
             Some(slots) => first_gap(slots).map_or(end, |gap| target + gap),
             None => target,
         };
         let slots = self.slots.as_mut();
+        // The last slot must remain a sentinel.
         if gap + 1 >= slots.len() {
             return false;
         }
+
+        // Put the point into `target`, and shift the following points up into the free slot.
         let mut moving = point;
         for slot in slots.get_mut(target..=gap).unwrap_or_default() {
             moving = replace(slot, moving);
         }
-        // The gaps before the new point must now copy it.
+
+        // The gaps before the new point must now copy it, and so must any sentinels before it.
         replace_back(slots, target, point, |index, slot| {
             index >= end || *slot > point
         });
@@ -284,13 +305,15 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         true
     }
 
-    /// Compacts the points from the slot `from` on towards the end of the table.
+    /// Compacts the points from the slot `from` on towards the end of the table, dropping the gaps.
+    /// The table is not usable again until `spread` has run.
     fn compact(&mut self, from: usize) {
         let slots = self.slots.as_mut();
         let mut free = slots.len();
         let mut after = None;
         for index in (from..self.end).rev() {
             let point = slots.get(index).copied();
+            // A slot that equals the one after it is a gap.
             if let Some(point) = point.filter(|_| point != after) {
                 free -= 1;
                 write(slots, free, point);
@@ -313,6 +336,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             };
             self.homes = homes;
         }
+
         // Every point moves towards the start, because the last one does, so none is overwritten
         // before it is read.
         let mut end = 0;
@@ -321,10 +345,12 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
                 break;
             };
             let target = end.max(home(point.position, self.homes));
+            // The slots that the point skips become gaps, which hold copies of it.
             slots.get_mut(end..=target).unwrap_or_default().fill(point);
             end = target + 1;
         }
         self.end = end;
+
         if let Some(point) = slots.first() {
             self.first = point.node;
         }
@@ -427,6 +453,7 @@ fn count_before<I>(slots: &[Point<I>], before: impl Fn(&Point<I>) -> bool) -> us
     slots.partition_point(before)
 }
 
+/// Stores `point` in a slot. Unlike indexing, this cannot panic.
 fn write<I>(slots: &mut [Point<I>], index: usize, point: Point<I>) {
     if let Some(slot) = slots.get_mut(index) {
         *slot = point;

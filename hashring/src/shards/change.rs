@@ -45,11 +45,13 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
         if self.shard_at(index).start == Some(&at) {
             return Err(RefusedChange::Border);
         }
+
         let owner = self.ownership(index).owner.clone();
         let new = Ownership {
             owner,
             generation: new_generation,
         };
+        // Insert first, so that the old shard keeps its generation if the map is full.
         list::insert(&mut self.others, index, (at, new)).map_err(|_| RefusedChange::Full)?;
         self.ownership_mut(index).generation = new_generation;
         Ok(())
@@ -74,13 +76,17 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
     {
         let index = self.index(key);
         let new_generation = self.next_generation(index, generation)?;
+        // `others` starts at shard 1, so this entry is the shard after `index`.
         let Some((_, second)) = self.others.get(index) else {
             return Err(RefusedChange::Last);
         };
         if second.owner != self.ownership(index).owner {
             return Err(RefusedChange::OtherOwner(second.owner.clone()));
         }
+
+        // The generation must also rise for the keys of the second shard.
         let new_generation = new_generation.max(second.generation.saturating_add(1));
+
         // Rotate the second shard to the end and pop it. `Vec::remove` would link in a panic.
         let moved = self.others.get_mut(index..).unwrap_or_default();
         if let Some((last, others)) = moved.split_last_mut() {

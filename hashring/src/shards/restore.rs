@@ -42,6 +42,8 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
             },
             others: Vec::new(),
         };
+
+        // The end of the previous shard, at which the next one must start.
         let mut boundary = first.end;
         for (index, shard) in (1..).zip(shards) {
             let gap = NotWhole::Gap { shard: index };
@@ -58,6 +60,8 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
             let pushed = restored.others.push((start, ownership));
             pushed.map_err(|_| NotWhole::Full)?;
         }
+
+        // The last shard must be unbounded.
         match boundary {
             None => Ok(restored),
             Some(_) => Err(NotWhole::Gap {
