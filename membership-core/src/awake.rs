@@ -48,6 +48,7 @@ pub struct Awake {
     latest: Latest,
     /// The pause-free time at that reading.
     now: Instant,
+    /// How late a wake-up may be without counting as a pause.
     tolerance: Duration,
     /// A pause that starts before this pause-free time is the second in a row, and partly counts.
     rested: Instant,
@@ -72,18 +73,26 @@ impl Awake {
     /// `due` is the pause-free time at which the caller wanted to wake, or [`Instant::MAX`] if it
     /// had no deadline.
     pub fn pass(&mut self, now: Instant, due: Instant) -> Instant {
-        let (before, read) = (self.now, self.latest.now());
+        let before = self.now;
+        let last_reading = self.latest.now();
+        // A reading that is behind the latest one adds no time, even if it corrects the clock.
         if self.latest.observe(now) != Reading::Current {
             return before;
         }
+
         // A current reading is not before the latest one, so this cannot wrap.
-        let step = Duration::from_micros(now.as_micros().wrapping_sub(read.as_micros()));
+        let step = Duration::from_micros(now.as_micros().wrapping_sub(last_reading.as_micros()));
         self.now = before.saturating_add(step);
+
+        // For a deadline that had already passed, lateness is measured from the last reading.
         let due = if due == Instant::MAX { HORIZON } else { due }.max(before);
         if self.now > due.saturating_add(self.tolerance) {
+            // The process was paused. The first pause does not count at all. The second in a row
+            // counts up to the deadline, so that a loop that is always late still makes progress.
             self.now = if before < self.rested { due } else { before };
-            let soon = self.tolerance.saturating_add(Duration::from_micros(1));
-            self.rested = before.saturating_add(soon);
+            // A pause that starts within `tolerance` of this one is the second in a row.
+            let window = self.tolerance.saturating_add(Duration::from_micros(1));
+            self.rested = before.saturating_add(window);
         }
         self.now
     }
@@ -102,17 +111,21 @@ impl Awake {
     #[inline]
     #[must_use]
     pub const fn alarm(&self, at: Instant) -> Instant {
-        if let Some(again) = self.latest.poll_timeout() {
-            return again;
+        if let Some(recheck_at) = self.latest.poll_timeout() {
+            return recheck_at;
         }
+        // `Instant::MAX` means that there is no deadline, on either clock.
         if at.as_micros() == u64::MAX {
             return at;
         }
-        let (at, now, read) = (at.as_micros(), self.now.as_micros(), self.latest.now());
+
+        let at = at.as_micros();
+        let now = self.now.as_micros();
+        let last_reading = self.latest.now();
         if at >= now {
-            read.saturating_add(Duration::from_micros(at - now))
+            last_reading.saturating_add(Duration::from_micros(at - now))
         } else {
-            read.saturating_sub(Duration::from_micros(now - at))
+            last_reading.saturating_sub(Duration::from_micros(now - at))
         }
     }
 }
