@@ -13,14 +13,14 @@
 //! same on all replicas, never runs faster than a real clock, and needs no clock synchronisation. A
 //! change of leader can lengthen a lease, but never shorten it.
 //!
-//! A waiting client has a claim, which expires too unless the client repeats its request. So a
-//! crashed client leaves the queue. Locks are granted in FIFO order, and later readers cannot
-//! starve a writer.
+//! A client's request for a lock, granted or not, is a *claim*. The claim of a waiting client
+//! expires too, unless the client repeats its request. So a crashed client leaves the queue. Locks
+//! are granted in FIFO order, and later readers cannot starve a writer.
 //!
-//! Each grant has a [`Token`] greater than all before. The holder turns the grant into a [`Lease`],
-//! which yields the token until it expires. There is no `is_held` call, because its answer could be
-//! wrong a moment later. The resource is protected by its [`Fence`](crate::fence::Fence), which
-//! compares tokens.
+//! Each grant has a fencing [`Token`] greater than all earlier ones. The holder turns the grant
+//! into a [`Lease`], which yields the token until it expires. There is no `is_held` call, because
+//! its answer could be wrong a moment later. The resource is protected by its
+//! [`Fence`](crate::fence::Fence), which compares tokens.
 //!
 //! # Exclusive, shared, counted
 //!
@@ -42,7 +42,6 @@
 //!   Give it room for every claim that can exist at one time.
 //! - Snapshots and the log have checksums, and one table serves a cluster.
 //! - Each resource takes tokens from one table only, and no two clients are the same [`Owner`].
-//!   Tokens and commands do not name their cluster, so the transport keeps other clusters out.
 //!   Tokens and commands do not name their cluster, so the transport keeps other clusters out.
 //!
 //! # Elections and queues
@@ -94,6 +93,7 @@ pub enum Mode {
 }
 
 impl Mode {
+    /// The maximum number of concurrent holders.
     const fn limit(self) -> u16 {
         match self {
             Self::Exclusive | Self::Counted(0) => 1,
@@ -204,10 +204,13 @@ impl core::error::Error for TokenTooLarge {}
 struct Claim<K> {
     lock: K,
     owner: Owner,
+    /// The maximum number of concurrent holders, from the claim's [`Mode`].
     limit: u16,
+    /// `None` while the claim waits.
     token: Option<Token>,
+    /// The duration that the owner asked for.
     time: Duration,
-    /// Its expiry, in the table's time.
+    /// When the claim expires, in the table's time.
     until: Duration,
 }
 
@@ -225,7 +228,7 @@ impl<K: Copy + Eq> Claim<K> {
         self.grant().map_or(Standing::Waits, Standing::Granted)
     }
 
-    fn is_of(&self, lock: K, owner: Owner) -> bool {
+    fn belongs_to(&self, lock: K, owner: Owner) -> bool {
         self.lock == lock && self.owner == owner
     }
 }
@@ -262,8 +265,9 @@ pub struct Table<K, const CLAIMS: usize> {
     claims: Vec<Claim<K>, CLAIMS>,
     /// The number of the latest grant.
     grants: u64,
-    /// The table's time: the sum of what all leaders have measured.
+    /// The table's time: the sum of the intervals that all leaders have measured.
     elapsed: Duration,
+    /// The latest stamp, from which the next interval is measured.
     latest: Stamp,
 }
 
@@ -284,15 +288,17 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
 
     /// Advances the time to a command's stamp. Leases expire, and the next waiters get their locks.
     ///
-    /// The table believes every stamp, so take stamps from a [`Stamper`].
+    /// The table trusts every stamp, so take stamps from a [`Stamper`].
     pub fn handle_time(&mut self, stamp: Stamp) {
         if stamp.term == self.latest.term {
             let passed = stamp.at.saturating_since(self.latest.at);
             self.elapsed = self.elapsed.saturating_add(passed);
             self.latest.at = self.latest.at.max(stamp.at);
         } else {
+            // The clocks of two leaders cannot be compared, so no time passes between them.
             self.latest = stamp;
         }
+
         // Remove the newest first, so that an expired waiter is not granted the lock.
         while let Some(claim) = self.find_last(|claim, elapsed| claim.until <= elapsed) {
             self.remove(claim.lock, claim.owner);
@@ -317,9 +323,16 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     ) -> Result<Standing<K>, AcquireError> {
         let limit = mode.limit();
         let until = self.elapsed.saturating_add(time);
-        match self.claims.iter_mut().find(|it| it.is_of(lock, owner)) {
+        let existing = self
+            .claims
+            .iter_mut()
+            .find(|claim| claim.belongs_to(lock, owner));
+        match existing {
             Some(claim) if claim.limit != limit => return Err(AcquireError::OtherMode),
-            Some(claim) => (claim.time, claim.until) = (time, until),
+            Some(claim) => {
+                claim.time = time;
+                claim.until = until;
+            }
             None => {
                 let claim = Claim {
                     lock,
@@ -333,6 +346,7 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
                 self.grant(lock);
             }
         }
+
         let claim = self.claim(lock, owner);
         Ok(claim.map_or(Standing::Waits, Claim::standing))
     }
@@ -343,7 +357,10 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     ///
     /// [`Stale`].
     pub fn renew(&mut self, token: Token) -> Result<Grant<K>, Stale> {
-        let claim = self.claims.iter_mut().find(|it| it.token == Some(token));
+        let claim = self
+            .claims
+            .iter_mut()
+            .find(|claim| claim.token == Some(token));
         let claim = claim.ok_or(Stale)?;
         claim.until = self.elapsed.saturating_add(claim.time);
         claim.grant().ok_or(Stale)
@@ -379,6 +396,7 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         if token.value() > u64::MAX >> 1 {
             return Err(TokenTooLarge);
         }
+        // A token is the number of its grant, followed by one bit that marks a shared lock.
         self.grants = self.grants.max(token.value() >> 1);
         Ok(())
     }
@@ -391,8 +409,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     }
 
     /// When the leader of `term` should propose a command with only a stamp, because a lease
-    /// expires. One in flight is enough. For a new leader it is due at once, because only its first
-    /// stamp restarts the table's time.
+    /// expires. One such command in flight is enough. For a new leader it is due at once, because
+    /// only its first stamp restarts the table's time.
     ///
     /// The result is in the time of the stamps. With a [`Stamper`], use [`Stamper::poll_timeout`].
     #[must_use]
@@ -405,8 +423,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         Some(self.latest.at.saturating_add(left))
     }
 
-    /// The owner of the claim just before that of `owner`, which is the only one to watch. `None`
-    /// if `owner` is first.
+    /// The owner of the claim just before that of `owner`, which is the only claim that `owner`
+    /// must watch. `None` if `owner` is first.
     #[must_use]
     pub fn predecessor(&self, lock: K, owner: Owner) -> Option<Owner> {
         let mut before = None;
@@ -420,32 +438,41 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     }
 
     fn claim(&self, lock: K, owner: Owner) -> Option<&Claim<K>> {
-        self.claims.iter().find(|claim| claim.is_of(lock, owner))
+        self.claims
+            .iter()
+            .find(|claim| claim.belongs_to(lock, owner))
     }
 
-    fn find_last(&self, is_meant: impl Fn(&Claim<K>, Duration) -> bool) -> Option<Claim<K>> {
+    /// The newest claim that matches. `predicate` also gets the table's time.
+    fn find_last(&self, predicate: impl Fn(&Claim<K>, Duration) -> bool) -> Option<Claim<K>> {
         let mut claims = self.claims.iter().rev();
-        claims.find(|claim| is_meant(claim, self.elapsed)).copied()
+        claims.find(|claim| predicate(claim, self.elapsed)).copied()
     }
 
+    /// Removes a claim, and grants the lock to the waiters that now fit.
     fn remove(&mut self, lock: K, owner: Owner) {
-        self.claims.retain(|claim| !claim.is_of(lock, owner));
+        self.claims.retain(|claim| !claim.belongs_to(lock, owner));
         self.grant(lock);
     }
 
     /// Grants a lock to its waiters in order, until one exceeds the limit.
     fn grant(&mut self, lock: K) {
-        let (mut holders, mut limit) = (0_u16, u16::MAX);
+        let mut holders = 0_u16;
+        let mut limit = u16::MAX;
         for claim in self.claims.iter_mut().filter(|claim| claim.lock == lock) {
             limit = limit.min(claim.limit);
             if claim.token.is_none() {
                 let number = self.grants.saturating_add(1);
                 let token = Token::of_grant(number, claim.limit > 1);
+                // Stop at the first waiter that does not fit, so that no later one overtakes it.
+                // There is no token if all tokens are used up.
                 if holders >= limit || token.is_none() {
                     return;
                 }
+
                 self.grants = number;
                 claim.token = token;
+                // The lease counts from the grant, not from the request.
                 claim.until = self.elapsed.saturating_add(claim.time);
             }
             holders = holders.saturating_add(1);

@@ -28,7 +28,7 @@
 //!
 //! # What the services must ensure
 //!
-//! A [`Barrier`] ensures the first three.
+//! A [`Barrier`] ensures the first three points.
 //!
 //! - A repeated step runs once, and gets the same reply.
 //! - A compensation can overtake its step, after a timeout or a cancellation. It then has nothing
@@ -39,7 +39,7 @@
 //!   one. Keep the record with a checksum, and do not run on one that is damaged, lost or restored
 //!   until an operator has compared it with the services.
 //! - One process at a time runs a saga or a station, and the transport keeps other clusters out.
-//!   Tasks and messages name neither.
+//!   Tasks and messages name neither their process nor their cluster.
 //!
 //! # Bounds
 //!
@@ -59,10 +59,10 @@ pub use orchestrator::{Orchestrator, OtherSteps, Progress, Retries};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome {
-    /// It is done. A compensation that finds nothing to undo is done too.
+    /// The task succeeded. A compensation that finds nothing to undo is done too.
     Done,
-    /// It was refused, and has changed nothing, in no earlier attempt either. For a compensation
-    /// this means that the effect of the step **remains**, so the saga is stuck.
+    /// The task was refused, and neither this attempt nor an earlier one has changed anything. For
+    /// a compensation this means that the effect of the step **remains**, so the saga is stuck.
     NoEffect,
     /// The result is unknown, because no reply came in time.
     Unknown,
@@ -155,6 +155,7 @@ impl core::error::Error for NotStuck {}
 pub struct Saga {
     steps: u16,
     state: State,
+    /// Whether `state` is durable. No task is issued before it is.
     is_stored: bool,
     /// Whether `poll_task` has returned the current task.
     is_given: bool,
@@ -201,23 +202,24 @@ impl Saga {
     /// Reports the outcome of the current task. Duplicates and outcomes of other tasks are ignored.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
         if self.is_given && self.task() == Some(task) {
-            self.become_next(self.after(task, outcome));
+            self.transition_to(self.state_after(task, outcome));
         }
     }
 
     /// The state that follows from an outcome.
-    fn after(&self, task: Task, outcome: Outcome) -> State {
-        let before = |step: u16| match step.checked_sub(1) {
-            Some(before) => State::Compensating(before),
+    fn state_after(&self, task: Task, outcome: Outcome) -> State {
+        let undo_previous = |step: u16| match step.checked_sub(1) {
+            Some(previous) => State::Compensating(previous),
             None => State::Undone,
         };
         match (task, outcome) {
             // A task's step is below `steps`, so nothing wraps.
             (Task::Act(step), Outcome::Done) if step.wrapping_add(1) == self.steps => State::Done,
             (Task::Act(step), Outcome::Done) => State::Acting(step.wrapping_add(1)),
+            // The step may have taken effect, so it is compensated too.
             (Task::Act(step), Outcome::Unknown) => State::Compensating(step),
             (Task::Act(step), Outcome::NoEffect) | (Task::Compensate(step), Outcome::Done) => {
-                before(step)
+                undo_previous(step)
             }
             (Task::Compensate(step), Outcome::NoEffect | Outcome::Unknown) => State::Stuck(step),
         }
@@ -232,13 +234,14 @@ impl Saga {
         let State::Stuck(step) = self.state else {
             return Err(NotStuck);
         };
+        // A step that this saga does not have stays stuck; see `restore`.
         if step < self.steps {
-            self.become_next(State::Compensating(step));
+            self.transition_to(State::Compensating(step));
         }
         Ok(())
     }
 
-    /// What has to be stored before anything else happens.
+    /// The state to store. The saga issues no task until it is durable.
     #[must_use]
     pub fn poll_persist(&self) -> Option<State> {
         (!self.is_stored).then_some(self.state)
@@ -265,6 +268,7 @@ impl Saga {
         self.is_stored.then_some(self.state)
     }
 
+    /// The task that the current state calls for.
     const fn task(&self) -> Option<Task> {
         match self.state {
             State::Acting(step) => Some(Task::Act(step)),
@@ -273,8 +277,9 @@ impl Saga {
         }
     }
 
-    const fn become_next(&mut self, state: State) {
+    const fn transition_to(&mut self, state: State) {
         self.state = state;
-        (self.is_stored, self.is_given) = (false, false);
+        self.is_stored = false;
+        self.is_given = false;
     }
 }

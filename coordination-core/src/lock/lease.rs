@@ -5,18 +5,20 @@ use clocks::{Duration, Instant};
 use super::Grant;
 use crate::fence::Token;
 
+/// Drift is computed in parts per 2^20, because a shift is cheaper than a division.
 const PART_BITS: u32 = 20;
 
 /// A holder's view of its lock, which yields the token until the lease expires.
 ///
-/// It expires before the table grants the lock to another client, if both clocks stay within the
-/// given drift. That avoids useless work but is no protection, because a process can be paused
+/// The lease expires before the table grants the lock to another client, if both clocks stay within
+/// the given drift. That avoids useless work but is no protection, because a process can be paused
 /// between the check and the action. Always send the token to the resource's
 /// [`Fence`](crate::fence::Fence).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Lease {
     token: Token,
+    /// When the request was first sent.
     sent: Instant,
     until: Instant,
 }
@@ -34,15 +36,20 @@ impl Lease {
     pub const fn new<K: Copy>(grant: &Grant<K>, sent: Instant, drift: u32) -> Self {
         // The holder's clock may be slow and the leader's fast. Units of 2^-20 avoid a division,
         // and adding a sixteenth converts from ppm.
-        let (drift, time) = (drift as u64, grant.time.as_micros());
-        let both = 2 * (drift + drift / 16 + 1);
-        let whole = Duration::from_micros(time >> PART_BITS).saturating_mul(both);
-        let rest = (time % (1 << PART_BITS) * both) >> PART_BITS;
-        let lost = whole.saturating_add(Duration::from_micros(rest + 1));
+        let drift = drift as u64;
+        let time = grant.time.as_micros();
+        let total_drift = 2 * (drift + drift / 16 + 1);
+
+        // The margin is `time * total_drift / 2^20`, rounded up. It is computed in two parts,
+        // because the full product could overflow.
+        let whole = Duration::from_micros(time >> PART_BITS).saturating_mul(total_drift);
+        let rest = (time % (1 << PART_BITS) * total_drift) >> PART_BITS;
+        let margin = whole.saturating_add(Duration::from_micros(rest + 1));
+
         Self {
             token: grant.token,
             sent,
-            until: sent.saturating_add(grant.time.saturating_sub(lost)),
+            until: sent.saturating_add(grant.time.saturating_sub(margin)),
         }
     }
 
@@ -52,13 +59,14 @@ impl Lease {
     #[must_use]
     pub const fn token(&mut self, now: Instant) -> Option<Token> {
         if now.as_micros() < self.sent.as_micros() || now.as_micros() >= self.until.as_micros() {
+            // Keep the lease expired even if the clock goes back later.
             self.until = Instant::ZERO;
             return None;
         }
         Some(self.token)
     }
 
-    /// When it ends. Renew the lock well before.
+    /// When the lease expires. Renew the lock well before.
     #[inline]
     #[must_use]
     pub const fn until(&self) -> Instant {

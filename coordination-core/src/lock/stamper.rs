@@ -1,6 +1,6 @@
-//! The leader's stamps, which a wrong clock reading does not disturb.
+//! Timestamps for the leader's commands, protected against wrong clock readings.
 //!
-//! A [`Table`] believes its stamps: one that is a day ahead ends every lease, and then no time
+//! A [`Table`] trusts its stamps: a stamp that is a day ahead ends every lease, and then no time
 //! passes for a day. The table cannot correct that itself, because replicas of all releases must
 //! compute the same state from the same log. So the leader corrects its clock before it stamps.
 //!
@@ -11,8 +11,8 @@ use clocks::{Duration, Instant, Latest};
 
 use super::{Stamp, Table};
 
-/// The longest wait between two stamps while there are claims. It leaves a driver as long again to
-/// be late.
+/// The longest wait between two stamps while there are claims. It is half the largest step that
+/// counts, so a driver may be late by the same amount.
 const TICK: Duration = Duration::from_micros(Latest::FAR.as_micros() / 2);
 
 /// Makes the [`Stamp`]s of a leader. Each server has one, which is neither stored nor replicated.
@@ -42,6 +42,7 @@ const TICK: Duration = Duration::from_micros(Latest::FAR.as_micros() / 2);
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamper {
+    /// The latest reading of the leader's clock.
     latest: Latest,
     /// The time of the latest stamp.
     at: Instant,
@@ -57,8 +58,8 @@ impl Stamper {
         }
     }
 
-    /// The stamp for a command that the leader of `term` proposes now. `table` is its own replica,
-    /// which may lag behind the log.
+    /// The stamp for a command that the leader of `term` proposes now. `table` is the leader's own
+    /// replica, which may lag behind the log.
     #[must_use]
     pub fn stamp<K, const CLAIMS: usize>(
         &mut self,
@@ -69,9 +70,11 @@ impl Stamper {
         let step = now.saturating_since(self.latest.now());
         // A reading that is behind, corrected or not, has a step of zero.
         let _reading = self.latest.observe(now);
+
         if self.lags(table, term) {
             self.at = table.latest.at;
         } else if step <= Latest::FAR {
+            // A longer step may come from a wrong reading, so it adds no time.
             self.at = self.at.saturating_add(step);
         }
         Stamp { term, at: self.at }
@@ -92,11 +95,12 @@ impl Stamper {
             due.saturating_since(self.at).min(TICK)
         };
         let due = self.latest.now().saturating_add(left);
+        // After a reading that is far behind, `due` may be wrong, so read the clock again first.
         Some(self.latest.poll_timeout().unwrap_or(due))
     }
 
-    /// Whether a stamp from elsewhere has moved the table ahead. Time would stand still unless the
-    /// next stamps continued from there.
+    /// Whether the table has applied a stamp of this term that is ahead of this stamper. Time would
+    /// stand still unless the next stamps continued from there.
     fn lags<K, const CLAIMS: usize>(&self, table: &Table<K, CLAIMS>, term: u64) -> bool {
         table.latest.term == term && table.latest.at > self.at
     }

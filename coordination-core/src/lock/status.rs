@@ -62,7 +62,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         token
     }
 
-    /// Like [`status`](Self::status). The time of a grant is what was left at the latest command.
+    /// Like [`status`](Self::status). A grant's `time` is the time that remained at the latest
+    /// command.
     #[deprecated(
         since = "0.1.1",
         note = "a lease made of this grant can outlast it: use `status`, then `renew`"
@@ -94,7 +95,9 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         self.claim(lock, owner)?.grant()
     }
 
+    /// The granted claim with the smallest token above `after`.
     fn next_granted(&self, after: Option<Token>) -> Option<&Claim<K>> {
+        // `None` sorts before every token, so this also skips the waiting claims.
         let later = self.claims.iter().filter(|claim| claim.token > after);
         later.min_by_key(|claim| claim.token)
     }

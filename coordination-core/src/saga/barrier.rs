@@ -3,17 +3,17 @@
 use super::Outcome;
 use super::choreography::Task;
 
-/// What a service remembers of one step of one saga.
+/// A service's record of one step of one saga, which makes the step and its compensation
+/// idempotent.
 ///
 /// Requests are repeated and reordered. A step that timed out may arrive after its compensation,
 /// and would then leave an effect that nothing undoes. A barrier runs the step until it has an
-/// outcome, and runs the compensation only if the step may have had an effect.
-/// A compensation that comes first is answered with
-/// [`Outcome::Done`], and the step is refused from then on.
+/// outcome, and runs the compensation only if the step may have had an effect. A compensation that
+/// comes first is answered with [`Outcome::Done`], and the step is refused from then on.
 ///
 /// Store the barrier **in the same transaction** as the effect of the task, and reply only after
-/// that has committed. Handle the tasks of one step one at a time. Keep the barrier for as long as
-/// a request of its saga can still arrive.
+/// that transaction has committed. Handle the tasks of one step one at a time. Keep the barrier for
+/// as long as a request of its saga can still arrive.
 ///
 /// ```
 /// use coordination_core::saga::{Admission, Barrier, Outcome, Task};
@@ -50,7 +50,7 @@ pub enum Barrier {
     Uncertain,
 }
 
-/// What a service does with a task.
+/// A barrier's decision about a task.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -72,6 +72,7 @@ impl Barrier {
             (Task::Act, Self::Done) => Admission::Reply(Outcome::Done),
             (Task::Act, Self::Closed) => Admission::Reply(Outcome::NoEffect),
             (Task::Compensate, Self::Open | Self::Closed) => {
+                // There is nothing to undo. Closing refuses a step that is still in flight.
                 *self = Self::Closed;
                 Admission::Reply(Outcome::Done)
             }

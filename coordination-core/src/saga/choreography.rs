@@ -1,8 +1,8 @@
 //! Choreographed sagas: there is no orchestrator, and each service knows only its two neighbours.
 //!
-//! A service that has done its step sends `Go` to the next one, and repeats it until that one
+//! A service that has done its step sends `Go` to the next one, and repeats it until that service
 //! reports the result. So messages need no acknowledgements and may be lost, duplicated or delayed,
-//! and a service that restarts is told again.
+//! and a service that restarts receives `Go` again.
 //!
 //! The first service learns the overall result: `Completed` or `Undone`.
 //!
@@ -51,9 +51,9 @@ pub enum Neighbour {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Place {
-    /// Others come after it.
+    /// Other services come after this one.
     Inner,
-    /// It has the last step.
+    /// This service has the last step.
     Last,
 }
 
@@ -62,15 +62,15 @@ pub enum Place {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum State {
-    /// Its turn has not come yet.
+    /// The service has not been asked to run its step yet.
     Idle,
-    /// Its step is running.
+    /// The service's step is running.
     Acting,
-    /// Its step is done, and it waits for the later services.
+    /// The step is done, and the service waits for the result of the later services.
     Waiting,
-    /// Its compensation is running.
+    /// The step's compensation is running.
     Compensating,
-    /// Its compensation failed. An operator must repair the cause and call
+    /// The compensation failed. An operator must repair the cause and call
     /// [`retry`](Station::retry).
     Stuck,
     /// All steps from here on are done.
@@ -84,9 +84,9 @@ pub enum State {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Task {
-    /// Run its step.
+    /// Run the service's step.
     Act,
-    /// Compensate its step, if that took effect.
+    /// Compensate the service's step, if it took effect.
     Compensate,
 }
 
@@ -104,12 +104,13 @@ impl fmt::Display for Begun {
 
 impl core::error::Error for Begun {}
 
-/// The part of one service in one saga.
+/// The state machine of one service in one choreographed saga.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Station {
     place: Place,
     state: State,
+    /// Whether `state` is durable. No task or message is issued before it is.
     is_stored: bool,
     /// Whether `poll_task` has returned the current task.
     is_given: bool,
@@ -119,27 +120,29 @@ pub struct Station {
     owes_answer: bool,
     /// Whether a `Go` to the next service is due.
     owes_go: bool,
+    /// The timer for retransmitting `Go`.
     countdown: Countdown,
 }
 
 impl Station {
     /// Restores a station from its stored state, which is [`State::Idle`] for a new saga. `Go` is
-    /// retransmitted after each `patience`.
+    /// retransmitted after each `timeout`.
     #[must_use]
-    pub fn restore(now: Instant, place: Place, stored: State, patience: Duration) -> Self {
+    pub fn restore(now: Instant, place: Place, stored: State, timeout: Duration) -> Self {
         Self {
             place,
             state: stored,
             is_stored: true,
             is_given: false,
             is_blocked: false,
+            // The messages from before a restart may have been lost, so they are sent again.
             owes_answer: true,
             owes_go: true,
-            countdown: Countdown::new(now, patience),
+            countdown: Countdown::new(now, timeout),
         }
     }
 
-    /// The first service begins the saga.
+    /// Begins the saga. Call it only at the first service.
     ///
     /// # Errors
     ///
@@ -148,18 +151,21 @@ impl Station {
         if self.state != State::Idle {
             return Err(Begun);
         }
-        self.become_next(State::Acting);
+        self.transition_to(State::Acting);
         Ok(())
     }
 
     /// Handles a message from a neighbour. Late or duplicate ones are harmless.
     pub fn handle_message(&mut self, message: Message) {
         match (message, self.state) {
-            (Message::Go, State::Idle) => self.become_next(State::Acting),
+            (Message::Go, State::Idle) => self.transition_to(State::Acting),
+            // The previous service repeats `Go` until it has the result.
             (Message::Go, _) => self.owes_answer = true,
-            (Message::Completed, State::Waiting) => self.become_next(State::Completed),
-            (Message::Undone, State::Waiting) => self.become_next(State::Compensating),
+            (Message::Completed, State::Waiting) => self.transition_to(State::Completed),
+            (Message::Undone, State::Waiting) => self.transition_to(State::Compensating),
             (Message::Stuck, State::Waiting) => {
+                // Pass the first report on at once. The station stays in `Waiting`, because an
+                // operator's retry may still produce a result.
                 self.owes_answer |= !self.is_blocked;
                 self.is_blocked = true;
             }
@@ -172,9 +178,10 @@ impl Station {
         if !self.is_given || self.task() != Some(task) {
             return;
         }
-        self.become_next(match (task, outcome) {
+        self.transition_to(match (task, outcome) {
             (Task::Act, Outcome::Done) if self.place == Place::Last => State::Completed,
             (Task::Act, Outcome::Done) => State::Waiting,
+            // The step may have taken effect, so it is compensated too.
             (Task::Act, Outcome::Unknown) => State::Compensating,
             (Task::Act, Outcome::NoEffect) | (Task::Compensate, Outcome::Done) => State::Undone,
             (Task::Compensate, Outcome::NoEffect | Outcome::Unknown) => State::Stuck,
@@ -193,13 +200,13 @@ impl Station {
     ///
     /// # Errors
     ///
-    /// [`TooLate`] if its step is done; ask a later service.
-    /// That is final only once [`state`](Self::state) is `Some`:
-    /// after a crash before then, the step may still be compensated.
+    /// [`TooLate`] if this service's step is done; ask a later service. That is final only once
+    /// [`state`](Self::state) is `Some`: after a crash before then, the step may still be
+    /// compensated.
     pub const fn cancel(&mut self) -> Result<(), TooLate> {
         match self.state {
-            State::Idle => self.become_next(State::Undone),
-            State::Acting => self.become_next(State::Compensating),
+            State::Idle => self.transition_to(State::Undone),
+            State::Acting => self.transition_to(State::Compensating),
             State::Compensating | State::Stuck | State::Undone => {}
             State::Waiting | State::Completed => return Err(TooLate),
         }
@@ -215,7 +222,7 @@ impl Station {
         if self.state != State::Stuck {
             return Err(NotStuck);
         }
-        self.become_next(State::Compensating);
+        self.transition_to(State::Compensating);
         Ok(())
     }
 
@@ -227,7 +234,8 @@ impl Station {
         }
     }
 
-    /// What has to be stored before anything else happens. Write states in the order given.
+    /// The state to store. The station issues no task or message until it is durable. Write states
+    /// in the order given.
     #[must_use]
     pub fn poll_persist(&self) -> Option<State> {
         (!self.is_stored).then_some(self.state)
@@ -237,7 +245,8 @@ impl Station {
     pub fn handle_persisted(&mut self, now: Instant, stored: State) {
         if stored == self.state && !self.is_stored {
             self.is_stored = true;
-            (self.owes_answer, self.owes_go) = (true, true);
+            self.owes_answer = true;
+            self.owes_go = true;
             self.countdown.restart(now);
         }
     }
@@ -257,6 +266,7 @@ impl Station {
         if !self.is_stored {
             return None;
         }
+
         let answer = match self.state {
             State::Completed => Some(Message::Completed),
             State::Undone => Some(Message::Undone),
@@ -269,8 +279,9 @@ impl Station {
         {
             return Some((Neighbour::Previous, answer));
         }
-        let goes = core::mem::take(&mut self.owes_go) && self.state == State::Waiting;
-        goes.then_some((Neighbour::Next, Message::Go))
+
+        let sends_go = core::mem::take(&mut self.owes_go) && self.state == State::Waiting;
+        sends_go.then_some((Neighbour::Next, Message::Go))
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -285,12 +296,13 @@ impl Station {
         self.is_stored.then_some(self.state)
     }
 
-    /// Whether one of the services after it is stuck.
+    /// Whether a later service has reported that it is stuck.
     #[must_use]
     pub const fn is_blocked(&self) -> bool {
         self.is_blocked
     }
 
+    /// The task that the current state calls for.
     const fn task(&self) -> Option<Task> {
         match self.state {
             State::Acting => Some(Task::Act),
@@ -299,9 +311,10 @@ impl Station {
         }
     }
 
-    const fn become_next(&mut self, state: State) {
+    const fn transition_to(&mut self, state: State) {
         self.state = state;
-        (self.is_stored, self.is_given) = (false, false);
+        self.is_stored = false;
+        self.is_given = false;
         self.is_blocked = false;
     }
 }

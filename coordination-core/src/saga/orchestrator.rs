@@ -42,12 +42,13 @@ impl Retries {
 
     /// The timeout of an attempt, counted from 1.
     fn timeout_of(&self, attempt: u16) -> Duration {
-        let doubled = (1..attempt.min(64)).fold(self.timeout, |it, _| it.saturating_add(it));
+        let doubled =
+            (1..attempt.min(64)).fold(self.timeout, |timeout, _| timeout.saturating_add(timeout));
         doubled.min(self.timeout_max).max(self.timeout)
     }
 }
 
-/// What is stored of an [`Orchestrator`].
+/// The durable record of an [`Orchestrator`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -55,7 +56,7 @@ impl Retries {
 pub struct Progress {
     /// The number of steps with which the saga began.
     pub steps: u16,
-    /// Its progress.
+    /// The saga's state.
     pub state: State,
     /// The attempt of the current task, counted from 1.
     pub attempt: u16,
@@ -123,6 +124,7 @@ impl core::error::Error for OtherSteps {}
 pub struct Orchestrator {
     saga: Saga,
     retries: Retries,
+    /// The attempt of the current task, counted from 1.
     attempt: u16,
     /// Runs while an attempt is in flight.
     countdown: Option<Countdown>,
@@ -146,13 +148,14 @@ impl Orchestrator {
     ///
     /// [`OtherSteps`].
     pub fn restore(steps: u16, retries: Retries, stored: Progress) -> Result<Self, OtherSteps> {
-        let is_known = match stored.state {
+        let is_step_known = match stored.state {
             State::Acting(step) | State::Compensating(step) | State::Stuck(step) => step < steps,
             State::Done | State::Undone => true,
         };
-        if stored.steps != steps || !is_known {
+        if stored.steps != steps || !is_step_known {
             return Err(OtherSteps);
         }
+
         let mut restored = Self {
             saga: Saga::restore(steps, stored.state),
             retries,
@@ -163,18 +166,21 @@ impl Orchestrator {
         Ok(restored)
     }
 
-    /// Takes a reply to any attempt of the current task. [`Outcome::Unknown`] changes nothing: the
-    /// task is repeated when its timeout expires, which is also the backoff.
+    /// Handles a reply to any attempt of the current task. [`Outcome::Unknown`] changes nothing:
+    /// the task is repeated when its timeout expires, which is also the backoff.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
-        let is_asked = self.countdown.is_some() || self.attempt > 1;
-        if is_asked && outcome != Outcome::Unknown && self.saga.task() == Some(task) {
-            self.enter(self.saga.after(task, outcome), 1);
+        // A late reply to an earlier attempt counts too, even between two attempts.
+        let was_issued = self.countdown.is_some() || self.attempt > 1;
+        if was_issued && outcome != Outcome::Unknown && self.saga.task() == Some(task) {
+            self.enter(self.saga.state_after(task, outcome), 1);
         }
     }
 
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.countdown.as_ref().is_some_and(|it| it.is_due(now)) {
+        if let Some(countdown) = &self.countdown
+            && countdown.is_due(now)
+        {
             self.end_attempt();
         }
     }
@@ -207,7 +213,8 @@ impl Orchestrator {
         Ok(())
     }
 
-    /// What has to be stored before anything else happens. Write records in the order given.
+    /// The record to store. No task is issued until it is durable. Write records in the order
+    /// given.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Progress> {
         let state = self.saga.poll_persist()?;
@@ -240,6 +247,7 @@ impl Orchestrator {
         self.saga.state()
     }
 
+    /// Handles an attempt that got no reply: begins the next one, or gives up on the task.
     fn end_attempt(&mut self) {
         let Some(task) = self.saga.task() else {
             return;
@@ -248,15 +256,18 @@ impl Orchestrator {
             Task::Act(_) => self.retries.step_attempts_max,
             Task::Compensate(_) => self.retries.compensation_attempts_max,
         };
+
         if self.attempt < attempts_max {
             self.enter(self.saga.state, self.attempt + 1);
         } else {
-            self.enter(self.saga.after(task, Outcome::Unknown), 1);
+            self.enter(self.saga.state_after(task, Outcome::Unknown), 1);
         }
     }
 
+    /// Moves to `state` and `attempt`, which must be stored before the attempt begins.
     fn enter(&mut self, state: State, attempt: u16) {
-        self.saga.become_next(state);
-        (self.attempt, self.countdown) = (attempt, None);
+        self.saga.transition_to(state);
+        self.attempt = attempt;
+        self.countdown = None;
     }
 }
