@@ -6,17 +6,17 @@
 //!
 //! # The problem
 //!
-//! A message carries a vector clock of what its sender had delivered. A receiver holds it back
-//! until it has delivered the same `[Birman91 §5.1]`. In fixed memory the hold-back queue can fill
-//! up, and dropping a message then blocks everything that depends on it.
+//! A message carries a vector clock of the messages that its sender had delivered. A receiver holds
+//! it back until it has delivered the same messages `[Birman91 §5.1]`. In fixed memory the
+//! hold-back queue can fill up, and dropping a message then blocks everything that depends on it.
 //!
 //! # The idea
 //!
 //! Backpressure applies at the sender. A member may have `WINDOW` messages that some member has not
 //! stored; after that, [`broadcast`](Broadcast::broadcast) refuses and returns the payload. Every
 //! member has `WINDOW` slots for each sender, so an arriving message always fits. A delivered
-//! message keeps its slot until that is reused, and by then all members have it. Until then any
-//! member can relay it, so a sender that crashes halfway blocks nothing.
+//! message keeps its slot until the slot is reused, and by then all members have the message. Until
+//! then any member can relay it, so a sender that crashes halfway blocks nothing.
 //!
 //! # Limits
 //!
@@ -27,9 +27,10 @@
 //! # What the caller must ensure
 //!
 //! - Exclude a member that stays in [`Broadcast::lagging`], for example because its disk hangs. All
-//!   members must exclude the same ones, so the machine cannot decide that alone.
+//!   members must exclude the same ones, so the state machine cannot decide that alone.
 //! - Checksum each record, and exclude a member whose storage is lost, damaged or rolled back. It
-//!   gets [`Refused::Forgotten`] only if a peer speaks before it has used the lost numbers again.
+//!   gets [`Refused::Forgotten`] only if a peer's message arrives before it has used the lost
+//!   numbers again.
 //! - Run one process for each index, and keep the messages of other groups away.
 //!
 //! ```
@@ -81,17 +82,17 @@ pub use session::{Guarantees, Session};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamped<T, const MEMBERS: usize> {
-    /// The member that broadcast it.
+    /// The member that broadcast the message.
     pub origin: Member,
     /// For each member, how many of its messages precede this one. The origin's count includes this
     /// one.
     pub stamp: Dense<MEMBERS>,
-    /// What was broadcast.
+    /// The application's data.
     pub payload: T,
 }
 
 impl<T, const MEMBERS: usize> Stamped<T, MEMBERS> {
-    /// Its number among the messages of its origin, from 1.
+    /// The message's sequence number at its origin, from 1.
     #[must_use]
     pub fn number(&self) -> u64 {
         count(&self.stamp, self.origin)
@@ -107,9 +108,9 @@ pub enum Message<T, const MEMBERS: usize> {
     Data(Stamped<T, MEMBERS>),
     /// Tells an origin that more of its messages are stored.
     Ack(Dense<MEMBERS>),
-    /// Asks what the receiver has stored.
+    /// Asks which messages the receiver has stored.
     Ask(Dense<MEMBERS>),
-    /// Answers `Ask`. The receiver then sends what is missing.
+    /// Answers `Ask`. The receiver then sends the missing messages.
     Answer(Dense<MEMBERS>),
 }
 
@@ -120,7 +121,7 @@ pub enum Message<T, const MEMBERS: usize> {
 pub struct Transmit<T, const MEMBERS: usize> {
     /// The receiver.
     pub to: Member,
-    /// What to send.
+    /// The message to send.
     pub message: Message<T, MEMBERS>,
 }
 
@@ -169,10 +170,12 @@ impl fmt::Display for Refused {
 
 impl core::error::Error for Refused {}
 
+/// The counter of `member` in `vector`, or 0 if the vector has none.
 fn count<const MEMBERS: usize>(vector: &Dense<MEMBERS>, member: Member) -> u64 {
     vector.get(member.index()).unwrap_or(0)
 }
 
+/// Sets the counter of `member`, if the vector has one.
 fn set<const MEMBERS: usize>(vector: &mut Dense<MEMBERS>, member: Member, count: u64) {
     let mut counters = *vector.counters();
     if let Some(counter) = counters.get_mut(member.index()) {

@@ -57,9 +57,9 @@
 //! # Joining
 //!
 //! A new member joins as the tail. It drops its uncommitted commands, and gets a [`Snapshot`] if
-//! its predecessor has compacted what it lacks. Until it is confirmed it answers no reads and
-//! cannot become the only member. Writes wait while it catches up, so if the state is large, give
-//! it a snapshot before it is appended.
+//! its predecessor has compacted commands that it lacks. Until it is confirmed it answers no reads
+//! and cannot become the only member. Writes wait while it catches up, so if the state is large,
+//! give it a snapshot before it is appended.
 //!
 //! # Failures
 //!
@@ -137,11 +137,11 @@ pub struct Config {
 pub enum Body<C> {
     /// The command with this index, for the successor.
     Entry(u64, C),
-    /// Tells the predecessor that more is committed.
+    /// Tells the predecessor that the commit index has advanced.
     Ack,
     /// Requests a lease. It carries the sender's incarnation and clock reading.
     Ping(u64, Instant),
-    /// Grants the lease that this ping asked for.
+    /// Grants the lease that a ping asked for, and echoes the ping's two values.
     Pong(u64, Instant),
 }
 
@@ -154,7 +154,7 @@ pub struct Message<C> {
     pub epoch: u64,
     /// The index up to which the sender has stored commands.
     pub stored: u64,
-    /// The index up to which it knows them to be committed.
+    /// The index up to which the sender knows commands to be committed.
     pub committed: u64,
     /// The payload.
     pub body: Body<C>,
@@ -167,7 +167,7 @@ pub struct Message<C> {
 pub struct Transmit<C> {
     /// The receiver.
     pub to: Member,
-    /// What to send.
+    /// The message to send.
     pub message: Message<C>,
 }
 
@@ -188,7 +188,7 @@ pub struct Record<Commands, const MEMBERS: usize> {
 }
 
 impl<C, const MEMBERS: usize> Record<&[C], MEMBERS> {
-    /// What to give to [`Node::handle_persisted`] when this record is durable.
+    /// The ticket to pass to [`Node::handle_persisted`] when this record is durable.
     #[must_use]
     pub fn ticket(&self) -> Ticket {
         Ticket {
@@ -203,6 +203,7 @@ impl<C, const MEMBERS: usize> Record<&[C], MEMBERS> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Ticket {
     epoch: u64,
+    /// The index of the record's last command.
     last: u64,
 }
 
@@ -211,9 +212,9 @@ pub struct Ticket {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Snapshot {
-    /// The epoch in which it was taken.
+    /// The epoch in which the snapshot was taken.
     pub epoch: u64,
-    /// The index of the last command that was applied to it.
+    /// The index of the last command that the snapshot includes.
     pub index: u64,
 }
 
@@ -244,10 +245,11 @@ impl<C: fmt::Debug> core::error::Error for ProposeError<C> {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadError {
-    /// It is not in the chain, is still joining, or has lost its storage. Ask another member.
+    /// This member is not in the chain, is still joining, or has lost its storage. Ask another
+    /// member.
     Outside,
-    /// It has not heard from every member lately, so it may have been removed; or it has not caught
-    /// up with its predecessor since it started. Try again, here or at another member.
+    /// This member has not heard from every member lately, so it may have been removed; or it has
+    /// not caught up with its predecessor since it started. Try again, here or at another member.
     NoLease,
 }
 
@@ -267,12 +269,13 @@ impl core::error::Error for ReadError {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RecoverError {
-    /// Commands before it are missing: a record or the application's state was lost. Join as a new
-    /// member.
+    /// Commands before the record are missing: a record or the application's state was lost. Join
+    /// as a new member.
     Gap,
-    /// It needs a larger window than this one. Start with the window that wrote it.
+    /// The record needs a larger window than this one. Start with the window that wrote it.
     Full,
-    /// Its view is damaged, or older than that of the record before it. Join as a new member.
+    /// The record's view is damaged, or older than that of the record before it. Join as a new
+    /// member.
     View,
 }
 

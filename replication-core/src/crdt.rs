@@ -9,15 +9,15 @@
 //!
 //! # The idea
 //!
-//! Each replica has a slot, which is its [`Member`] index below `N`, and writes only to that. In
-//! the sets and the map a slot has room for `Q` entries, its *quota*. A replica refuses a local
+//! Each replica has a slot, which is its [`Member`] index below `N`, and writes only to that slot.
+//! In the sets and the map a slot has room for `Q` entries, its *quota*. A replica refuses a local
 //! change when its slot is full, while the client can still be told.
 //!
 //! Every change gets its replica's next sequence number, and a state records the highest number
-//! that it has seen from each replica. An entry that is missing although its number was seen has
-//! been removed, so removal needs no tombstone `[Bieniusa12]`. Of any two states, one has seen at
-//! least as much of a given replica, and the join keeps only entries that this one has. So a slot
-//! never overflows, and [`Crdt::join`] cannot fail.
+//! that it has seen from each replica: its *context*. An entry that is missing although its number
+//! was seen has been removed, so removal needs no tombstone `[Bieniusa12]`. Of any two states, one
+//! has seen at least as much of a given replica, and the join keeps only entries of that replica
+//! that this state has. So a slot never overflows, and [`Crdt::join`] cannot fail.
 //!
 //! | type | holds | after concurrent changes |
 //! |---|---|---|
@@ -69,7 +69,7 @@
 //!
 //! # What this does not do
 //!
-//! There are no lists and no text: their tombstones need a heap. A peer is believed: it cannot
+//! There are no lists and no text: their tombstones need a heap. A peer is trusted: it cannot
 //! overflow a state or cause a panic, but it can remove or invent entries.
 
 mod counter;
@@ -97,8 +97,8 @@ use crate::Member;
 /// A state that replicas can merge in any order.
 ///
 /// Send whole states and [`join`](Crdt::join) them, or send deltas `[Almeida18]`: keep a copy of
-/// the state that a peer has acknowledged, and send what has happened [`since`](Crdt::since). If
-/// the peer reports a [`Gap`], send the whole state.
+/// the state that a peer has acknowledged, and send the changes [`since`](Crdt::since). If the peer
+/// reports a [`Gap`], send the whole state.
 #[doc(alias("CvRDT", "merge"))]
 pub trait Crdt {
     /// The difference between two states. With `serde` its size follows the changes, plus a few
@@ -108,8 +108,8 @@ pub trait Crdt {
     /// Merges `other` into this state, and returns whether anything was new. It cannot fail.
     fn join(&mut self, other: &Self) -> bool;
 
-    /// What this state has and `before` lacks. `before` can be any state, such as an earlier one or
-    /// that of a peer.
+    /// The changes that this state has and `before` lacks. `before` can be any state, such as an
+    /// earlier one or that of a peer.
     fn since(&self, before: &Self) -> Self::Delta;
 
     /// Merges a delta, and returns whether anything in it was new. If this state includes the
@@ -135,8 +135,8 @@ pub trait Crdt {
 /// ```
 pub trait DetectLoss {
     /// Whether `peer` proves that this state of replica `me` lacks a change of `me`, or that the
-    /// slot was retired or is used twice. Ask before the join, which erases the evidence. If so,
-    /// make no more changes as `me`, and go on in a new slot.
+    /// slot was retired or is used twice. Ask before the join, which erases the evidence. If it
+    /// returns `true`, make no more changes as `me`, and go on in a new slot.
     ///
     /// `false` proves nothing: new changes can hide the lost ones, and the peer may not have them.
     fn has_lost_changes(&self, me: Member, peer: &Self) -> bool;

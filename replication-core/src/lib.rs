@@ -79,7 +79,8 @@
 //!   register or broadcast member a new index. Start such a chain member with
 //!   [`chain::Node::join`].
 //! - After a clock reading far in the future, timers resume with the second correct reading
-//!   ([`clocks::Latest`]). Call `handle_timeout` whenever you wake, so that a machine gets them.
+//!   ([`clocks::Latest`]). Call `handle_timeout` whenever you wake, so that the state machine gets
+//!   those readings.
 //!
 //! The README has the full list.
 

@@ -20,8 +20,8 @@
 //! shows that a write quorum has stored the value already. Operations complete as long as both
 //! quorums respond, and a crash needs no election.
 //!
-//! [`sloppy`] makes the opposite trade: it is available while any few members are, but is not
-//! linearizable.
+//! [`sloppy`] makes the opposite trade: it stays available while a few members are reachable,
+//! whichever they are, but is not linearizable.
 //!
 //! # Limits
 //!
@@ -100,9 +100,9 @@ pub struct Tag {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Version<V> {
-    /// Its position in the register's order of writes.
+    /// The value's position in the register's order of writes.
     pub tag: Tag,
-    /// What was written.
+    /// The value that was written.
     pub value: V,
 }
 
@@ -111,14 +111,14 @@ pub struct Version<V> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Round {
-    /// The client that asks.
+    /// The client that runs the operation.
     pub writer: Writer,
-    /// How many operations it has begun.
+    /// The number of operations that the client has begun.
     pub number: u64,
 }
 
-/// A register message. Pass it to every state machine of the receiving member; each ignores what is
-/// not for it.
+/// A register message. Pass it to every state machine of the receiving member; each ignores the
+/// messages that are not meant for it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -127,16 +127,16 @@ pub enum Message<V> {
     Query(Round),
     /// Answers a query.
     Held {
-        /// Which query.
+        /// The operation whose query this answers.
         round: Round,
-        /// The latest value here, if there is any.
+        /// The sender's latest value, if it has one.
         version: Option<Version<V>>,
-        /// Whether it is durable here.
+        /// Whether that value is durable at the sender.
         is_stored: bool,
     },
     /// Asks a replica to store a value.
     Store(Version<V>),
-    /// The value with this tag is durable here. That answers every `Store` up to this tag.
+    /// The value with this tag is durable at the sender. That answers every `Store` up to this tag.
     Stored(Tag),
     /// Asks a [stand-in](sloppy::StandIn) to store a value for this owner.
     Hint(Version<V>, Member),
@@ -151,7 +151,7 @@ pub enum Message<V> {
 pub struct Transmit<V> {
     /// The receiver, which may be the sender itself.
     pub to: Member,
-    /// What to send.
+    /// The message to send.
     pub message: Message<V>,
 }
 

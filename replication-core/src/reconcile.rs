@@ -9,14 +9,14 @@
 //!
 //! # The idea
 //!
-//! One side sends the [`Summary`] of a range of keys. If the other side has the same, the range is
-//! done. Otherwise it splits the range and sends the summaries of the parts, or lists the keys if
-//! they are few `[Meyer23]`. Summaries are computed from the caller's own [`Store`] when they are
-//! needed, so nothing is kept between two exchanges.
+//! One side sends the [`Summary`] of a range of keys. If the other side has the same summary, the
+//! range is done. Otherwise it splits the range and sends the summaries of the parts, or lists the
+//! keys if they are few `[Meyer23]`. Summaries are computed from the caller's own [`Store`] when
+//! they are needed, so nothing is kept between two exchanges.
 //!
-//! The initiator runs a [`Session`], which reports each differing key once, in order. The responder
-//! calls [`answer()`] and has no state. The caller transfers the values, by sending or fetching
-//! each reported key.
+//! The initiator runs a [`Session`], which reports each differing key once, in order. Its requests
+//! are called *questions*. The responder calls [`answer()`] and has no state. The caller transfers
+//! the values, by sending or fetching each reported key.
 //!
 //! ```
 //! use replication_core::reconcile::{Range, Session, Side, Step, answer, digest};
@@ -85,16 +85,16 @@ pub use store::{Indexed, Store};
 pub use summary::{Summary, digest};
 pub use tree::Tree;
 
-/// Which store has a key that differs, as the asking side sees it.
+/// Which store has a key that differs, as the initiator sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Side {
-    /// The peer lacks it.
+    /// The peer lacks the key.
     OnlyHere,
-    /// This store lacks it.
+    /// This store lacks the key.
     OnlyThere,
-    /// Both have it, with different digests.
+    /// Both stores have the key, with different digests.
     Both,
 }
 

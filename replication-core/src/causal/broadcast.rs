@@ -1,4 +1,8 @@
 //! Reliable broadcast in causal order.
+//!
+//! A member sends its own messages to each peer once they are stored, and the peer acknowledges
+//! them once it has stored them too. If a peer still lacks a message after a full timeout, the
+//! member sends `Ask`. When the `Answer` arrives, it sends the missing messages of every origin.
 
 use clocks::vector::Dense;
 use clocks::{Duration, Instant};
@@ -11,14 +15,15 @@ use crate::timer::Timer;
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Peer<const MEMBERS: usize> {
-    /// The messages that it has reported as stored.
+    /// The messages that the peer has reported as stored.
     stored: Dense<MEMBERS>,
-    /// The messages that it has, or that are in flight to it.
+    /// The messages that the peer has, or that are in flight to it.
     sent: Dense<MEMBERS>,
     is_ack_due: bool,
     is_ask_due: bool,
     is_answer_due: bool,
-    /// Whether it has answered since the last timeout, so that missing messages are relayed to it.
+    /// Whether the peer has answered an `Ask` since the last timeout, so that missing messages are
+    /// relayed to it.
     has_answered: bool,
 }
 
@@ -46,30 +51,32 @@ struct Peer<const MEMBERS: usize> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
     me: Member,
+    /// The other members, without the excluded ones.
     others: MemberSet,
     /// For each origin, message `n` is in slot `n % WINDOW`.
     places: [[Option<Stamped<T, MEMBERS>>; WINDOW]; MEMBERS],
-    /// How many messages it has broadcast.
+    /// The number of messages that this member has broadcast.
     own: u64,
     delivered: Dense<MEMBERS>,
+    /// The delivered messages that are durable.
     stored: Dense<MEMBERS>,
-    /// What was stored when the timer was set.
+    /// The value of `stored` when the timer was set.
     recent: Dense<MEMBERS>,
-    /// What was stored a full timeout ago. Only this is retransmitted, as the rest may be in
-    /// flight.
+    /// The value of `stored` a full timeout ago. Only these messages are retransmitted, as the rest
+    /// may be in flight.
     overdue: Dense<MEMBERS>,
     peers: [Peer<MEMBERS>; MEMBERS],
     timer: Timer,
 }
 
 impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, WINDOW> {
-    /// Creates the member `me`. `patience` is the retransmission timeout, and should cover a few
+    /// Creates the member `me`. `timeout` is the retransmission timeout, and should cover a few
     /// round trips with a write each.
     ///
     /// # Errors
     ///
     /// [`Refused::Stranger`]: `me` is not below `MEMBERS`.
-    pub fn new(me: Member, patience: Duration) -> Result<Self, Refused> {
+    pub fn new(me: Member, timeout: Duration) -> Result<Self, Refused> {
         const { assert!(WINDOW > 0 && MEMBERS <= Member::COUNT_MAX) };
         let mut others = MemberSet::first(MEMBERS);
         if !others.remove(me) {
@@ -85,7 +92,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
             recent: Dense::new(),
             overdue: Dense::new(),
             peers: core::array::from_fn(|_| Peer::default()),
-            timer: Timer::new(Instant::ZERO, patience),
+            timer: Timer::new(Instant::ZERO, timeout),
         })
     }
 
@@ -99,9 +106,13 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         if message.origin.index() >= MEMBERS {
             return Err(Refused::Stranger);
         }
+
         self.delivered.merge(&message.stamp);
         self.stored.clone_from(&self.delivered);
         self.own = count(&self.stored, self.me);
+
+        // Treat the recovered messages as sent. They become overdue at the first timeout, and are
+        // then sent again only to the peers that lack them.
         for peer in &mut self.peers {
             peer.sent.clone_from(&self.stored);
         }
@@ -117,11 +128,14 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
     ///
     /// [`Full`]; [`lagging`](Self::lagging) names the slow members.
     pub fn broadcast(&mut self, payload: T) -> Result<u64, Full<T>> {
+        // A new message reuses the slot of the one `WINDOW` before it, which all must have stored.
         if self.own >= count(&self.stable(), self.me).saturating_add(WINDOW as u64) {
             return Err(Full(payload));
         }
+
         self.own = self.own.saturating_add(1);
-        let (origin, mut stamp) = (self.me, self.delivered.clone());
+        let origin = self.me;
+        let mut stamp = self.delivered.clone();
         set(&mut stamp, origin, self.own);
         self.hold(Stamped {
             origin,
@@ -152,6 +166,9 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         let peer = peer
             .filter(|_| self.others.contains(from))
             .ok_or(Refused::Stranger)?;
+
+        // A member sends its own messages only after storing them. If a peer knows of more, this
+        // member has lost its storage.
         let (Message::Data(Stamped { stamp: vector, .. })
         | Message::Ack(vector)
         | Message::Ask(vector)
@@ -159,13 +176,17 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         if count(vector, self.me) > count(&self.stored, self.me) {
             return Err(Refused::Forgotten);
         }
+
         match message {
             Message::Data(message) => return self.on_data(message),
             Message::Ack(_) => {}
             Message::Ask(_) => peer.is_answer_due = true,
+            // Retransmit at most once per timeout, however many answers arrive.
             Message::Answer(_) if peer.has_answered => {}
             Message::Answer(_) => {
                 peer.has_answered = true;
+                // Rewind to the messages that the peer has stored. If it lacks none of this
+                // member's overdue messages, the newer ones may be in flight and are not repeated.
                 let mut sent = peer.stored.clone();
                 if count(vector, self.me) >= count(&self.overdue, self.me) {
                     set(&mut sent, self.me, count(&peer.sent, self.me));
@@ -173,6 +194,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
                 peer.sent = sent;
             }
         }
+
         peer.stored.merge(vector);
         peer.sent.merge(vector);
         Ok(())
@@ -183,6 +205,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         if !self.timer.fire(now, self.poll_timeout()) {
             return;
         }
+
         self.overdue = core::mem::replace(&mut self.recent, self.stored.clone());
         for peer in &mut self.peers {
             peer.is_ask_due = !self.overdue.le(&peer.stored);
@@ -190,7 +213,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         }
     }
 
-    /// All messages up to `delivered` are durable. Take the vector from
+    /// Reports that all messages up to `delivered` are durable. Take the vector from
     /// [`delivered`](Self::delivered) when the write begins.
     pub fn handle_persisted(&mut self, now: Instant, delivered: &Dense<MEMBERS>) {
         if !delivered.le(&self.delivered) {
@@ -198,11 +221,15 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         }
         self.timer.observe(now);
         let was_idle = self.lagging().is_empty();
+
+        // Acknowledge to each origin of which more messages are now stored.
         let counts = self.stored.counters().iter().zip(delivered.counters());
         for (peer, (before, after)) in self.peers.iter_mut().zip(counts) {
             peer.is_ack_due |= before < after;
         }
         self.stored.merge(delivered);
+
+        // The timer does not run while no member lags, so start it now.
         if was_idle {
             self.recent.clone_from(&self.stored);
             self.timer.restart();
@@ -215,6 +242,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
             let mut next = self.delivered.clone();
             next.tick(origin.index()).ok()?;
             let number = count(&next, origin);
+            // The origin's next message is ready if its stamp needs no other undelivered message.
             let is_ready = self.held(origin, number)?.stamp <= next;
             is_ready.then_some((origin, number, next))
         })?;
@@ -243,15 +271,15 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         &self.delivered
     }
 
-    /// How many messages of each member are known to be stored by all. It starts again from zero
-    /// after a restart.
+    /// How many messages of each member are known to be stored by all. The vector starts again from
+    /// zero after a restart.
     #[must_use]
     pub fn stable(&self) -> Dense<MEMBERS> {
         let mut stable = *self.stored.counters();
         for peer in self
             .others
             .iter()
-            .filter_map(|it| self.peers.get(it.index()))
+            .filter_map(|member| self.peers.get(member.index()))
         {
             for (least, count) in stable.iter_mut().zip(peer.stored.counters()) {
                 *least = (*least).min(*count);
@@ -260,31 +288,31 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         Dense::from_counters(stable)
     }
 
-    /// The members that are not known to have all that is stored here.
+    /// The members that are not known to have all messages that are stored here.
     #[must_use]
     pub fn lagging(&self) -> MemberSet {
         let lags = |peer: &Peer<MEMBERS>| !self.stored.le(&peer.stored);
         let others = self.others.iter();
         others
-            .filter(|it| self.peers.get(it.index()).is_some_and(lags))
+            .filter(|member| self.peers.get(member.index()).is_some_and(lags))
             .collect()
     }
 
+    /// Holds a received message for delivery, unless it was already delivered.
     fn on_data(&mut self, message: &Stamped<T, MEMBERS>) -> Result<(), Refused> {
         let stored = self.stored.get(message.origin.index());
-        if message.number()
-            > stored
-                .ok_or(Refused::Stranger)?
-                .saturating_add(WINDOW as u64)
-        {
+        let number = message.number();
+        let stored = stored.ok_or(Refused::Stranger)?;
+        if number > stored.saturating_add(WINDOW as u64) {
             return Err(Refused::Beyond);
         }
-        if message.number() > count(&self.delivered, message.origin) {
+        if number > count(&self.delivered, message.origin) {
             self.hold(message.clone());
         }
         Ok(())
     }
 
+    /// The `Answer`, `Ask` or `Ack` that is due to a peer.
     fn next_vector(&mut self, to: Member) -> Option<Message<T, MEMBERS>> {
         let peer = self.peers.get_mut(to.index())?;
         let kind = if core::mem::take(&mut peer.is_answer_due) {
@@ -296,44 +324,57 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         } else {
             return None;
         };
+        // All three kinds carry the stored vector, so each serves as an acknowledgement.
         peer.is_ack_due = false;
         Some(kind(self.stored.clone()))
     }
 
+    /// The next message that a peer lacks and that is not in flight to it.
     fn next_data(&mut self, to: Member) -> Option<Message<T, MEMBERS>> {
         let peer = self.peers.get(to.index())?;
         let message = MemberSet::first(MEMBERS).iter().find_map(|origin| {
-            let last = match origin == self.me {
-                true => count(&self.stored, origin),
-                false if peer.has_answered => count(&self.overdue, origin),
-                false => return None,
+            // A member sends its own messages as soon as they are stored. It relays those of other
+            // origins only if they are overdue and the peer has answered.
+            let last = if origin == self.me {
+                count(&self.stored, origin)
+            } else if peer.has_answered {
+                count(&self.overdue, origin)
+            } else {
+                return None;
             };
+
             // A message whose slot was reused is stored everywhere.
             let sent = count(&peer.sent, origin).max(last.saturating_sub(WINDOW as u64));
             (sent..last).find_map(|before| self.held(origin, before + 1).cloned())
         })?;
+
         let peer = self.peers.get_mut(to.index())?;
         set(&mut peer.sent, message.origin, message.number());
         Some(Message::Data(message))
     }
 
+    /// Message `number` of `origin`, if its slot holds it.
     fn held(&self, origin: Member, number: u64) -> Option<&Stamped<T, MEMBERS>> {
-        let place = self.places.get(origin.index())?.get(Self::place(number))?;
-        place.as_ref().filter(|it| it.number() == number)
+        let slot = self
+            .places
+            .get(origin.index())?
+            .get(Self::slot_index(number))?;
+        slot.as_ref().filter(|held| held.number() == number)
     }
 
+    /// Puts a message into its slot, unless the slot holds the same or a later one.
     fn hold(&mut self, message: Stamped<T, MEMBERS>) {
-        let places = self.places.get_mut(message.origin.index());
-        if let Some(place) = places.and_then(|it| it.get_mut(Self::place(message.number())))
-            && place
+        let slots = self.places.get_mut(message.origin.index());
+        if let Some(slot) = slots.and_then(|row| row.get_mut(Self::slot_index(message.number())))
+            && slot
                 .as_ref()
-                .is_none_or(|it| it.number() < message.number())
+                .is_none_or(|held| held.number() < message.number())
         {
-            *place = Some(message);
+            *slot = Some(message);
         }
     }
 
-    fn place(number: u64) -> usize {
+    fn slot_index(number: u64) -> usize {
         usize::try_from(number % WINDOW as u64).unwrap_or(0)
     }
 }

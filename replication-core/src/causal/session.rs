@@ -42,8 +42,8 @@ impl BitOr for Guarantees {
     }
 }
 
-/// What one client has read and written, as two vectors. The client keeps it and sends it along,
-/// for example in a cookie.
+/// A client's session: two vector clocks of the messages that it has read and written. The client
+/// keeps it and sends it along, for example in a cookie.
 ///
 /// A member serves a request only if it [is recent enough](Self::can_read). Otherwise the client
 /// waits or tries another member. The two write guarantees also need members to propagate writes in
@@ -92,21 +92,22 @@ impl<const MEMBERS: usize> Session<MEMBERS> {
         set(&mut self.written, origin, number);
     }
 
-    /// Whether a member that has `delivered` this may answer a read.
+    /// Whether a member whose delivered vector is `delivered` may serve a read.
     #[must_use]
     pub fn can_read(&self, delivered: &Dense<MEMBERS>) -> bool {
-        self.keeps(Guarantees::READ_YOUR_WRITES, &self.written, delivered)
-            && self.keeps(Guarantees::MONOTONIC_READS, &self.read, delivered)
+        self.is_satisfied(Guarantees::READ_YOUR_WRITES, &self.written, delivered)
+            && self.is_satisfied(Guarantees::MONOTONIC_READS, &self.read, delivered)
     }
 
-    /// Whether a member that has `delivered` this may take a write.
+    /// Whether a member whose delivered vector is `delivered` may accept a write.
     #[must_use]
     pub fn can_write(&self, delivered: &Dense<MEMBERS>) -> bool {
-        self.keeps(Guarantees::MONOTONIC_WRITES, &self.written, delivered)
-            && self.keeps(Guarantees::WRITES_FOLLOW_READS, &self.read, delivered)
+        self.is_satisfied(Guarantees::MONOTONIC_WRITES, &self.written, delivered)
+            && self.is_satisfied(Guarantees::WRITES_FOLLOW_READS, &self.read, delivered)
     }
 
-    fn keeps(
+    /// Whether `delivered` covers `needed`, or the session does not ask for `guarantee`.
+    fn is_satisfied(
         &self,
         guarantee: Guarantees,
         needed: &Dense<MEMBERS>,

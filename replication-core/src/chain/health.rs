@@ -1,6 +1,6 @@
 //! How a member notices that its own storage was lost or has stalled.
 
-/// What keeps a member from doing its work. See [`Node::health`](super::Node::health).
+/// Whether a member can do its work, and if not, why. See [`Node::health`](super::Node::health).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -21,13 +21,14 @@ pub enum Health {
     TooFewCopies,
 }
 
-/// Four leases.
+/// Storage has stalled after more heartbeats than this without progress: four leases.
 const STALLED_HEARTBEATS_MAX: u8 = 16;
 
 /// The evidence about this member's storage.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Storage {
+    /// A peer has shown that this member lacks commands that it had stored.
     pub(super) is_lost: bool,
     /// This incarnation has caught up with a predecessor.
     pub(super) is_verified: bool,
@@ -40,14 +41,18 @@ pub(super) struct Storage {
 }
 
 impl Storage {
+    /// Counts a heartbeat towards a stall if a write is pending, the window is blocked, or the
+    /// storage is lost.
     pub(super) fn on_heartbeat(&mut self, is_writing: bool) {
-        self.stalled = match is_writing || self.is_window_blocked || self.is_lost {
-            true => self.stalled.saturating_add(1),
-            false => 0,
+        self.stalled = if is_writing || self.is_window_blocked || self.is_lost {
+            self.stalled.saturating_add(1)
+        } else {
+            0
         };
     }
 
     pub(super) fn on_persisted(&mut self) {
+        // A completed write frees no room in the window. Only a compaction does.
         if !self.is_window_blocked {
             self.stalled = 0;
         }

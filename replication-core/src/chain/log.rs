@@ -8,8 +8,10 @@ use heapless::Vec;
 pub(super) struct Log<C, const WINDOW: usize> {
     /// The index before the first command. The application's state is durable up to here.
     pub(super) base: u64,
+    /// The last index that was handed to the application.
     pub(super) delivered: u64,
     pub(super) committed: u64,
+    /// The last index that is durable on this member.
     pub(super) stored: u64,
     /// How many commands at the end were proposed by this incarnation and never passed on.
     pub(super) unsent: usize,
@@ -52,6 +54,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         }
     }
 
+    /// Advances the commit index towards `index`, but not past the stored commands.
     pub(super) fn commit(&mut self, index: u64) {
         self.committed = self.committed.max(index.min(self.stored));
     }
@@ -67,11 +70,14 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
 
     /// Drops the commands up to `index`, which the application's durable state holds.
     pub(super) fn advance(&mut self, index: u64) {
-        let (dropped, mut place) = (self.count_to(index), 0);
+        let dropped = self.count_to(index);
+        let mut position = 0;
         self.commands.retain(|_| {
-            place += 1;
-            place > dropped
+            position += 1;
+            position > dropped
         });
+
+        // After a snapshot is installed, `index` can be ahead of all four indexes.
         for mark in [
             &mut self.base,
             &mut self.delivered,
@@ -82,6 +88,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         }
     }
 
+    /// The number of commands from the start of the window up to and including `index`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn count_to(&self, index: u64) -> usize {
         usize::try_from(index.saturating_sub(self.base)).unwrap_or(usize::MAX)

@@ -1,4 +1,4 @@
-//! One member of a chain.
+//! One member of a chain: it stores and forwards commands, serves reads, and follows view changes.
 
 use core::mem;
 
@@ -31,8 +31,7 @@ use crate::timer::Timer;
 ///   [`can_install`](Self::can_install).
 ///
 /// After any call, at most `WINDOW` commands, one acknowledgement, and a ping and a pong to each
-/// member are pending.
-/// The [module](super) shows the loop.
+/// member are pending. The [module](super) shows the loop.
 #[doc(alias("CRAQ", "chain replication"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -44,16 +43,17 @@ pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
     leases: Leases<MEMBERS>,
     /// `None` until the successor has sent a message in this view.
     successor: Option<Progress>,
-    /// The index that it must store to have caught up: its predecessor's, at the first pong of this
-    /// view.
+    /// The index that this member must store to have caught up: the stored index in its
+    /// predecessor's first pong of this view.
     goal: Option<u64>,
-    /// Whether it has reached that goal, and so was allowed to ask for its confirmation.
+    /// Whether this member is joining and has reached `goal`, so that it may ask to be confirmed.
     has_caught_up: bool,
     /// The commit index last sent to the predecessor.
     acked: u64,
     is_change_due: bool,
     is_snapshot_due: bool,
     storage: Storage,
+    /// The tail commits nothing in a chain with fewer members than this.
     copies_min: usize,
     heartbeat: Timer,
 }
@@ -65,7 +65,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     #[must_use]
     pub fn found(config: Config, view: View<MEMBERS>, now: Instant) -> Self {
         let mut node = Self::join(config, now);
-        node.enter(view);
+        node.enter_view(view);
         node
     }
 
@@ -123,16 +123,19 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         } else if last.saturating_sub(self.log.base) > WINDOW as u64 {
             return Err(RecoverError::Full);
         }
+
         self.log.truncate(record.after);
         for (before, command) in (record.after..last).zip(commands) {
+            // Skip the commands that the application's state already includes.
             if before == self.log.last() {
                 // There is room: that was checked above.
                 let _ = self.log.push(command.clone());
             }
         }
         self.log.stored = self.log.last();
-        self.enter(record.view.clone());
-        (self.is_view_stored, self.storage.is_view_recovered) = (true, true);
+        self.enter_view(record.view.clone());
+        self.is_view_stored = true;
+        self.storage.is_view_recovered = true;
         Ok(())
     }
 
@@ -146,9 +149,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
 
     /// Puts a command at the end of the log and returns its index.
     ///
-    /// It has taken effect when [`poll_committed`](Self::poll_committed) returns it. If this member
-    /// leaves the chain before that, the outcome is unknown and another command may get the index.
-    /// So recognise a command by its contents.
+    /// The command has taken effect when [`poll_committed`](Self::poll_committed) returns it. If
+    /// this member leaves the chain before that, the outcome is unknown and another command may get
+    /// the index. So recognise a command by its contents.
     ///
     /// # Errors
     ///
@@ -176,14 +179,18 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if !self.view.is_confirmed(self.me) || self.storage.is_lost {
             return Err(ReadError::Outside);
         }
+
         // A tail may have lost commands that only it knew to be committed. Its predecessor has
-        // them.
+        // them, so a member serves no reads until it has caught up.
         let is_complete = self.is_complete();
         // A clock that has gone back cannot show that a lease is still valid.
         let has_lease = now >= self.heartbeat.now() && self.leases.holds_all(now, self.others());
         if !(is_complete && has_lease && self.is_view_stored) {
             return Err(ReadError::NoLease);
         }
+
+        // The tail may already have committed any command that is stored here, so the read waits
+        // for the last one that concerns it.
         let Log {
             committed, stored, ..
         } = self.log;
@@ -192,9 +199,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Ok(last.map_or(committed, |(before, _)| before + 1))
     }
 
-    /// The application's state is durable up to `index`, so the window drops those commands. The
-    /// oldest records can be deleted, up to the first one that holds a later command. Always keep
-    /// the last record.
+    /// Reports that the application's state is durable up to `index`, so the window drops those
+    /// commands. The oldest records can be deleted, up to the first one that holds a later command.
+    /// Always keep the last record.
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.log.delivered);
         if index > self.log.base {
@@ -217,13 +224,14 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if view.is_confirmed(self.me) && !self.has_copy() {
             return Err(ViewError::Forgotten);
         }
+
         if view.joining() == Some(self.me) {
-            // It may have been a head, with commands that the chain has replaced since.
+            // This member may have been a head, with commands that the chain has replaced since.
             self.log.truncate(self.log.committed);
         }
         self.storage.is_lost = false;
         self.observe(now);
-        self.enter(view.clone());
+        self.enter_view(view.clone());
         Ok(())
     }
 
@@ -234,23 +242,32 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
             return;
         }
         self.observe(now);
-        // A confirmed member has all that is committed, and all that its successor has.
+
+        // A confirmed member has every committed command, and every command that its successor has.
+        // If the message shows more, this member has lost its storage.
         let is_successor = self.view.successor(self.me) == Some(from);
-        let shown = if is_successor { message.stored } else { 0 }.max(message.committed);
-        self.storage.is_lost |= shown > self.log.shared() && self.view.is_confirmed(self.me);
+        let successor_stored = if is_successor { message.stored } else { 0 };
+        let required = successor_stored.max(message.committed);
+        self.storage.is_lost |= required > self.log.shared() && self.view.is_confirmed(self.me);
         if self.storage.is_lost {
             self.successor = None;
             return;
         }
-        let is_pong = self.leases.hear(self.heartbeat.now(), from, &message.body);
-        // Otherwise a restart could carry this commit into the earlier view.
+
+        let is_pong = self
+            .leases
+            .on_message(self.heartbeat.now(), from, &message.body);
+        // Commit only in a stored view, or a restart could carry the commit into the earlier view.
         if self.is_view_stored {
             self.log.commit(message.committed);
         }
+
         if is_successor {
             let progress = self.successor.get_or_insert_default();
             progress.on_stored(message.stored);
         } else if self.view.predecessor(self.me) == Some(from) {
+            // Only a pong to this incarnation's ping is known to be recent, so only its stored
+            // index can serve as the goal.
             let is_joining = self.view.joining() == Some(self.me) && !self.has_caught_up;
             if is_pong && (is_joining || !self.storage.is_verified) {
                 self.goal = self.goal.or(Some(message.stored));
@@ -270,6 +287,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if !self.heartbeat.has_reached(self.poll_timeout()) {
             return;
         }
+
         self.leases.expire(self.heartbeat.now());
         self.maybe_commit();
         if self.heartbeat.now() >= self.heartbeat.due {
@@ -277,7 +295,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// The record with this ticket is durable.
+    /// Reports that the record with this ticket is durable.
     pub fn handle_persisted(&mut self, ticket: Ticket) {
         self.storage.on_persisted();
         // A change of view may have replaced commands, so a record of an earlier epoch proves
@@ -290,7 +308,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// The application has durably replaced its state by this snapshot, after
+    /// Reports that the application has durably replaced its state by this snapshot, after
     /// [`can_install`](Self::can_install) allowed it. Call nothing else between the two.
     pub fn handle_installed(&mut self, snapshot: Snapshot) {
         if self.can_install(snapshot) {
@@ -304,7 +322,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// batched into the next.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record<&[C], MEMBERS>> {
-        let (after, commands) = (self.log.stored, self.log.after(self.log.stored));
+        let after = self.log.stored;
+        let commands = self.log.after(self.log.stored);
         (!self.is_view_stored || !commands.is_empty()).then(|| Record {
             view: self.view.clone(),
             after,
@@ -312,18 +331,21 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         })
     }
 
-    /// The next message.
+    /// The next message to send. A member is silent until its view is stored.
     pub fn poll_transmit(&mut self) -> Option<Transmit<C>> {
         if !self.is_view_stored || self.storage.is_stalled() {
             return None;
         }
+
         // A pong tells a joining member how much it must store, so while one joins, the others send
         // pongs only if their copy is complete.
-        let may_grant = self.is_complete() || self.view.joining().is_none_or(|it| it == self.me);
+        let may_grant =
+            self.is_complete() || self.view.joining().is_none_or(|joining| joining == self.me);
         let lease = self.leases.poll(self.heartbeat.now(), may_grant);
         let (to, body) = lease
             .or_else(|| self.next_entry())
             .or_else(|| self.next_ack())?;
+
         let message = Message {
             epoch: self.view.epoch(),
             stored: self.log.stored,
@@ -344,7 +366,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     }
 
     /// A change to propose to the Raft group: the removal of a [failed](super#failures) member, or
-    /// this member's confirmation. It comes again with every heartbeat while the reason lasts.
+    /// this member's confirmation. It is returned again after every heartbeat while the reason
+    /// lasts.
     pub fn poll_change(&mut self) -> Option<Change> {
         if !self.is_view_stored || !mem::take(&mut self.is_change_due) {
             return None;
@@ -352,17 +375,21 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if self.has_caught_up {
             return Some(self.view.change(Step::Confirm));
         }
-        let failed = match self.storage.has_failed() {
-            true => MemberSet::single(self.me),
-            false => self.leases.suspects(self.heartbeat.now(), self.others()),
+
+        let failed = if self.storage.has_failed() {
+            MemberSet::single(self.me)
+        } else {
+            self.leases.suspects(self.heartbeat.now(), self.others())
         };
-        let member = failed.iter().find(|it| !self.view.is_only_copy(*it))?;
+        let member = failed
+            .iter()
+            .find(|member| !self.view.is_only_copy(*member))?;
         Some(self.view.change(Step::Remove(member)))
     }
 
     /// A member that lacks compacted commands. Send it the application's state and
-    /// [`snapshot`](Self::snapshot), by any means. It comes again with every heartbeat until the
-    /// member has it, so ignore it while a transfer runs.
+    /// [`snapshot`](Self::snapshot), by any means. The member is returned again after every
+    /// heartbeat until it has the snapshot, so ignore it while a transfer runs.
     pub fn poll_snapshot(&mut self) -> Option<Member> {
         let lags = mem::take(&mut self.is_snapshot_due) && self.successor?.stored < self.log.base;
         self.view.successor(self.me).filter(|_| lags)
@@ -391,7 +418,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// The latest view that it was given.
+    /// The latest view that this member was given.
     #[must_use]
     pub fn view(&self) -> &View<MEMBERS> {
         &self.view
@@ -411,8 +438,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// state, and not of a later epoch than the stored view.
     #[must_use]
     pub fn can_install(&self, snapshot: Snapshot) -> bool {
-        // With a later snapshot it could vouch for commands of an old view that the chain has
-        // replaced.
+        // With a snapshot of a later epoch, this member could vouch for commands of an old view
+        // that the chain has replaced.
         self.is_view_stored
             && snapshot.epoch <= self.view.epoch()
             && snapshot.index > self.log.delivered
@@ -422,12 +449,14 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     #[inline(never)]
     fn others(&self) -> MemberSet {
         let mut members = self.view.set();
-        match members.remove(self.me) {
-            true => members,
-            false => MemberSet::EMPTY,
+        if members.remove(self.me) {
+            members
+        } else {
+            MemberSet::EMPTY
         }
     }
 
+    /// Records that this member has caught up, once it has stored all commands up to `goal`.
     fn check_goal(&mut self) {
         if self.goal.take_if(|goal| *goal <= self.log.stored).is_some() {
             self.has_caught_up = self.view.joining() == Some(self.me);
@@ -435,6 +464,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
+    /// Whether this member has caught up with a predecessor since it started, or is the head and so
+    /// has none.
     fn is_complete(&self) -> bool {
         self.storage.is_verified || self.view.head() == Some(self.me)
     }
@@ -442,12 +473,14 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// Whether a later view may count on this member. A joining member is confirmed at its own
     /// request, so a confirmation that it did not request was meant for storage that it has lost.
     fn has_copy(&self) -> bool {
-        match self.view.joining() == Some(self.me) {
-            true => self.has_caught_up || self.storage.is_view_recovered,
-            false => self.view.is_confirmed(self.me) && !self.storage.is_lost,
+        if self.view.joining() == Some(self.me) {
+            self.has_caught_up || self.storage.is_view_recovered
+        } else {
+            self.view.is_confirmed(self.me) && !self.storage.is_lost
         }
     }
 
+    /// Records a clock reading, and resets the leases if the clock has jumped.
     fn observe(&mut self, now: Instant) {
         let before = self.heartbeat.now();
         if self.heartbeat.observe(now) || self.leases.is_jump(before, now) {
@@ -455,14 +488,21 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    fn enter(&mut self, view: View<MEMBERS>) {
-        (self.has_caught_up, self.storage.is_view_recovered) = (false, false);
-        (self.view, self.is_view_stored) = (view, false);
-        (self.successor, self.goal, self.acked) = (None, None, 0);
+    /// Switches to `view`, which is not stored yet, and resets the progress made in the previous
+    /// view.
+    fn enter_view(&mut self, view: View<MEMBERS>) {
+        self.has_caught_up = false;
+        self.storage.is_view_recovered = false;
+        self.view = view;
+        self.is_view_stored = false;
+        self.successor = None;
+        self.goal = None;
+        self.acked = 0;
         self.heartbeat.due = self.heartbeat.now();
         self.leases.enter_view(self.heartbeat.now(), self.me);
     }
 
+    /// Appends the predecessor's command if it is the next one in the log.
     fn on_predecessor(&mut self, body: &Body<C>) {
         if let Body::Entry(index, command) = body
             && Some(*index) == self.log.last().checked_add(1)
@@ -485,12 +525,14 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
                 self.leases.on_heartbeat();
             }
         }
-        (self.is_change_due, self.is_snapshot_due) = (true, true);
+        self.is_change_due = true;
+        self.is_snapshot_due = true;
         if let Some(progress) = &mut self.successor {
             progress.on_heartbeat();
         }
     }
 
+    /// As the tail, commits all stored commands, unless a lease of an earlier view may be in use.
     fn maybe_commit(&mut self) {
         let is_tail =
             self.view.tail() == Some(self.me) && self.view.members().len() >= self.copies_min;
@@ -499,11 +541,16 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
+    /// The next stored command for the successor.
     fn next_entry(&mut self) -> Option<(Member, Body<C>)> {
-        let (to, progress) = (self.view.successor(self.me)?, self.successor.as_mut()?);
+        let to = self.view.successor(self.me)?;
+        let progress = self.successor.as_mut()?;
+        // A forwarded command could commit while the holder of an old lease still reads without it.
+        // A successor that is behind the window needs a snapshot instead.
         if self.leases.is_waiting() || !(self.log.base..self.log.stored).contains(&progress.sent) {
             return None;
         }
+
         let (command, rest) = self.log.after(progress.sent).split_first()?;
         let command = command.clone();
         self.log.unsent = self.log.unsent.min(rest.len());
@@ -511,6 +558,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Some((to, Body::Entry(progress.sent, command)))
     }
 
+    /// An acknowledgement for the predecessor, if the commit index has advanced.
     fn next_ack(&mut self) -> Option<(Member, Body<C>)> {
         let to = self.view.predecessor(self.me)?;
         let acked = mem::replace(&mut self.acked, self.log.committed);

@@ -6,11 +6,14 @@ use core::mem;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Progress {
+    /// The last index that the successor has reported as stored.
     pub(super) stored: u64,
+    /// The last index that the successor has, or that is in flight to it.
     pub(super) sent: u64,
-    /// The index sent by the last heartbeat. Commands not stored by the next one are retransmitted.
+    /// The value of `sent` at the last heartbeat. Commands up to it that are not stored by the next
+    /// heartbeat are retransmitted.
     expected: u64,
-    /// The most that it has reported as stored since the last heartbeat.
+    /// The highest index that the successor has reported as stored since the last heartbeat.
     reported: Option<u64>,
 }
 
@@ -21,12 +24,16 @@ impl Progress {
         self.reported = self.reported.max(Some(stored));
     }
 
+    /// Rewinds `sent` if the successor lacks commands that it should have by now.
     pub(super) fn on_heartbeat(&mut self) {
         let expected = mem::replace(&mut self.expected, self.sent);
-        // One report may be late. If all of them show less, the successor has lost commands.
+        // A single low report may just be delayed. If all reports since the last heartbeat are
+        // below `self.stored`, the successor has lost commands.
         let stored = self.reported.take().unwrap_or(self.stored);
         if stored < expected.max(self.stored) {
-            (self.stored, self.sent, self.expected) = (stored, stored, stored);
+            self.stored = stored;
+            self.sent = stored;
+            self.expected = stored;
         }
     }
 }

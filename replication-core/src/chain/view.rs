@@ -14,8 +14,8 @@ pub enum Step {
     Remove(Member),
     /// Appends a member after the tail. It is joining until it is confirmed.
     Append(Member),
-    /// The joining member has caught up. Only [`Node::poll_change`](super::Node::poll_change) can
-    /// tell.
+    /// The joining member has caught up. Only [`Node::poll_change`](super::Node::poll_change) may
+    /// propose this step.
     Confirm,
 }
 
@@ -25,7 +25,7 @@ pub enum Step {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Change {
-    /// The epoch of that view.
+    /// The epoch of the view that the change was made for.
     pub epoch: u64,
     /// The operation.
     pub step: Step,
@@ -119,7 +119,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         view.check().map(|()| view)
     }
 
-    /// A change of this view.
+    /// Makes a change that applies `step` to this view only.
     #[must_use]
     pub fn change(&self, step: Step) -> Change {
         let epoch = self.epoch;
@@ -132,14 +132,16 @@ impl<const MEMBERS: usize> View<MEMBERS> {
     ///
     /// [`ViewError`]. Continue with the log's next command.
     pub fn apply(&mut self, change: Change) -> Result<(), ViewError> {
+        // Work on a copy, so that a rejected change leaves the view as it was.
         let mut next = self.clone();
         let epoch = self.epoch.checked_add(1);
         next.epoch = epoch
             .filter(|_| change.epoch == self.epoch)
             .ok_or(ViewError::Stale)?;
+
         match change.step {
             Step::Remove(member) if self.members.contains(&member) => {
-                next.members.retain(|it| *it != member);
+                next.members.retain(|other| *other != member);
                 next.is_joining &= self.tail() != Some(member);
             }
             Step::Append(member) if self.members.contains(&member) => return Err(ViewError::Twice),
@@ -154,7 +156,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         next.check().map(|()| *self = next)
     }
 
-    /// Its number. It is 0 for a member that has no view yet.
+    /// The view's number, which grows with every change. It is 0 for a member that has no view yet.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch
@@ -166,7 +168,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         &self.members
     }
 
-    /// The member that takes commands: the primary.
+    /// The member that accepts commands: the primary.
     #[must_use]
     pub fn head(&self) -> Option<Member> {
         self.members.first().copied()
@@ -185,14 +187,14 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         self.tail().filter(|_| self.is_joining)
     }
 
-    /// Whether this member is in the chain and has a complete copy.
+    /// Whether `member` is in the chain and has a complete copy.
     #[must_use]
     #[inline(never)]
     pub fn is_confirmed(&self, member: Member) -> bool {
         self.members.contains(&member) && self.joining() != Some(member)
     }
 
-    /// Whether this member of the chain cannot be removed, because no other one is confirmed.
+    /// Whether `member` cannot be removed, because no other member is confirmed.
     pub(super) fn is_only_copy(&self, member: Member) -> bool {
         self.members.len() <= 1 + usize::from(self.is_joining) && self.head() == Some(member)
     }
@@ -205,7 +207,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
     pub(super) fn successor(&self, member: Member) -> Option<Member> {
         self.members
             .iter()
-            .skip_while(|it| **it != member)
+            .skip_while(|other| **other != member)
             .nth(1)
             .copied()
     }
@@ -213,7 +215,10 @@ impl<const MEMBERS: usize> View<MEMBERS> {
     #[inline(never)]
     pub(super) fn predecessor(&self, member: Member) -> Option<Member> {
         let backwards = self.members.iter().rev();
-        backwards.skip_while(|it| **it != member).nth(1).copied()
+        backwards
+            .skip_while(|other| **other != member)
+            .nth(1)
+            .copied()
     }
 
     /// Validates a view, which may have been decoded from arbitrary bytes.

@@ -26,7 +26,7 @@ pub struct GrowCounter<const N: usize> {
 }
 
 impl<const N: usize> GrowCounter<N> {
-    /// Zero.
+    /// A counter with the value zero.
     #[must_use]
     pub const fn new() -> Self {
         Self { totals: [0; N] }
@@ -52,8 +52,8 @@ impl<const N: usize> GrowCounter<N> {
     }
 
     /// The total of one slot; zero if there is no such slot.
-    pub(super) fn total(&self, place: usize) -> u64 {
-        self.totals.get(place).copied().unwrap_or(0)
+    pub(super) fn total(&self, slot: usize) -> u64 {
+        self.totals.get(slot).copied().unwrap_or(0)
     }
 }
 
@@ -88,6 +88,7 @@ impl<const N: usize> DetectLoss for GrowCounter<N> {
     }
 }
 
+/// Raises each total to its counterpart in `others`, and returns whether any has grown.
 fn raise(totals: &mut [u64], others: &[u64]) -> bool {
     let mut has_changed = false;
     for (total, other) in totals.iter_mut().zip(others) {
@@ -97,6 +98,7 @@ fn raise(totals: &mut [u64], others: &[u64]) -> bool {
     has_changed
 }
 
+/// Copies into `delta` the totals that are greater than in `before`.
 fn keep_grown(delta: &mut [u64], totals: &[u64], before: &[u64]) {
     for (kept, (total, before)) in delta.iter_mut().zip(totals.iter().zip(before)) {
         if total > before {
@@ -108,7 +110,8 @@ fn keep_grown(delta: &mut [u64], totals: &[u64], before: &[u64]) {
 /// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. `16 * N`
 /// bytes.
 ///
-/// It can fall below zero even if no replica sees that coming. [`Escrow`](super::Escrow) cannot.
+/// It can fall below zero through concurrent decrements, even if no single replica takes it there.
+/// [`Escrow`](super::Escrow) cannot.
 #[doc(alias = "PNCounter")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -119,7 +122,7 @@ pub struct Counter<const N: usize> {
 }
 
 impl<const N: usize> Counter<N> {
-    /// Zero.
+    /// A counter with the value zero.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -156,6 +159,7 @@ impl<const N: usize> Crdt for Counter<N> {
     type Delta = Self;
 
     fn join(&mut self, other: &Self) -> bool {
+        // `|` does not short-circuit, so both halves are joined.
         self.up.join(&other.up) | self.down.join(&other.down)
     }
 

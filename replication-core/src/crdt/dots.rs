@@ -22,10 +22,10 @@ use crate::Member;
 /// The `seen` of a retired slot. It covers every number, so no unknown entry can arrive.
 pub(super) const RETIRED: u64 = u64::MAX;
 
-/// The unique id of a change.
+/// The unique id of a change: the slot of its replica, and its sequence number there.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Dot {
-    pub(super) place: usize,
+    pub(super) slot: usize,
     pub(super) number: u64,
 }
 
@@ -49,40 +49,45 @@ pub(super) struct Dots<T, const N: usize, const Q: usize> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Lane<T, const Q: usize> {
-    /// The number of its latest change that is known. All earlier ones are known too.
+    /// The number of the replica's latest known change. All its earlier changes are known too.
     seen: u64,
-    /// In rising order, from 1 up to `seen`.
+    /// The live values with their numbers, which rise from 1 up to `seen`.
     entries: Vec<(u64, T), Q>,
 }
 
 impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
     pub(super) const fn new() -> Self {
         Self {
-            lanes: [Lane::BLANK; N],
+            lanes: [Lane::EMPTY; N],
         }
     }
 
-    /// One change of `me`: drops the entries that it `replaces`, and adds `value` if there is one.
+    /// Makes one change as `me`: drops the entries for which `replaces` is true, and adds `value`
+    /// if there is one.
     pub(super) fn change(
         &mut self,
         me: Member,
         replaces: impl Fn(Dot, &T) -> bool,
         value: Option<T>,
     ) -> Result<(), ChangeError> {
-        let place = me.index();
-        let own = self.lanes.get_mut(place).ok_or(ChangeError::NoPlace)?;
+        let slot = me.index();
+        let own = self.lanes.get_mut(slot).ok_or(ChangeError::NoPlace)?;
         let number = own.seen.checked_add(1).ok_or(ChangeError::Overflow)?;
+
+        // Check the quota first, so that a refusal changes nothing. A full slot still has room if
+        // the change replaces one of its entries.
         let makes_room = |(number, old): &(u64, T)| {
             let number = *number;
-            replaces(Dot { place, number }, old)
+            replaces(Dot { slot, number }, old)
         };
         if value.is_some() && own.entries.is_full() && !own.entries.iter().any(makes_room) {
             return Err(ChangeError::Quota);
         }
+
         own.seen = number;
         self.discard(replaces);
-        if let (Some(value), Some(own)) = (value, self.lanes.get_mut(place)) {
-            // There is room: see above.
+        if let (Some(value), Some(own)) = (value, self.lanes.get_mut(slot)) {
+            // Cannot fail: the quota was checked above.
             let _: Result<(), _> = own.entries.push((number, value));
         }
         Ok(())
@@ -93,26 +98,26 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
     pub(super) fn remove(
         &mut self,
         me: Member,
-        is_meant: impl Fn(&T) -> bool,
+        predicate: impl Fn(&T) -> bool,
     ) -> Result<bool, ChangeError> {
         let own = self.lanes.get(me.index()).ok_or(ChangeError::NoPlace)?;
         let number = own.seen.checked_add(1).ok_or(ChangeError::Overflow)?;
-        let was_there = self.discard(|_, value| is_meant(value));
-        if let (true, Some(own)) = (was_there, self.lanes.get_mut(me.index())) {
+        let was_there = self.discard(|_, value| predicate(value));
+        if was_there && let Some(own) = self.lanes.get_mut(me.index()) {
             own.seen = number;
         }
         Ok(was_there)
     }
 
     /// Retires a slot, as a change of `me`. Returns whether it was still in use.
-    pub(super) fn retire(&mut self, me: Member, place: Member) -> Result<bool, ChangeError> {
+    pub(super) fn retire(&mut self, me: Member, retired: Member) -> Result<bool, ChangeError> {
         let seen = |member: Member| self.lanes.get(member.index()).map(|lane| lane.seen);
-        let (own, theirs) = seen(me).zip(seen(place)).ok_or(ChangeError::NoPlace)?;
+        let (own, theirs) = seen(me).zip(seen(retired)).ok_or(ChangeError::NoPlace)?;
         if theirs == RETIRED {
             return Ok(false);
         }
         let number = own.checked_add(1).ok_or(ChangeError::Overflow)?;
-        for (member, seen) in [(me, number), (place, RETIRED)] {
+        for (member, seen) in [(me, number), (retired, RETIRED)] {
             if let Some(lane) = self.lanes.get_mut(member.index()) {
                 lane.seen = seen;
             }
@@ -120,23 +125,24 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(true)
     }
 
-    /// Drops entries, and returns whether there were any. The caller counts this as a change.
-    pub(super) fn discard(&mut self, is_meant: impl Fn(Dot, &T) -> bool) -> bool {
+    /// Drops entries, and returns whether there were any. It takes no dot, so the caller must count
+    /// it as part of a change.
+    pub(super) fn discard(&mut self, predicate: impl Fn(Dot, &T) -> bool) -> bool {
         let mut has_changed = false;
-        for (place, lane) in self.lanes.iter_mut().enumerate() {
+        for (slot, lane) in self.lanes.iter_mut().enumerate() {
             has_changed |= lane.retain(|(number, value)| {
                 let number = *number;
-                !is_meant(Dot { place, number }, value)
+                !predicate(Dot { slot, number }, value)
             });
         }
         has_changed
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Dot, &T)> + Clone {
-        self.lanes.iter().enumerate().flat_map(|(place, lane)| {
+        self.lanes.iter().enumerate().flat_map(|(slot, lane)| {
             lane.entries.iter().map(move |(number, value)| {
                 let number = *number;
-                (Dot { place, number }, value)
+                (Dot { slot, number }, value)
             })
         })
     }
@@ -152,6 +158,7 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         own.map_or(0, |own| Q.saturating_sub(own.entries.len()))
     }
 
+    /// The causal context: the number of the latest known change of each replica.
     pub(super) fn context(&self) -> Dense<N> {
         Dense::from_counters(self.lanes.each_ref().map(|lane| lane.seen))
     }
@@ -166,6 +173,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
         has_changed
     }
 
+    /// Whether `peer` has seen more changes of `me`, or has another value under one of its dots.
     pub(super) fn has_lost_changes(&self, me: Member, peer: &Self) -> bool {
         let lanes = self.lanes.get(me.index()).zip(peer.lanes.get(me.index()));
         lanes.is_some_and(|(own, theirs)| {
@@ -178,12 +186,13 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
     }
 
     pub(super) fn since(&self, before: &Self) -> Delta<T, N, Q> {
-        let mut steps = [Step::BLANK; N];
+        let mut steps = [Step::EMPTY; N];
         let lanes = self.lanes.iter().zip(&before.lanes);
         for (step, (lane, before)) in steps.iter_mut().zip(lanes) {
             step.base = before.seen;
             step.news.seen = lane.seen;
-            // Each list is a part of one that has the same capacity.
+
+            // The pushes cannot fail: each list is a subset of a list with the same capacity.
             for entry in lane.after(before.seen) {
                 let _: Result<(), _> = step.news.entries.push(entry.clone());
             }
@@ -196,14 +205,16 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
     }
 
     pub(super) fn apply(&mut self, delta: &Delta<T, N, Q>) -> Result<bool, Gap> {
+        // Check all slots before changing any, so that a refused delta changes nothing.
         for (own, step) in self.lanes.iter().zip(&delta.steps) {
             let mut keeps = step.news.keeps(step.base, &step.removed);
             let kept = own.entries.iter().filter(|entry| keeps(entry)).count();
-            // An honest delta always fits. One that does not has left out a removal.
+            // A correct delta always fits the quota. One that does not has left out a removal.
             if own.seen < step.base || kept + step.news.after(own.seen).count() > Q {
                 return Err(Gap);
             }
         }
+
         let mut has_changed = false;
         for (own, step) in self.lanes.iter_mut().zip(&delta.steps) {
             has_changed |= own.merge(&step.news, step.base, &step.removed);
@@ -213,7 +224,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
 }
 
 impl<T, const Q: usize> Lane<T, Q> {
-    const BLANK: Self = Self {
+    const EMPTY: Self = Self {
         seen: 0,
         entries: Vec::new(),
     };
@@ -223,9 +234,11 @@ impl<T, const Q: usize> Lane<T, Q> {
     /// `Vec::retain` would bring `memmove` into the program, which is larger than a whole set on a
     /// Cortex-M0.
     fn retain(&mut self, mut stays: impl FnMut(&(u64, T)) -> bool) -> bool {
-        let (mut kept, mut index) = (0, 0);
+        let mut kept = 0;
+        let mut index = 0;
         while let Some((before, [entry, ..])) = self.entries.split_at_mut_checked(index) {
             if stays(entry) {
+                // Move the entry down to the first gap. There is none until an entry is dropped.
                 if let Some(hole) = before.get_mut(kept) {
                     core::mem::swap(hole, entry);
                 }
@@ -237,6 +250,7 @@ impl<T, const Q: usize> Lane<T, Q> {
         kept < index
     }
 
+    /// The entries with a number above `seen`.
     fn after(&self, seen: u64) -> impl Iterator<Item = &(u64, T)> {
         self.entries.iter().filter(move |entry| entry.0 > seen)
     }
@@ -244,10 +258,12 @@ impl<T, const Q: usize> Lane<T, Q> {
 
 impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
     /// A predicate for whether another state's entries, passed in order, survive a join with this
-    /// one. Up to `base` this one lists no entries, and `removed` has the numbers that are gone.
+    /// lane. If the lane is part of a delta, it lists no entries up to `base`, and `removed` has
+    /// the numbers up to there that are gone. For a whole state, `base` is 0.
     fn keeps<'a>(&'a self, base: u64, removed: &'a [u64]) -> impl FnMut(&(u64, T)) -> bool {
         let mut entries = self.entries.as_slice();
         move |entry| {
+            // Both lists are sorted, so one pass over this lane serves all calls.
             while let [(number, _), rest @ ..] = entries
                 && *number < entry.0
             {
@@ -256,10 +272,14 @@ impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
             if entry.0 <= base {
                 return removed.iter().all(|number| *number != entry.0);
             }
+
+            // An entry survives if this lane has not seen it yet, or still holds the same value.
             entry.0 > self.seen || entries.first() == Some(entry)
         }
     }
 
+    /// Joins `other` into this lane, and returns whether anything changed. `base` and `removed` are
+    /// as for `keeps`.
     fn merge(&mut self, other: &Self, base: u64, removed: &[u64]) -> bool {
         let has_changed = self.retain(other.keeps(base, removed)) || other.seen > self.seen;
         for entry in other.after(self.seen) {
@@ -293,7 +313,7 @@ pub struct Delta<T, const N: usize, const Q: usize> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Step<T, const Q: usize> {
-    /// What the receiver must have seen.
+    /// The number up to which the receiver must have seen this replica's changes.
     base: u64,
     /// The entries after `base`.
     news: Lane<T, Q>,
@@ -302,9 +322,9 @@ struct Step<T, const Q: usize> {
 }
 
 impl<T, const Q: usize> Step<T, Q> {
-    const BLANK: Self = Self {
+    const EMPTY: Self = Self {
         base: 0,
-        news: Lane::BLANK,
+        news: Lane::EMPTY,
         removed: Vec::new(),
     };
 }
@@ -363,7 +383,7 @@ mod formats {
     use super::{Lane, Step};
 
     impl<T, const Q: usize> Slot for Lane<T, Q> {
-        const UNUSED: Self = Self::BLANK;
+        const UNUSED: Self = Self::EMPTY;
 
         fn is_unused(&self) -> bool {
             self.seen == 0
@@ -371,13 +391,14 @@ mod formats {
     }
 
     impl<T, const Q: usize> Slot for Step<T, Q> {
-        const UNUSED: Self = Self::BLANK;
+        const UNUSED: Self = Self::EMPTY;
 
         fn is_unused(&self) -> bool {
             self.base == 0 && self.news.seen == 0 && self.removed.is_empty()
         }
     }
 
+    /// A `Lane` as it is decoded, before its order is checked.
     #[derive(serde::Deserialize)]
     #[serde(rename = "Lane")]
     struct Unchecked<T, const Q: usize> {

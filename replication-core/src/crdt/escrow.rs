@@ -39,7 +39,7 @@ pub struct Escrow<const N: usize> {
     accounts: [Account<N>; N],
 }
 
-/// All that one replica has done. Only that replica raises these totals.
+/// The totals that one replica has added, spent and transferred. Only that replica raises them.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -51,7 +51,7 @@ struct Account<const N: usize> {
 }
 
 impl<const N: usize> Account<N> {
-    const BLANK: Self = Self {
+    const EMPTY: Self = Self {
         added: 0,
         spent: 0,
         given: GrowCounter::new(),
@@ -67,10 +67,10 @@ impl<const N: usize> Account<N> {
 
 #[cfg(feature = "serde")]
 impl<const N: usize> super::slots::Slot for Account<N> {
-    const UNUSED: Self = Self::BLANK;
+    const UNUSED: Self = Self::EMPTY;
 
     fn is_unused(&self) -> bool {
-        *self == Self::BLANK
+        *self == Self::EMPTY
     }
 }
 
@@ -79,11 +79,11 @@ impl<const N: usize> Escrow<N> {
     /// `i64`.
     pub const ADDED_MAX: u64 = u64::MAX >> 7;
 
-    /// Zero.
+    /// An empty stock.
     #[must_use]
     pub const fn new() -> Self {
         const {
-            let accounts = [Account::BLANK; N];
+            let accounts = [Account::EMPTY; N];
             Self { accounts }
         }
     }
@@ -110,9 +110,10 @@ impl<const N: usize> Escrow<N> {
     ///
     /// [`SpendError`]; nothing changed.
     pub fn decrement(&mut self, me: Member, amount: u64) -> Result<(), SpendError> {
-        // The stock is below the rights of one replica only if another is overdrawn.
+        // Never spend more than the whole stock. It is below the rights of one replica only if
+        // another replica is overdrawn.
         let rights = self.rights(me).min(self.value());
-        let spent = &mut self.covering(me, amount, rights)?.spent;
+        let spent = &mut self.account_to_debit(me, amount, rights)?.spent;
         *spent = spent.checked_add(amount).ok_or(ChangeError::Overflow)?;
         Ok(())
     }
@@ -123,35 +124,38 @@ impl<const N: usize> Escrow<N> {
     ///
     /// [`SpendError`]; nothing changed.
     pub fn transfer(&mut self, me: Member, to: Member, amount: u64) -> Result<(), SpendError> {
-        let account = self.covering(me, amount, self.rights(me))?;
+        let account = self.account_to_debit(me, amount, self.rights(me))?;
         Ok(account.given.increment(to, amount)?)
     }
 
-    /// Gives all rights of a replica that is gone for good to `heir`, and returns their amount.
+    /// Gives all rights of a replica that is gone for good to `successor`, and returns their
+    /// amount.
     ///
     /// Stop the replica and join the states of all others first. What it has spent or transferred
     /// without this state knowing can be spent again, and shows as its
-    /// [`overdraft`](Self::overdraft) if the news arrives. Any replica may repeat the call,
-    /// to collect a transfer that was in flight, but all must name the same heir.
+    /// [`overdraft`](Self::overdraft) if those changes arrive later. Any replica may repeat the
+    /// call, to collect a transfer that was in flight, but all must name the same successor.
     ///
     /// # Errors
     ///
     /// [`SpendError::Change`]; nothing changed.
-    pub fn retire(&mut self, place: Member, heir: Member) -> Result<u64, SpendError> {
-        let rights = self.rights(place);
-        self.transfer(place, heir, rights).map(|()| rights)
+    pub fn retire(&mut self, retired: Member, successor: Member) -> Result<u64, SpendError> {
+        let rights = self.rights(retired);
+        self.transfer(retired, successor, rights).map(|()| rights)
     }
 
     /// All increments minus all decrements that are known here, or zero if an
     /// [`overdraft`](Self::overdraft) exceeds the stock.
     #[must_use]
     pub fn value(&self) -> u64 {
-        let sum = |sum: u64, it: &Account<N>| sum.wrapping_add(it.added).wrapping_sub(it.spent);
+        let sum = |sum: u64, account: &Account<N>| {
+            sum.wrapping_add(account.added).wrapping_sub(account.spent)
+        };
         at_least_zero(self.accounts.iter().fold(0, sum))
     }
 
-    /// What a replica may spend, as far as is known here. Of other replicas this is a hint about
-    /// which one to ask for a transfer.
+    /// The amount that a replica may spend, as far as is known here. For other replicas this is a
+    /// hint about which one to ask for a transfer.
     #[must_use]
     pub fn rights(&self, member: Member) -> u64 {
         at_least_zero(self.balance(member.index()))
@@ -165,25 +169,27 @@ impl<const N: usize> Escrow<N> {
         self.debt(member.index())
     }
 
-    fn debt(&self, place: usize) -> u64 {
-        at_least_zero(self.balance(place).wrapping_neg())
+    fn debt(&self, slot: usize) -> u64 {
+        at_least_zero(self.balance(slot).wrapping_neg())
     }
 
-    /// In two's complement; zero if there is no such slot.
-    fn balance(&self, place: usize) -> u64 {
-        let Some(own) = self.accounts.get(place) else {
+    /// The amount that a slot has added or received, minus the amount that it has spent or given
+    /// away. The result is in two's complement, and zero if there is no such slot.
+    fn balance(&self, slot: usize) -> u64 {
+        let Some(own) = self.accounts.get(slot) else {
             return 0;
         };
         // Rights can be transferred in circles, so the sums may wrap. The result still fits.
         let mut balance = own.added.wrapping_sub(own.spent);
         for (other, account) in self.accounts.iter().enumerate() {
-            balance = balance.wrapping_add(account.given.total(place));
+            balance = balance.wrapping_add(account.given.total(slot));
             balance = balance.wrapping_sub(own.given.total(other));
         }
         balance
     }
 
-    fn covering(
+    /// The account of `me`, provided that `rights` cover `amount`.
+    fn account_to_debit(
         &mut self,
         me: Member,
         amount: u64,
@@ -208,6 +214,8 @@ impl<const N: usize> DetectLoss for Escrow<N> {
             .accounts
             .get(me.index())
             .zip(peer.accounts.get(me.index()));
+        // Only `me` raises its own totals, so if a join changes them, `me` has lost changes or was
+        // retired.
         accounts.is_some_and(|(own, theirs)| own.clone().join(theirs) || self.overdraft(me) > 0)
     }
 }
@@ -234,11 +242,12 @@ impl<const N: usize> Crdt for Escrow<N> {
     }
 
     fn since(&self, before: &Self) -> EscrowDelta<N> {
+        // Join into a copy of `before`, and clear the accounts that the join leaves unchanged.
         let mut delta = before.clone();
         for (account, own) in delta.accounts.iter_mut().zip(&self.accounts) {
             // Send whole accounts, because part of one could show rights that are already spent.
             if !account.join(own) {
-                *account = Account::BLANK;
+                *account = Account::EMPTY;
             }
         }
         EscrowDelta(delta)
@@ -247,8 +256,9 @@ impl<const N: usize> Crdt for Escrow<N> {
     fn apply(&mut self, delta: &EscrowDelta<N>) -> Result<bool, Gap> {
         let mut joined = self.clone();
         let has_changed = joined.join(&delta.0);
-        // An overdraft that was already here is no sign of a missing delta.
-        if (0..N).any(|place| joined.debt(place) > self.debt(place)) {
+        // A growing overdraft means that the delta spends rights from a transfer that is missing
+        // here. An overdraft that was already here is no sign of a missing delta.
+        if (0..N).any(|slot| joined.debt(slot) > self.debt(slot)) {
             return Err(Gap);
         }
         *self = joined;
@@ -264,7 +274,7 @@ pub enum SpendError {
     /// This replica has fewer rights than the amount. Ask another replica for a transfer, or spend
     /// less.
     Lacks {
-        /// What it could spend.
+        /// The amount that the replica could spend.
         rights: u64,
     },
     /// One of the two members has no slot, or a total would overflow.

@@ -1,5 +1,5 @@
-//! Flags: sets that can hold one element. A change replaces the last one of its replica, so the
-//! quota never refuses.
+//! Boolean flags, implemented as sets that can hold one element. A change replaces its replica's
+//! previous entry, so the quota never refuses it.
 
 use super::dots::{Delta, forward};
 use super::{AddWins, ChangeError, RemoveWins};
@@ -13,13 +13,13 @@ use crate::Member;
 pub struct EnableWins<const N: usize>(AddWins<(), N, 1>);
 
 impl<const N: usize> EnableWins<N> {
-    /// Off.
+    /// A flag that is off.
     #[must_use]
     pub const fn new() -> Self {
         Self(AddWins::new())
     }
 
-    /// Switches it on, on replica `me`.
+    /// Enables the flag on replica `me`.
     ///
     /// # Errors
     ///
@@ -28,7 +28,7 @@ impl<const N: usize> EnableWins<N> {
         self.0.insert(me, &())
     }
 
-    /// Switches it off, on replica `me`.
+    /// Disables the flag on replica `me`.
     ///
     /// # Errors
     ///
@@ -37,7 +37,7 @@ impl<const N: usize> EnableWins<N> {
         self.0.remove(me, &()).map(drop)
     }
 
-    /// Whether it is on.
+    /// Whether the flag is on.
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         self.0.contains(&())
@@ -54,13 +54,13 @@ forward!([const N: usize] EnableWins<N>, Delta<(), N, 1>);
 pub struct DisableWins<const N: usize>(RemoveWins<(), N, 1>);
 
 impl<const N: usize> DisableWins<N> {
-    /// Off.
+    /// A flag that is off.
     #[must_use]
     pub const fn new() -> Self {
         Self(RemoveWins::new())
     }
 
-    /// Switches it on, on replica `me`.
+    /// Enables the flag on replica `me`.
     ///
     /// # Errors
     ///
@@ -69,7 +69,7 @@ impl<const N: usize> DisableWins<N> {
         self.0.insert(me, &())
     }
 
-    /// Switches it off, on replica `me`.
+    /// Disables the flag on replica `me`.
     ///
     /// # Errors
     ///
@@ -78,7 +78,7 @@ impl<const N: usize> DisableWins<N> {
         self.0.remove(me, &())
     }
 
-    /// Whether it is on.
+    /// Whether the flag is on.
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         self.0.contains(&())

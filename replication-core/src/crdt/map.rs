@@ -24,10 +24,10 @@ use crate::Member;
 /// | flag, enable wins | [`enable`](Self::enable), [`disable`](Self::disable) | [`is_enabled`](Self::is_enabled) | one while it is on |
 /// | set, add wins | [`insert`](Self::insert), [`discard`](Self::discard) | [`contains`](Self::contains), [`elements`](Self::elements) | one for each element |
 ///
-/// [`remove`](Self::remove) resets what the replica has seen under a key, and concurrent changes
-/// survive it. A concurrent [`add`](Self::add) keeps all that its replica has counted under that
-/// key, not only the last amount. A key exists while it has an entry, so an empty set is no key.
-/// Every operation is one or two passes over all entries.
+/// [`remove`](Self::remove) drops the entries that the replica has seen under a key, and concurrent
+/// changes survive it. A concurrent [`add`](Self::add) keeps all that its replica has counted under
+/// that key, not only the last amount. A key exists while it has an entry, so an empty set is no
+/// key. Every operation is one or two passes over all entries.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, Map}};
@@ -57,12 +57,12 @@ use crate::Member;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Map<K, T, const N: usize, const Q: usize>(Dots<(K, Field<T>), N, Q>);
 
-/// What one entry of a [`Map`] contributes to its key.
+/// The part of a key's value that one entry of a [`Map`] holds.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Field<T> {
-    /// All that one replica has added to the counter.
+    /// The total that one replica has added to the counter.
     Share(i64),
     /// A value of the multi-value register.
     Value(T),
@@ -100,7 +100,8 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
     /// Adds `amount`, which may be negative, to the counter. The share of each replica must fit
     /// into an `i64`.
     pub fn add(&mut self, me: Member, key: &K, amount: i64) -> Result<(), ChangeError> {
-        let is_own = |dot: Dot| dot.place == me.index();
+        // Each replica keeps its running total in one entry, which every `add` replaces.
+        let is_own = |dot: Dot| dot.slot == me.index();
         let own = self.shares(key).find(|(dot, _)| is_own(*dot));
         let share = own.map_or(0, |(_, share)| share).checked_add(amount);
         let share = Field::Share(share.ok_or(ChangeError::Overflow)?);
@@ -193,8 +194,8 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
     /// Whether the element is in the set.
     #[must_use]
     pub fn contains(&self, key: &K, element: &T) -> bool {
-        let is_it = |field: &Field<T>| matches!(field, Field::Element(own) if own == element);
-        self.fields(key).any(|(_, field)| is_it(field))
+        let is_element = |field: &Field<T>| matches!(field, Field::Element(own) if own == element);
+        self.fields(key).any(|(_, field)| is_element(field))
     }
 
     /// Each element of the set once.
@@ -205,11 +206,13 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         }))
     }
 
+    /// All entries under `key`.
     fn fields<'a>(&'a self, key: &'a K) -> impl Iterator<Item = (Dot, &'a Field<T>)> + Clone {
         let entries = self.0.iter();
         entries.filter_map(move |(dot, (own, field))| (own == key).then_some((dot, field)))
     }
 
+    /// Each replica's share of the counter under `key`.
     fn shares(&self, key: &K) -> impl Iterator<Item = (Dot, i64)> {
         self.0.iter().filter_map(move |(dot, entry)| match entry {
             (own, Field::Share(share)) if own == key => Some((dot, *share)),
@@ -217,11 +220,14 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         })
     }
 
+    /// Adds an entry under `key`, and drops the entries that it supersedes.
     fn put(&mut self, me: Member, key: &K, new: Field<T>) -> Result<(), ChangeError> {
+        // A share replaces only the replica's own share. A register's value replaces all values of
+        // that register. A flag or an element replaces its equals.
         let replaces = |dot: Dot, (own, old): &(K, Field<T>)| {
             own == key
                 && match &new {
-                    Field::Share(_) => matches!(old, Field::Share(_)) && dot.place == me.index(),
+                    Field::Share(_) => matches!(old, Field::Share(_)) && dot.slot == me.index(),
                     Field::Value(_) => matches!(old, Field::Value(_)),
                     Field::Stamped(..) => matches!(old, Field::Stamped(..)),
                     Field::Enabled | Field::Element(_) => *old == new,
@@ -231,6 +237,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
             .change(me, replaces, Some((key.clone(), new.clone())))
     }
 
+    /// Removes the entries under `key` that equal `field`, and returns whether there were any.
     fn take(&mut self, me: Member, key: &K, field: &Field<T>) -> Result<bool, ChangeError> {
         self.0.remove(me, |(own, old)| own == key && old == field)
     }

@@ -37,7 +37,7 @@ use crate::Member;
 pub struct LastWriter<T, I>(Option<(Stamp<I>, T)>);
 
 impl<T, I> LastWriter<T, I> {
-    /// Never written.
+    /// A register that was never written.
     #[must_use]
     pub const fn new() -> Self {
         Self(None)
@@ -77,7 +77,7 @@ impl<T: Clone, I: Ord> LastWriter<T, I> {
     ///
     /// # Errors
     ///
-    /// [`Stale`] if the register holds the last time there is; nothing changed.
+    /// [`Stale`] if the register's stamp has the maximum time; nothing changed.
     pub fn overwrite(&mut self, mut stamp: Stamp<I>, value: &T) -> Result<(), Stale> {
         if let Some(present) = self.stamp().filter(|present| **present >= stamp) {
             stamp.time = Time::from_bits(present.time.bits().checked_add(1).ok_or(Stale)?);
@@ -97,6 +97,7 @@ impl<T: Clone + Ord, I: Clone + Ord> Crdt for LastWriter<T, I> {
     type Delta = Self;
 
     fn join(&mut self, other: &Self) -> bool {
+        // Tuples compare by stamp first, so the value only breaks a tie.
         let is_later = other.0 > self.0;
         if is_later {
             self.0.clone_from(&other.0);
@@ -133,7 +134,7 @@ impl core::error::Error for Stale {}
 /// write replaces them.
 ///
 /// The replica itself is the writer here. If clients read on one replica and write through another,
-/// take `clocks::version::Siblings`, which replaces exactly what the client had read.
+/// use `clocks::version::Siblings`, which replaces exactly what the client had read.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, ManyValues}};
@@ -154,7 +155,7 @@ impl core::error::Error for Stale {}
 pub struct ManyValues<T, const N: usize>(Dots<T, N, 1>);
 
 impl<T, const N: usize> ManyValues<T, N> {
-    /// Never written.
+    /// A register that was never written.
     #[must_use]
     pub const fn new() -> Self {
         Self(Dots::new())

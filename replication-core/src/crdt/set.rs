@@ -129,7 +129,7 @@ pub enum Revoked {
     Unmarked,
 }
 
-/// What an entry of a [`RemoveWins`] says about its element.
+/// The flag in an entry of a [`RemoveWins`]: whether its element was added or removed.
 const ADDED: bool = true;
 const REMOVED: bool = false;
 
@@ -193,7 +193,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     }
 
     /// Retires the slot of a replica that is gone for good, as a change of `me`, and returns
-    /// whether it was still open. [`forget`](Self::forget) no longer waits for it.
+    /// whether it was still in use. [`forget`](Self::forget) no longer waits for it.
     ///
     /// Its changes that are known here stay. A change that arrives later loses its own entry, so
     /// it cannot bring a forgotten element back. But it still removes the entries that it replaced:
@@ -203,8 +203,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// # Errors
     ///
     /// [`ChangeError`], but never for the quota; nothing changed.
-    pub fn retire(&mut self, me: Member, place: Member) -> Result<bool, ChangeError> {
-        self.0.retire(me, place)
+    pub fn retire(&mut self, me: Member, retired: Member) -> Result<bool, ChangeError> {
+        self.0.retire(me, retired)
     }
 
     /// Frees the entries of removed elements whose changes every replica has seen, and returns the
@@ -222,29 +222,37 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     pub fn forget(&mut self, me: Member, contexts: &[Dense<N>]) -> Result<usize, ChangeError> {
         let known = self.context();
         known.get(me.index()).ok_or(ChangeError::NoPlace)?;
-        let has_caught_up = |(place, seen): (usize, &u64)| match contexts.get(place) {
-            Some(context) => context.get(place) <= Some(*seen),
-            None => (*seen == 0 || *seen == RETIRED) && place != me.index(),
+
+        // This state must include every change that each replica had made as of its context. A
+        // missing change could be an addition that only the mark would beat.
+        let has_caught_up = |(slot, seen): (usize, &u64)| match contexts.get(slot) {
+            Some(context) => context.get(slot) <= Some(*seen),
+            None => (*seen == 0 || *seen == RETIRED) && slot != me.index(),
         };
         if !known.counters().iter().enumerate().all(has_caught_up) {
             return Ok(0);
         }
+
+        // A change is stable once every replica that is not retired has seen it.
         let is_stable = |dot: Dot| {
-            let has_seen = |context: &Dense<N>| context.get(dot.place) >= Some(dot.number);
+            let has_seen = |context: &Dense<N>| context.get(dot.slot) >= Some(dot.number);
             let mut contexts = contexts.iter().enumerate();
-            contexts.all(|(place, context)| has_seen(context) || known.get(place) == Some(RETIRED))
+            contexts.all(|(slot, context)| has_seen(context) || known.get(slot) == Some(RETIRED))
         };
+
         // The additions that a mark has beaten must be stable too: another replica could still
         // replace the mark without them.
         let mut freed = 0;
         loop {
-            let is_due = |(element, kind): &&(T, bool)| {
-                let is_open = |(dot, old): (Dot, &(T, bool))| old.0 == *element && !is_stable(dot);
-                *kind == REMOVED && !self.0.iter().any(is_open)
+            let can_forget = |(element, kind): &&(T, bool)| {
+                let is_unstable =
+                    |(dot, old): (Dot, &(T, bool))| old.0 == *element && !is_stable(dot);
+                *kind == REMOVED && !self.0.iter().any(is_unstable)
             };
-            let Some((element, _)) = self.0.values().find(is_due).cloned() else {
+            let Some((element, _)) = self.0.values().find(can_forget).cloned() else {
                 return Ok(freed);
             };
+            // The whole call is one change of `me`, so only the first removal takes a dot.
             if freed == 0 {
                 self.0.remove(me, |old| old.0 == element)?;
             } else {
@@ -259,6 +267,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     pub fn contains(&self, element: &T) -> bool {
         let mut entries = self.0.values().filter(|(own, _)| own == element);
         let is_added = |entry: &(T, bool)| entry.1 == ADDED;
+        // A single mark beats any number of concurrent additions.
         entries.next().is_some_and(is_added) && entries.all(is_added)
     }
 
@@ -269,6 +278,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         distinct(named).filter(|element| self.contains(element))
     }
 
+    /// Replaces all entries of `element` by `entry`, as a change of `me`.
     fn put(&mut self, me: Member, element: &T, entry: (T, bool)) -> Result<(), ChangeError> {
         self.0.change(me, |_, old| old.0 == *element, Some(entry))
     }

@@ -28,7 +28,7 @@ where
     from.deserialize_seq(Slots(PhantomData))
 }
 
-/// What one replica has written.
+/// The part of a state that belongs to one replica. `UNUSED` stands for a slot that is left out.
 pub(super) trait Slot {
     const UNUSED: Self;
 
@@ -43,6 +43,7 @@ impl Slot for u64 {
     }
 }
 
+/// Reads a list of at most `N` slots, and fills the rest of the array with unused ones.
 struct Slots<T, const N: usize>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de> + Slot, const N: usize> Visitor<'de> for Slots<T, N> {

@@ -9,6 +9,7 @@ use quorum::{Member, MemberSet, System};
 use super::{Busy, Message, Outcome, Round, Tag, Transmit, Version, Writer, pop, tag_of};
 use crate::timer::Timer;
 
+/// The progress of the current operation.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase<V> {
@@ -19,6 +20,7 @@ enum Phase<V> {
     Storing,
     /// The second round of a read.
     WritingBack,
+    /// The operation has ended, and its outcome has not been polled yet.
     Over(Outcome<V>),
 }
 
@@ -41,15 +43,17 @@ enum Phase<V> {
 pub struct Client<V, R, W> {
     quorums: ReadWrite<R, W>,
     // Fields that are cleared together are kept apart, because a run of zeros would link `memclr`.
-    /// The counter of its last write. That write may have timed out, and its tag must not be used
-    /// for another value.
+    /// The counter of this client's last write. That write may have timed out, and its tag must not
+    /// be used for another value.
     counter: u64,
     /// Members that have answered the query.
     answered: MemberSet,
     round: Round,
     /// Members that have stored `latest`, or something later.
     current: MemberSet,
+    /// When the operation times out.
     until: Instant,
+    /// Members to which the request of the current round is due.
     unsent: MemberSet,
     /// When the silent members are asked again.
     timer: Timer,
@@ -59,10 +63,10 @@ pub struct Client<V, R, W> {
 }
 
 impl<V: Clone, R: System, W: System> Client<V, R, W> {
-    /// Creates a client. `patience` is the retransmission timeout, and should cover a few round
+    /// Creates a client. `timeout` is the retransmission timeout, and should cover a few round
     /// trips with a write each.
     #[must_use]
-    pub fn new(writer: Writer, quorums: ReadWrite<R, W>, patience: Duration) -> Self {
+    pub fn new(writer: Writer, quorums: ReadWrite<R, W>, timeout: Duration) -> Self {
         Self {
             quorums,
             round: Round { writer, number: 0 },
@@ -72,7 +76,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
             answered: MemberSet::EMPTY,
             current: MemberSet::EMPTY,
             unsent: MemberSet::EMPTY,
-            timer: Timer::new(Instant::ZERO, patience),
+            timer: Timer::new(Instant::ZERO, timeout),
             until: Instant::MAX,
         }
     }
@@ -86,7 +90,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         if !matches!(self.phase, Phase::Idle) {
             return Err(Busy(()));
         }
-        self.become_querying(now, None, until);
+        self.begin_first_round(now, None, until);
         Ok(())
     }
 
@@ -99,7 +103,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         if !matches!(self.phase, Phase::Idle) {
             return Err(Busy(value));
         }
-        self.become_querying(now, Some(value), until);
+        self.begin_first_round(now, Some(value), until);
         Ok(())
     }
 
@@ -115,6 +119,8 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
                 },
                 Phase::Querying(_),
             ) if *round == self.round && self.quorums.read().members().contains(from) => {
+                // Track the members that have stored the highest version. If they form a write
+                // quorum, a read needs no write-back.
                 if tag_of(version) > tag_of(&self.latest) {
                     self.latest.clone_from(version);
                     self.current = MemberSet::EMPTY;
@@ -124,14 +130,15 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
                 }
                 self.answered.insert(from);
                 self.unsent.remove(from);
-                self.maybe_store();
+                self.maybe_begin_second_round();
             }
+            // A higher tag counts too: that replica can never return an older value again.
             (Message::Stored(tag), Phase::Storing | Phase::WritingBack)
                 if Some(*tag) >= tag_of(&self.latest) =>
             {
                 self.current.insert(from);
                 self.unsent.remove(from);
-                self.maybe_over();
+                self.maybe_finish();
             }
             _ => {}
         }
@@ -144,14 +151,15 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         }
         self.timer.observe_until(now, &mut self.until);
         if self.timer.has_reached(self.poll_timeout()) {
-            match self.timer.now() >= self.until {
-                true => self.phase = Phase::Over(Outcome::TimedOut),
-                false => self.mark_silent(),
+            if self.timer.now() >= self.until {
+                self.phase = Phase::Over(Outcome::TimedOut);
+            } else {
+                self.schedule_requests();
             }
         }
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
         let to = pop(&mut self.unsent)?;
         let message = match self.phase {
@@ -166,8 +174,10 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
     pub fn poll_outcome(&mut self) -> Option<Outcome<V>> {
         match mem::replace(&mut self.phase, Phase::Idle) {
             Phase::Over(outcome) => {
-                (self.answered, self.current) = (MemberSet::EMPTY, MemberSet::EMPTY);
-                (self.unsent, self.latest) = (MemberSet::EMPTY, None);
+                self.answered = MemberSet::EMPTY;
+                self.current = MemberSet::EMPTY;
+                self.unsent = MemberSet::EMPTY;
+                self.latest = None;
                 Some(outcome)
             }
             phase => {
@@ -185,22 +195,24 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         (!is_over).then(|| self.timer.timeout(self.timer.due.min(self.until)))
     }
 
-    fn become_querying(&mut self, now: Instant, value: Option<V>, until: Instant) {
+    fn begin_first_round(&mut self, now: Instant, value: Option<V>, until: Instant) {
         self.round.number = self.round.number.wrapping_add(1);
         self.timer.observe_until(now, &mut self.until);
         self.until = until;
         self.phase = Phase::Querying(value);
-        self.mark_silent();
+        self.schedule_requests();
     }
 
     /// Begins the second round when a read quorum has answered.
-    fn maybe_store(&mut self) {
+    fn maybe_begin_second_round(&mut self) {
         let Phase::Querying(value) = &mut self.phase else {
             return;
         };
         if !self.quorums.read().is_quorum(self.answered) {
             return;
         }
+
+        // A write needs a counter above both the highest one found and this client's last one.
         let found = tag_of(&self.latest).map_or(0, |tag| tag.counter);
         self.phase = match (value.take(), found.max(self.counter).checked_add(1)) {
             (None, _) if self.latest.is_none() => Phase::Over(Outcome::Read(None)),
@@ -210,26 +222,31 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
                 let writer = self.round.writer;
                 let tag = Tag { counter, writer };
                 self.latest = Some(Version { tag, value });
-                (self.counter, self.current) = (counter, MemberSet::EMPTY);
+                self.counter = counter;
+                self.current = MemberSet::EMPTY;
                 Phase::Storing
             }
         };
-        self.mark_silent();
-        self.maybe_over();
+        self.schedule_requests();
+        // A read ends here if the first round showed that a write quorum has the value.
+        self.maybe_finish();
     }
 
-    fn maybe_over(&mut self) {
+    /// Ends the second round when a write quorum has stored `latest`.
+    fn maybe_finish(&mut self) {
         if !self.quorums.write().is_quorum(self.current) {
             return;
         }
         self.phase = Phase::Over(match self.phase {
             Phase::Storing => Outcome::Written,
-            Phase::WritingBack => Outcome::Read(self.latest.take().map(|it| it.value)),
+            Phase::WritingBack => Outcome::Read(self.latest.take().map(|version| version.value)),
             Phase::Idle | Phase::Querying(_) | Phase::Over(_) => return,
         });
     }
 
-    fn mark_silent(&mut self) {
+    /// Schedules the current round's request for each member that has not answered it, and restarts
+    /// the retransmission timer.
+    fn schedule_requests(&mut self) {
         self.unsent = match self.phase {
             Phase::Querying(_) => self.quorums.read().members() - self.answered,
             Phase::Storing | Phase::WritingBack => self.quorums.write().members() - self.current,

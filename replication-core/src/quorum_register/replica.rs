@@ -17,11 +17,13 @@ use super::{Message, Round, Tag, Transmit, Version, pop, tag_of};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Replica<V, const MEMBERS: usize> {
+    /// The version with the highest tag, which may not be durable yet.
     held: Option<Version<V>>,
+    /// The tag of the latest durable version.
     pub(super) stored: Option<Tag>,
     /// The latest query of each member that has no answer yet.
     queries: [Option<Round>; MEMBERS],
-    /// Members that wait for a write.
+    /// Members whose reply waits for a write to storage.
     pub(super) waiting: MemberSet,
     /// Members to which a `Stored` reply is due.
     pub(super) due: MemberSet,
@@ -55,21 +57,26 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
             Message::Query(round) => *query = Some(*round),
             Message::Store(version) => {
                 self.adopt(version);
-                match self.stored >= Some(version.tag) {
-                    true => self.due.insert(from),
-                    false => self.waiting.insert(from),
-                };
+                // Reply only once this version, or a later one, is durable.
+                if self.stored >= Some(version.tag) {
+                    self.due.insert(from);
+                } else {
+                    self.waiting.insert(from);
+                }
             }
             Message::Held { .. } | Message::Stored(_) | Message::Hint(..) | Message::Hinted(..) => {
             }
         }
     }
 
-    /// The version with this tag, which [`poll_persist`](Self::poll_persist) gave, is durable.
+    /// Reports that the version with this tag, which [`poll_persist`](Self::poll_persist) gave, is
+    /// durable.
     pub fn handle_persisted(&mut self, tag: Tag) {
         if self.stored < Some(tag) && Some(tag) <= tag_of(&self.held) {
             self.stored = Some(tag);
             self.due = self.due | self.waiting;
+            // If a newer version arrived during the write, some members may be waiting for that
+            // one. They all get another reply after the next write.
             if self.poll_persist().is_none() {
                 self.waiting = MemberSet::EMPTY;
             }
@@ -79,10 +86,12 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
     /// The version to store, replacing the previous one. Keep only one write in flight.
     #[must_use]
     pub fn poll_persist(&self) -> Option<&Version<V>> {
-        self.held.as_ref().filter(|it| Some(it.tag) != self.stored)
+        self.held
+            .as_ref()
+            .filter(|held| Some(held.tag) != self.stored)
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
         if let Some(tag) = self.stored
             && let Some(to) = pop(&mut self.due)
@@ -90,8 +99,10 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
             let message = Message::Stored(tag);
             return Some(Transmit { to, message });
         }
+
         let mut queries = self.queries.iter_mut().enumerate();
-        let (to, round) = queries.find_map(|(index, it)| Member::new(index).zip(it.take()))?;
+        let (to, round) =
+            queries.find_map(|(index, query)| Member::new(index).zip(query.take()))?;
         let message = Message::Held {
             round,
             version: self.held.clone(),
@@ -106,6 +117,7 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
         self.held.as_ref()
     }
 
+    /// Keeps `version` if its tag is higher than that of the version held.
     pub(super) fn adopt(&mut self, version: &Version<V>) {
         if tag_of(&self.held) < Some(version.tag) {
             self.held = Some(version.clone());

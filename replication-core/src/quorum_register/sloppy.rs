@@ -5,8 +5,8 @@
 //! `[DeCandia07 §4.6]`:
 //!
 //! - *Sloppy quorums.* The [`Client`] asks a [`StandIn`] instead of each silent owner.
-//! - *Hinted handoff.* A stand-in stores for which owners it holds the value, and offers it to them
-//!   until they have it.
+//! - *Hinted handoff.* A stand-in stores the value together with the owners that it is meant for,
+//!   and offers it to them until they have it.
 //! - *Read repair.* A read answers first, and then sends the latest value to the owners that showed
 //!   an older one.
 //!
@@ -62,7 +62,7 @@ impl Quorums {
     }
 }
 
-/// [`Quorums`] have the form of the arguments of [`Quorums::new`], which checks them. An owner
+/// [`Quorums`] are serialised as the arguments of [`Quorums::new`], which checks them. An owner
 /// among the stand-ins counts once, so it is written only as an owner.
 #[cfg(feature = "serde")]
 mod stored {

@@ -7,8 +7,8 @@ use super::{Error, Side, Store};
 
 /// A range with up to this many keys is listed, which takes about as many bytes as splitting it.
 pub(super) const LISTED_MAX: u8 = 16;
-/// A larger one is split into up to `2^3` parts. More parts need more bytes, fewer need more round
-/// trips.
+/// A larger range is split into up to `2^3` parts. More parts need more bytes, fewer need more
+/// round trips.
 const HALVINGS_MAX: u32 = 3;
 /// The approximate encoded size of a part, in bytes.
 const PART_LEN: usize = 21;
@@ -16,8 +16,8 @@ const PART_LEN: usize = 21;
 /// Answers a question of a [`Session`](super::Session) from `store`, and returns the frame to send
 /// back.
 ///
-/// What does not fit into `buffer` is left out, and the session asks for it again. `KEY` is the
-/// length of the longest key, as in the session.
+/// Ranges that do not fit into `buffer` are left out, and the session asks for them again. `KEY` is
+/// the length of the longest key, as in the session.
 ///
 /// # Errors
 ///
@@ -30,19 +30,24 @@ pub fn answer<'a, const KEY: usize, S: Store>(
     if buffer.len() < len_min(KEY) {
         return Err(Error::BufferTooSmall);
     }
+
     let mut header = check::<KEY>(question, QUESTION).map_err(|_| Error::Malformed)?;
     header.kind = ANSWER;
     let mut question = Reader::<KEY>::new(question);
     let mut out = Writer::new(buffer, header, &question.range.from);
+
     while !out.is_full
         && let Some(claim) = question.next()
     {
         let range = &question.range;
+        // An arm may write leading parts of the range. It returns the claim for the last part.
         let last = match claim {
+            // The initiator has no keys here, so all local keys differ: list them.
             Claim::Empty => describe(&mut store, range, Stop::Next, header.room, &mut out)?,
             Claim::Summary(theirs) => match compare(&mut store, range, &theirs)? {
                 Verdict::Same => Claim::Same,
                 Verdict::One(key, side) => {
+                    // End a part just before the key, so that it is the first key of the last part.
                     out.push(&Claim::Same, Some(&key));
                     if side == Side::Both {
                         Claim::Changed
@@ -63,8 +68,8 @@ pub fn answer<'a, const KEY: usize, S: Store>(
     Ok(out.finish())
 }
 
-/// Where the parts of a range with `len` keys end, so that all parts fit into `room` bytes if two
-/// do.
+/// Chooses how to split a range with `len` keys: into single keys if they are few, and otherwise
+/// into as many parts as fit into `room` bytes, at least two and at most `2^HALVINGS_MAX`.
 fn split(len: usize, room: usize) -> Stop<'static> {
     if len <= usize::from(LISTED_MAX) {
         return Stop::Next;
@@ -90,6 +95,7 @@ fn describe<S: Store, const KEY: usize>(
             (Stop::Next, Some(digest)) => Claim::Only(digest),
             _ => Claim::of(part.summary),
         };
+        // A scan that reaches the end of the range has found the last part.
         let Some(bound) = part.stop else {
             return Ok(claim);
         };

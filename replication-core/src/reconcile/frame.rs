@@ -1,4 +1,4 @@
-//! The bytes of questions and answers; `docs/WIRE.md` has the table.
+//! The wire format of questions and answers; `docs/WIRE.md` has the table.
 //!
 //! A frame is a header, a first key and a sequence of adjacent ranges, each with a claim and its
 //! end key. So a frame can stop after any range, and a full buffer needs no special case.
@@ -13,7 +13,7 @@ pub(super) const ANSWER: u8 = 0x11;
 const ENDLESS: u8 = 0x80;
 const HEADER_LEN: usize = 6;
 
-/// The header, two keys, and a summary with its tag.
+/// The size of the smallest usable frame buffer: the header, two keys, and a summary with its tag.
 pub(super) const fn len_min(key_len: usize) -> usize {
     HEADER_LEN + 2 * (2 + key_len) + 17
 }
@@ -27,34 +27,36 @@ pub fn is_question(frame: &[u8]) -> bool {
 
 #[derive(Clone, Copy)]
 pub(super) struct Header {
+    /// `QUESTION` or `ANSWER`.
     pub(super) kind: u8,
     /// The request id, which an answer echoes.
     pub(super) ticket: u32,
-    /// How many keys the asking side can take in one list.
+    /// How many keys the initiator has room for in one list.
     pub(super) room: u8,
 }
 
-/// What the sender of a frame says about a range.
+/// The sender's statement about one range of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Claim {
     /// No information.
     Open,
-    /// The sender has no key in it.
+    /// The sender has no key in the range.
     Empty,
     /// The summary of the sender's keys.
     Summary(Summary),
     /// The sender has only the range's first key, with this digest.
     Only(u64),
-    /// Both sides have the same.
+    /// Both sides have the same keys and digests.
     Same,
-    /// Both have the same, except that the asking side lacks the first key.
+    /// Both sides agree, except that the initiator lacks the first key.
     Missing,
-    /// Both have the same, except for the digest of the first key.
+    /// Both sides agree, except for the digest of the first key.
     Changed,
 }
 
 impl Claim {
+    /// The claim for a range with this summary. An empty range has a shorter encoding.
     pub(super) fn of(summary: Summary) -> Self {
         if summary == Summary::EMPTY {
             Self::Empty
@@ -64,9 +66,10 @@ impl Claim {
     }
 }
 
+/// Encodes a frame, one range at a time.
 pub(super) struct Writer<'a, const KEY: usize> {
     buffer: &'a mut [u8],
-    /// May run past the buffer while a range is written.
+    /// The length of the frame so far. It may run past the buffer while a range is written.
     len: usize,
     /// Where the next range begins.
     at: Key<KEY>,
@@ -103,7 +106,9 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
             Claim::Missing => (5, &[]),
             Claim::Changed => (6, &[]),
         };
-        let len = self.len;
+
+        // Write the whole range, and roll it back if it has run past the buffer.
+        let len_before = self.len;
         self.put(&[if until.is_some() { tag } else { tag | ENDLESS }]);
         for number in numbers {
             self.put(&number.to_be_bytes());
@@ -112,7 +117,8 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
             self.put_key(until);
         }
         if self.len > self.buffer.len() {
-            (self.len, self.is_full) = (len, true);
+            self.len = len_before;
+            self.is_full = true;
         }
     }
 
@@ -134,12 +140,13 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
         self.at = *key;
     }
 
+    /// Appends bytes. Those beyond the buffer are dropped, but still counted in `len`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn put(&mut self, bytes: &[u8]) {
         for byte in bytes {
-            if let Some(place) = self.buffer.get_mut(self.len) {
-                *place = *byte;
+            if let Some(target) = self.buffer.get_mut(self.len) {
+                *target = *byte;
             }
             self.len = self.len.saturating_add(1);
         }
@@ -152,8 +159,8 @@ pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Head
     let mut reader = Reader::<KEY>::new(frame);
     loop {
         let claim = reader.next().ok_or(Malformed)?;
-        let may_ask = matches!(claim, Claim::Open | Claim::Empty | Claim::Summary(_));
-        if kind != expected || (kind == QUESTION && !may_ask) {
+        let is_valid_in_question = matches!(claim, Claim::Open | Claim::Empty | Claim::Summary(_));
+        if kind != expected || (kind == QUESTION && !is_valid_in_question) {
             return Err(Malformed);
         }
         if reader.rest.is_empty() {
@@ -163,6 +170,7 @@ pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Head
     }
 }
 
+/// Decodes a frame, one range at a time.
 pub(super) struct Reader<'a, const KEY: usize> {
     rest: &'a [u8],
     /// The latest range read. Initially it is an empty range at the first key.
@@ -170,7 +178,8 @@ pub(super) struct Reader<'a, const KEY: usize> {
 }
 
 impl<'a, const KEY: usize> Reader<'a, KEY> {
-    /// If the first key is damaged, there are no ranges.
+    /// Skips the header and reads the first key. If that key is damaged, the reader yields no
+    /// ranges.
     pub(super) fn new(frame: &'a [u8]) -> Self {
         let mut reader = Self {
             rest: frame.get(HEADER_LEN..).unwrap_or(&[]),
@@ -181,7 +190,8 @@ impl<'a, const KEY: usize> Reader<'a, KEY> {
         reader
     }
 
-    /// Moves on to the next range.
+    /// Advances `range` and returns its claim, or `None` at the end of the frame or if it is
+    /// damaged.
     pub(super) fn next(&mut self) -> Option<Claim> {
         self.range.from = self.range.until?;
         let (tag, rest) = self.rest.split_first()?;
@@ -203,6 +213,7 @@ impl<'a, const KEY: usize> Reader<'a, KEY> {
             0 => Some(self.take_key()?),
             _ => None,
         };
+        // A valid frame has no empty or reversed range.
         is_before(&self.range.from, self.range.end()).then_some(claim)
     }
 
@@ -214,10 +225,11 @@ impl<'a, const KEY: usize> Reader<'a, KEY> {
         Some(u64::from_be_bytes(*bytes))
     }
 
+    /// Reads a key that is prefix-compressed against the start of the current range.
     fn take_key(&mut self) -> Option<Key<KEY>> {
         let (&[shared, len], rest) = self.rest.split_first_chunk()?;
-        let (back, rest) = rest.split_at_checked(usize::from(len))?;
+        let (suffix, rest) = rest.split_at_checked(usize::from(len))?;
         self.rest = rest;
-        Key::joined(self.range.from.get(..usize::from(shared))?, back)
+        Key::joined(self.range.from.get(..usize::from(shared))?, suffix)
     }
 }

@@ -11,7 +11,7 @@ pub struct Key<const KEY: usize> {
     /// The length plus one. As a non-zero word, it lets a key and an `Option` of it be copied
     /// without `memcpy`.
     end: NonZeroU32,
-    /// Zero after the key.
+    /// The key, padded with zeros.
     bytes: [u8; KEY],
 }
 
@@ -25,12 +25,13 @@ impl<const KEY: usize> Key<KEY> {
         }
     };
 
-    /// `None` if there are more than `KEY` bytes.
+    /// Copies `bytes` into a key, or returns `None` if there are more than `KEY` of them.
     #[must_use]
     pub fn new(bytes: &[u8]) -> Option<Self> {
         Self::joined(bytes, &[])
     }
 
+    /// The concatenation of `front` and `back`, or `None` if it is longer than `KEY`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn joined(front: &[u8], back: &[u8]) -> Option<Self> {
@@ -43,6 +44,7 @@ impl<const KEY: usize> Key<KEY> {
         Some(key)
     }
 
+    /// The length of the key.
     fn used(&self) -> usize {
         (self.end.get() - 1) as usize
     }
@@ -62,7 +64,7 @@ impl<const KEY: usize> fmt::Debug for Key<KEY> {
     }
 }
 
-/// The keys from one key up to another.
+/// A half-open range of keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -91,6 +93,7 @@ impl<const KEY: usize> Range<KEY> {
 pub(super) fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
     // Keys are short and mostly differ early: a call of `memcmp` costs more than this.
     end.is_none_or(|end| {
+        // On a 64-bit CPU, compare the first eight bytes at once.
         #[cfg(target_pointer_width = "64")]
         if let (Some(one), Some(other)) = (key.first_chunk(), end.first_chunk())
             && one != other
@@ -98,6 +101,7 @@ pub(super) fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
             return u64::from_be_bytes(*one) < u64::from_be_bytes(*other);
         }
         let shared = shared_len(key, end);
+        // `None` sorts first, so a key comes before the longer keys that begin with it.
         key.get(shared) < end.get(shared)
     })
 }
@@ -109,7 +113,7 @@ pub(super) fn shared_len(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
-/// A key has the form of a list of bytes. One that is longer than `KEY` is refused.
+/// A key is serialised as a list of bytes. One that is longer than `KEY` is refused.
 #[cfg(feature = "serde")]
 mod stored {
     use serde::de::Error;

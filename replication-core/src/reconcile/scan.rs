@@ -15,18 +15,19 @@ pub(super) enum Stop<'a> {
     Named(&'a Summary),
 }
 
-/// What a pass has found.
+/// The result of a pass.
 pub(super) struct Part<const KEY: usize> {
     /// The summary of the keys before the stop.
     pub(super) summary: Summary,
     /// The number of those keys.
     pub(super) len: usize,
-    /// The digest of the last of them, or of the key that was named.
+    /// The digest of the last of those keys, or of the key at which `Stop::Named` has stopped.
     pub(super) digest: Option<u64>,
     /// Where the pass has stopped; `None` at the end of the range.
     pub(super) stop: Option<Key<KEY>>,
 }
 
+/// Reads and summarises the keys of `range` up to `stop`, and checks that they are sorted.
 pub(super) fn scan<S: Store, const KEY: usize>(
     store: &mut S,
     range: &Range<KEY>,
@@ -38,13 +39,15 @@ pub(super) fn scan<S: Store, const KEY: usize>(
         digest: None,
         stop: None,
     };
-    let (end, mut last) = (range.end(), None);
+    let end = range.end();
+    let mut last = None;
     for item in store.items(&range.from) {
         let (whole, value) = item.map_err(Error::Store)?;
         let key = whole.as_ref();
         if !is_before(key, end) {
             break;
         }
+
         let previous = last.as_ref().map(AsRef::as_ref);
         let is_in_order = match previous {
             Some(previous) => is_before(previous, Some(key)),
@@ -53,13 +56,16 @@ pub(super) fn scan<S: Store, const KEY: usize>(
         if !is_in_order {
             return Err(Error::Unsorted);
         }
+
+        // If the pass stops at this key, `stop_len` is the length of its prefix that serves as the
+        // bound. A shorter bound makes a smaller frame.
         let weight = digest(key);
         let stop_len = match stop {
             Stop::Next if is_before(&range.from, Some(key)) => Some(key.len()),
             Stop::After(len) if part.len == len => {
                 Some(shared_len(previous.unwrap_or(&[]), key) + 1)
             }
-            Stop::Named(difference) if difference.names(weight) => {
+            Stop::Named(difference) if difference.is_explained_by(weight) => {
                 part.digest = Some(value);
                 Some(key.len())
             }
@@ -70,12 +76,16 @@ pub(super) fn scan<S: Store, const KEY: usize>(
             part.stop = Some(Key::new(bound).ok_or(Error::KeyTooLong)?);
             break;
         }
-        part.summary = part.summary.plus(Summary::weighing(weight, value));
-        (part.len, part.digest, last) = (part.len.wrapping_add(1), Some(value), Some(whole));
+
+        part.summary = part.summary.plus(Summary::from_weight(weight, value));
+        part.len = part.len.wrapping_add(1);
+        part.digest = Some(value);
+        last = Some(whole);
     }
     Ok(part)
 }
 
+/// The summary of a range. The keys are read only if the store does not know it.
 pub(super) fn summarise<S: Store, const KEY: usize>(
     store: &mut S,
     range: &Range<KEY>,
@@ -91,11 +101,13 @@ pub(super) enum Verdict<const KEY: usize> {
     Same,
     /// Only this key differs, and this store has it.
     One(Key<KEY>, Side),
-    /// Several keys differ, or one that only the peer has. It holds the local summary and key
-    /// count.
+    /// Several keys differ, or a single key that only the peer has. The fields are the local
+    /// summary and key count.
     Unknown(Summary, usize),
 }
 
+/// Compares a range with the peer's summary of it, and identifies the key if only one differs and
+/// this store has it.
 pub(super) fn compare<S: Store, const KEY: usize>(
     store: &mut S,
     range: &Range<KEY>,
@@ -105,10 +117,14 @@ pub(super) fn compare<S: Store, const KEY: usize>(
     if difference == Summary::EMPTY {
         return Ok(Verdict::Same);
     }
+
     let part = scan(store, range, Stop::Named(&difference))?;
     let (Some(key), Some(value)) = (part.stop, part.digest) else {
         return Ok(Verdict::Unknown(part.summary, part.len));
     };
+
+    // If the key's whole contribution is the difference, the peer lacks the key. Otherwise the peer
+    // has it with another digest.
     if Summary::of(&key, value).sum == difference.sum {
         return Ok(Verdict::One(key, Side::OnlyHere));
     }

@@ -1,8 +1,8 @@
 //! The initiator, whose state is a short list of unsettled ranges.
 //!
 //! Differences are reported only from the front of the list. So all earlier keys are done, and one
-//! key is enough to resume. If the list is full, its last two ranges merge into an unknown one.
-//! That costs a repeated question, but never a result.
+//! key is enough to resume. If the list is full, its last two ranges merge into one that must be
+//! asked about again. That costs a repeated question, but never loses a result.
 
 use core::mem;
 
@@ -40,11 +40,13 @@ pub struct Session<const KEY: usize, const RANGES: usize> {
     ticket: u32,
     /// When the question is repeated, if one is in flight.
     timer: Timer,
+    /// Whether a question is in flight.
     is_asking: bool,
     /// In rising order. The keys between them are settled.
     spans: Vec<Span<KEY>, RANGES>,
 }
 
+/// A range, and how far its comparison has got.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Span<const KEY: usize> {
@@ -52,10 +54,11 @@ struct Span<const KEY: usize> {
     state: State,
 }
 
+/// The progress of comparing one range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum State {
-    /// The peer must be asked. It caches the local summary once that is computed.
+    /// The peer must be asked. The field caches the local summary once it is computed.
     Open(Option<Summary>),
     /// The peer has this summary, which is not compared yet.
     Summed(Summary),
@@ -85,15 +88,15 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
     /// Begins to compare a range, usually [`Range::ALL`].
     ///
     /// `seed` must differ for each session with a peer, so that late answers to an earlier session
-    /// are ignored. A question is retransmitted after each `patience`, indefinitely; drop the
+    /// are ignored. A question is retransmitted after each `timeout`, indefinitely; drop the
     /// session to give up.
     #[must_use]
-    pub fn new(range: Range<KEY>, seed: u64, patience: Duration) -> Self {
+    pub fn new(range: Range<KEY>, seed: u64, timeout: Duration) -> Self {
         const { assert!(RANGES >= 2, "a range cannot be split without room for two") };
         let [a, b, c, d, ..] = Jitter::new(seed).next_u64().to_be_bytes();
         let mut session = Self {
             ticket: u32::from_be_bytes([a, b, c, d]),
-            timer: Timer::new(Instant::ZERO, patience),
+            timer: Timer::new(Instant::ZERO, timeout),
             is_asking: false,
             spans: Vec::new(),
         };
@@ -113,7 +116,11 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         if check::<KEY>(frame, ANSWER)?.ticket != self.ticket {
             return Ok(());
         }
-        (self.ticket, self.is_asking) = (self.ticket.wrapping_add(1), false);
+
+        // With a new ticket, duplicates of this answer are ignored.
+        self.ticket = self.ticket.wrapping_add(1);
+        self.is_asking = false;
+
         let mut answer = Reader::<KEY>::new(frame);
         while let Some(claim) = answer.next() {
             let state = match claim {
@@ -155,6 +162,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         if buffer.len() < Self::FRAME_MIN {
             return Err(Error::BufferTooSmall);
         }
+
+        // Compare all spans, but report only from the first unsettled one, to keep keys in order.
         let mut is_front = true;
         for span in &mut self.spans {
             span.compare(&mut store)?;
@@ -164,6 +173,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
             is_front &= span.state == State::Settled;
         }
         self.drop_settled();
+
         if self.is_asking {
             return Ok(None);
         }
@@ -192,7 +202,10 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
     /// restart.
     #[must_use]
     pub fn rest(&self) -> Option<Range<KEY>> {
-        let first = self.spans.iter().find(|it| it.state != State::Settled)?;
+        let first = self
+            .spans
+            .iter()
+            .find(|span| span.state != State::Settled)?;
         Some(Range {
             from: first.range.from,
             until: self.spans.last()?.range.until,
@@ -205,9 +218,11 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         if self.spans.is_full() {
             self.drop_settled();
         }
-        let is_meant =
-            |it: &Span<KEY>| matches!(it.state, State::Open(_)) && it.range.from == range.from;
-        let Some(index) = self.spans.iter().position(is_meant) else {
+
+        let is_asked_span = |span: &Span<KEY>| {
+            matches!(span.state, State::Open(_)) && span.range.from == range.from
+        };
+        let Some(index) = self.spans.iter().position(is_asked_span) else {
             return;
         };
         let Some(span) = self.spans.get_mut(index) else {
@@ -217,14 +232,21 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
             span.state = state;
             return;
         }
-        let Some(until) = range.until.filter(|it| is_before(it, span.range.end())) else {
+
+        // The claim covers only a prefix, so split the span. The rest stays open, and the prefix
+        // needs a span of its own unless it is settled.
+        let Some(until) = range
+            .until
+            .filter(|until| is_before(until, span.range.end()))
+        else {
             return;
         };
-        if state != State::Settled && self.spans.is_full() && !self.fold_after(index) {
+        if state != State::Settled && self.spans.is_full() && !self.merge_last_two(index) {
             return;
         }
         if let Some(span) = self.spans.get_mut(index) {
-            (span.range.from, span.state) = (until, State::Open(None));
+            span.range.from = until;
+            span.state = State::Open(None);
         }
         if state != State::Settled {
             let range = *range;
@@ -236,12 +258,14 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         self.spans.retain(|span| span.state != State::Settled);
     }
 
-    /// Merges the last two ranges into an open one, unless the one at `index` is the last.
-    fn fold_after(&mut self, index: usize) -> bool {
+    /// Merges the last two ranges into an open one, unless the one at `index` is the last. Returns
+    /// whether it did.
+    fn merge_last_two(&mut self, index: usize) -> bool {
         let Some([.., before, last]) = self.spans.get_mut(index..) else {
             return false;
         };
-        (before.range.until, before.state) = (last.range.until, State::Open(None));
+        before.range.until = last.range.until;
+        before.state = State::Open(None);
         self.spans.pop();
         true
     }
@@ -263,13 +287,16 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         let Some(first) = self.spans.first() else {
             return Ok(None);
         };
-        let (mut places, mut bytes) = (RANGES.saturating_sub(self.spans.len()), buffer.len());
+
+        let mut free_spans = RANGES.saturating_sub(self.spans.len());
+        let mut answer_room = buffer.len();
         let header = Header {
             kind: QUESTION,
             ticket: self.ticket,
-            room: u8::try_from(places.saturating_sub(1)).unwrap_or(u8::MAX),
+            room: u8::try_from(free_spans.saturating_sub(1)).unwrap_or(u8::MAX),
         };
         let mut out = Writer::new(buffer, header, &first.range.from);
+
         for Span { range, state } in &mut self.spans {
             let State::Open(known) = state else {
                 continue;
@@ -278,11 +305,15 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
                 Some(own) => own,
                 None => *known.insert(summarise(store, range)?),
             };
+            // The ranges of a frame are adjacent, so an `Open` claim bridges the gap before this
+            // one.
             out.push(&Claim::Open, Some(&range.from));
             out.push(&Claim::of(own), range.until.as_ref());
-            places = places.saturating_sub(usize::from(LISTED_MAX / 2));
-            bytes = bytes.saturating_sub(ANSWER_LEN);
-            if out.is_full || places < usize::from(LISTED_MAX) || bytes < ANSWER_LEN {
+
+            // Reserve room for the expected answer, and stop if another might not fit.
+            free_spans = free_spans.saturating_sub(usize::from(LISTED_MAX / 2));
+            answer_room = answer_room.saturating_sub(ANSWER_LEN);
+            if out.is_full || free_spans < usize::from(LISTED_MAX) || answer_room < ANSWER_LEN {
                 break;
             }
         }
@@ -311,9 +342,12 @@ impl<const KEY: usize> Span<KEY> {
         &mut self,
         store: &mut S,
     ) -> Result<Option<(Key<KEY>, Side)>, Error<S::Error>> {
+        // The peer has at most the range's first key. Compare that key, and then advance to the
+        // next local key, which the peer lacks.
         while let State::Listed(theirs) = self.state {
             let part = scan(store, &self.range, Stop::Next)?;
-            let (own, next) = (part.digest, part.stop);
+            let own = part.digest;
+            let next = part.stop;
             let key = self.range.from;
             self.state = next.map_or(State::Settled, |_| State::Listed(None));
             self.range.from = next.unwrap_or(key);
@@ -324,6 +358,7 @@ impl<const KEY: usize> Span<KEY> {
                 _ => {}
             }
         }
+
         let State::Found(side) = self.state else {
             return Ok(None);
         };

@@ -29,7 +29,7 @@ use super::key::is_before;
 /// }
 /// ```
 pub trait Store {
-    /// Why a read can fail.
+    /// The error of a failed read.
     type Error;
 
     /// The keys from `from` on, with their digests. `from` need not be a key, and may be shorter
@@ -42,7 +42,8 @@ pub trait Store {
     /// The summary of the keys from `from` up to but not including `until`, if the store knows it
     /// without reading them.
     ///
-    /// With a running summary of all keys, two equal stores find that out without reading any.
+    /// With a running summary of all keys, two stores find out that they are equal without reading
+    /// any key.
     fn summary(&mut self, from: &[u8], until: Option<&[u8]>) -> Option<Summary> {
         let _ = (from, until);
         None
@@ -106,7 +107,10 @@ impl<K: AsRef<[u8]>, E, F: FnMut(usize) -> Result<(K, u64), E>> Store for Indexe
     type Error = E;
 
     fn items(&mut self, from: &[u8]) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), E>> {
-        let (mut low, mut high, mut failure) = (0, self.len, None);
+        // Binary search for the first key at or after `from`.
+        let mut low = 0;
+        let mut high = self.len;
+        let mut failure = None;
         while low < high && failure.is_none() {
             let middle = low.midpoint(high);
             match (self.read)(middle) {
@@ -115,6 +119,8 @@ impl<K: AsRef<[u8]>, E, F: FnMut(usize) -> Result<(K, u64), E>> Store for Indexe
                 Err(error) => failure = Some(Err(error)),
             }
         }
+
+        // A read error during the search becomes the first item.
         let items = (low..self.len).map(&mut self.read);
         failure.into_iter().chain(items)
     }

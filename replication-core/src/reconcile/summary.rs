@@ -15,7 +15,9 @@ use clocks::Jitter;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Summary {
+    /// `Σ h` in the module's notation.
     pub(super) sum: u64,
+    /// `Σ h·g` in the module's notation.
     pub(super) weighted: u64,
 }
 
@@ -30,13 +32,13 @@ impl Summary {
     #[inline]
     #[must_use]
     pub fn of(key: &[u8], value: u64) -> Self {
-        Self::weighing(digest(key), value)
+        Self::from_weight(digest(key), value)
     }
 
     /// The summary of the key whose hash is `weight`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
-    pub(super) fn weighing(weight: u64, value: u64) -> Self {
+    pub(super) fn from_weight(weight: u64, value: u64) -> Self {
         let sum = mix(weight.wrapping_add(mix(value)));
         let weighted = sum.wrapping_mul(weight);
         Self { sum, weighted }
@@ -64,7 +66,7 @@ impl Summary {
 
     /// Whether this difference of two summaries comes from the key with this hash alone.
     #[inline]
-    pub(super) fn names(self, weight: u64) -> bool {
+    pub(super) fn is_explained_by(self, weight: u64) -> bool {
         self.sum.wrapping_mul(weight) == self.weighted
     }
 }
@@ -81,7 +83,9 @@ pub fn digest(bytes: &[u8]) -> u64 {
         state = mix(state ^ u64::from_be_bytes(*word));
     }
     // The leading 1 distinguishes tails that differ only in their leading zeros.
-    let last = rest.iter().fold(1, |last, it| last << 8 | u64::from(*it));
+    let last = rest
+        .iter()
+        .fold(1, |last, byte| last << 8 | u64::from(*byte));
     mix(state ^ last)
 }
 

@@ -14,7 +14,7 @@ use super::{Store, Summary};
 /// A Merkle tree: summaries of a store in `LEAVES` buckets, a power of two. About `24 * LEAVES`
 /// bytes.
 ///
-/// Take it if the store is not sorted, or too slow to be read at every comparison. Each key has a
+/// Use it if the store is not sorted, or too slow to be read at every comparison. Each key has a
 /// *position* of 64 bits, usually its hash, whose highest bits choose the leaf. A
 /// [`Session`](super::Session) with `KEY` = 8 over two trees of the same size reports the leaves
 /// that differ, without reading the stores. Then send the keys of those
@@ -55,7 +55,7 @@ pub struct Tree<const LEAVES: usize> {
 }
 
 impl<const LEAVES: usize> Tree<LEAVES> {
-    /// How many bits of a position do not choose the leaf.
+    /// The number of low bits of a position that do not choose the leaf.
     const SHIFT: u32 = {
         assert!(LEAVES >= 2 && LEAVES.is_power_of_two(), "2, 4, 8, … leaves");
         64 - LEAVES.ilog2()
@@ -81,6 +81,7 @@ impl<const LEAVES: usize> Tree<LEAVES> {
     }
 
     const fn empty(is_weighted: bool) -> Self {
+        // Using the constant checks `LEAVES` at compile time.
         let _: u32 = Self::SHIFT;
         Self {
             leaves: [0; LEAVES],
@@ -110,25 +111,28 @@ impl<const LEAVES: usize> Tree<LEAVES> {
     /// The positions in a leaf that a session has reported.
     #[must_use]
     pub fn positions(leaf: &[u8]) -> RangeInclusive<u64> {
-        let within = (1 << Self::SHIFT) - 1;
-        (position(leaf) & !within)..=(position(leaf) | within)
+        let offset_mask = (1 << Self::SHIFT) - 1;
+        (position(leaf) & !offset_mask)..=(position(leaf) | offset_mask)
     }
 
-    /// What a key adds to its leaf.
+    /// The amount that a key adds to the digest of its leaf.
     fn amount(&self, key: &[u8], digest: u64) -> u64 {
         let Summary { sum, weighted } = Summary::of(key, digest);
-        match self.is_weighted {
-            true => Summary::weighing(sum, weighted).sum,
-            false => sum,
+        if self.is_weighted {
+            Summary::from_weight(sum, weighted).sum
+        } else {
+            sum
         }
     }
 
+    /// Adds `amount` to the leaf of `position`, and updates the leaf's ancestors.
     fn add(&mut self, position: u64, amount: u64) {
         let index = Self::index(position);
         let old = self.node(LEAVES + index);
         if let Some(leaf) = self.leaves.get_mut(index) {
             *leaf = leaf.wrapping_add(amount);
         }
+
         let change = self.node(LEAVES + index).minus(old);
         let mut node = (LEAVES + index) / 2;
         while let Some(summary) = self.inner.get_mut(node).filter(|_| node > 0) {
@@ -137,37 +141,45 @@ impl<const LEAVES: usize> Tree<LEAVES> {
         }
     }
 
+    /// The summary of a node, numbered as in `inner`. A leaf's is computed from its digest.
     fn node(&self, node: usize) -> Summary {
         let summary = match node.checked_sub(LEAVES) {
-            Some(index) => self.leaf(index).map(|(key, it)| Summary::of(&key, it)),
+            Some(index) => self
+                .leaf(index)
+                .map(|(key, digest)| Summary::of(&key, digest)),
             None => self.inner.get(node).copied(),
         };
         summary.unwrap_or(Summary::EMPTY)
     }
 
-    /// A leaf that has keys, as an item: its key is its first position.
+    /// A leaf as an item of a [`Store`], or `None` if the leaf is empty. Its key is its first
+    /// position.
     fn leaf(&self, index: usize) -> Option<([u8; 8], u64)> {
         let digest = self.leaves.get(index).filter(|digest| **digest != 0)?;
         Some((((index as u64) << Self::SHIFT).to_be_bytes(), *digest))
     }
 
+    /// The index of the leaf that contains `position`.
     fn index(position: u64) -> usize {
         usize::try_from(position >> Self::SHIFT).unwrap_or(0)
     }
 
-    /// How many leaves have keys before `bound`.
+    /// The number of leaves whose key sorts before `bound`.
     fn leaves_before(bound: &[u8]) -> usize {
         let first = position(bound);
-        let is_within = bound.len() > 8 || first.trailing_zeros() < Self::SHIFT;
-        Self::index(first) + usize::from(is_within)
+        // The leaf that contains `bound` counts too, unless `bound` is at its very start.
+        let is_past_leaf_key = bound.len() > 8 || first.trailing_zeros() < Self::SHIFT;
+        Self::index(first) + usize::from(is_past_leaf_key)
     }
 
-    /// The summary of the first `len` leaves: that of the left siblings on the way up.
+    /// The summary of the first `len` leaves: the sum of the left siblings on the path from leaf
+    /// `len` to the root.
     fn prefix(&self, len: usize) -> Summary {
         if len >= LEAVES {
             return self.root();
         }
-        let (mut node, mut summary) = (LEAVES + len, Summary::EMPTY);
+        let mut node = LEAVES + len;
+        let mut summary = Summary::EMPTY;
         while node > 1 {
             if node % 2 == 1 {
                 summary = summary.plus(self.node(node - 1));
@@ -205,8 +217,8 @@ impl<const LEAVES: usize> Store for &Tree<LEAVES> {
 /// The first eight bytes as a number; missing ones are zero.
 fn position(key: &[u8]) -> u64 {
     let mut bytes = [0; 8];
-    for (place, byte) in bytes.iter_mut().zip(key) {
-        *place = *byte;
+    for (target, byte) in bytes.iter_mut().zip(key) {
+        *target = *byte;
     }
     u64::from_be_bytes(bytes)
 }

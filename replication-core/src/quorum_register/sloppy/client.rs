@@ -1,4 +1,5 @@
-//! Sloppy quorums and read repair.
+//! The client of a sloppy register: it asks the owners, falls back to stand-ins, and repairs stale
+//! owners after a read.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -9,6 +10,7 @@ use crate::quorum_register::{
 };
 use crate::timer::Timer;
 
+/// The kind of operation that is running. It can outlast the outcome, to reach every owner.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Task {
@@ -28,9 +30,10 @@ enum Task {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V> {
     quorums: Quorums,
+    /// Members that the caller's failure detector suspects.
     suspected: MemberSet,
     round: Round,
-    /// The highest counter that it has written or seen.
+    /// The highest counter that this client has written or seen.
     counter: u64,
     task: Task,
     /// Whether the outcome is still to come.
@@ -48,14 +51,16 @@ pub struct Client<V> {
     replaced: MemberSet,
     /// Stand-ins that this operation has not tried yet.
     untried: MemberSet,
+    /// When the silent members are asked again.
     timer: Timer,
+    /// When the operation times out.
     until: Instant,
 }
 
 impl<V: Clone> Client<V> {
-    /// A client that turns to a stand-in when an owner has been silent for `patience`.
+    /// A client that turns to a stand-in when an owner has been silent for `timeout`.
     #[must_use]
-    pub fn new(writer: Writer, quorums: Quorums, patience: Duration) -> Self {
+    pub fn new(writer: Writer, quorums: Quorums, timeout: Duration) -> Self {
         Self {
             quorums,
             suspected: MemberSet::EMPTY,
@@ -70,7 +75,7 @@ impl<V: Clone> Client<V> {
             unsent: MemberSet::EMPTY,
             replaced: MemberSet::EMPTY,
             untried: MemberSet::EMPTY,
-            timer: Timer::new(Instant::ZERO, patience),
+            timer: Timer::new(Instant::ZERO, timeout),
             until: Instant::ZERO,
         }
     }
@@ -116,8 +121,10 @@ impl<V: Clone> Client<V> {
             self.outcome = Some(Outcome::Exhausted);
             return Ok(());
         };
+
         self.counter = next.max(stamp);
-        let (counter, writer) = (self.counter, self.round.writer);
+        let counter = self.counter;
+        let writer = self.round.writer;
         let tag = Tag { counter, writer };
         self.begin(now, Task::Writing, Some(Version { tag, value }), until);
         Ok(())
@@ -133,17 +140,19 @@ impl<V: Clone> Client<V> {
             (Message::Held { round, version, .. }, Task::Reading) if *round == self.round => {
                 self.on_held(from, version);
             }
+            // The reply to a read repair. An owner that has not answered the query must not count
+            // as covered, or it would not be asked again.
             (Message::Stored(tag), Task::Reading)
-                if self.is_latest(tag) && self.answered.contains(from) =>
+                if self.covers_latest(tag) && self.answered.contains(from) =>
             {
                 self.covered.insert(from);
             }
-            (Message::Stored(tag), Task::Writing) if self.is_latest(tag) => {
+            (Message::Stored(tag), Task::Writing) if self.covers_latest(tag) => {
                 self.counter = self.counter.max(tag.counter);
                 self.answered.insert(from);
                 self.covered.insert(from);
             }
-            (Message::Hinted(tag, hinted), Task::Writing) if self.is_latest(tag) => {
+            (Message::Hinted(tag, hinted), Task::Writing) if self.covers_latest(tag) => {
                 // A stand-in counts only while it holds the value for an owner; otherwise it may
                 // drop it.
                 if !(*hinted & owners).is_empty() {
@@ -153,7 +162,7 @@ impl<V: Clone> Client<V> {
             }
             _ => return,
         }
-        self.maybe_over();
+        self.maybe_finish();
     }
 
     /// Fires the timers that are due. An early call does nothing.
@@ -165,13 +174,18 @@ impl<V: Clone> Client<V> {
         if !self.timer.has_reached(self.poll_timeout()) {
             return;
         }
+
         if self.timer.now() >= self.until {
             if self.is_open {
                 self.outcome = Some(Outcome::TimedOut);
             }
-            (self.task, self.is_open) = (Task::Idle, false);
+            self.task = Task::Idle;
+            self.is_open = false;
             return;
         }
+
+        // Retransmit, and turn to a stand-in for each silent owner. Once every stand-in has been
+        // tried, start over with all of them.
         self.ask(self.quorums.owners - self.covered);
         self.replaced = self.quorums.owners - self.answered;
         if (self.untried - self.answered).is_empty() {
@@ -179,28 +193,33 @@ impl<V: Clone> Client<V> {
         }
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
         let is_writing = match self.task {
             Task::Idle => return None,
             Task::Reading => false,
             Task::Writing => true,
         };
+
         self.unsent = self.unsent - self.covered;
         if let Some(to) = pop(&mut self.unsent) {
-            let message = match is_writing || self.answered.contains(to) {
-                true => Message::Store(self.latest.clone()?),
-                false => Message::Query(self.round),
+            // In a read, an owner that has answered but is not covered needs a read repair.
+            let message = if is_writing || self.answered.contains(to) {
+                Message::Store(self.latest.clone()?)
+            } else {
+                Message::Query(self.round)
             };
             return Some(Transmit { to, message });
         }
+
         let Some((to, owner)) = self.next_stand_in() else {
             self.replaced = MemberSet::EMPTY;
             return None;
         };
-        let message = match is_writing {
-            true => Message::Hint(self.latest.clone()?, owner),
-            false => Message::Query(self.round),
+        let message = if is_writing {
+            Message::Hint(self.latest.clone()?, owner)
+        } else {
+            Message::Query(self.round)
         };
         Some(Transmit { to, message })
     }
@@ -222,18 +241,25 @@ impl<V: Clone> Client<V> {
         self.round.number = self.round.number.wrapping_add(1);
         self.timer.observe_until(now, &mut self.until);
         self.until = until;
-        (self.task, self.latest, self.is_open) = (task, latest, true);
-        (self.answered, self.covered) = (MemberSet::EMPTY, MemberSet::EMPTY);
+        self.task = task;
+        self.latest = latest;
+        self.is_open = true;
+        self.answered = MemberSet::EMPTY;
+        self.covered = MemberSet::EMPTY;
+
+        // Ask every owner. For a suspected one, also ask a stand-in without waiting for a timeout.
         self.ask(self.quorums.owners);
         self.replaced = self.quorums.owners & self.suspected;
         self.untried = self.quorums.stand_ins - self.suspected;
     }
 
+    /// Whether `tag` is that of `latest`, or a higher one.
     #[inline(never)]
-    fn is_latest(&self, tag: &Tag) -> bool {
+    fn covers_latest(&self, tag: &Tag) -> bool {
         Some(*tag) >= tag_of(&self.latest)
     }
 
+    /// Schedules a request to each of `owners`, and restarts the retransmission timer.
     #[inline(never)]
     fn ask(&mut self, owners: MemberSet) {
         self.unsent = owners;
@@ -245,7 +271,7 @@ impl<V: Clone> Client<V> {
         self.untried = self.untried - self.answered;
         let uncovered = (self.replaced - self.covered).iter().next();
         let (to, owner) = match uncovered {
-            // If no other is left, a stand-in that has the value takes one more hint.
+            // If no untried stand-in is left, one that has the value takes one more hint.
             Some(owner) if self.task == Task::Writing => {
                 let mut holders = self.quorums.stand_ins & self.answered;
                 (pop(&mut self.untried).or_else(|| pop(&mut holders))?, owner)
@@ -259,31 +285,37 @@ impl<V: Clone> Client<V> {
         Some((to, owner))
     }
 
-    /// Every owner that has shown an older value than the latest is repaired.
+    /// Handles the answer to a query, and schedules a read repair for every owner that has shown an
+    /// older value than the latest.
     fn on_held(&mut self, from: Member, version: &Option<Version<V>>) {
         self.answered.insert(from);
         let mut stale = MemberSet::single(from);
         if let Some(newer) = version
             .as_ref()
-            .filter(|it| Some(it.tag) > tag_of(&self.latest))
+            .filter(|version| Some(version.tag) > tag_of(&self.latest))
         {
             self.counter = self.counter.max(newer.tag.counter);
-            (self.latest, self.covered) = (Some(newer.clone()), MemberSet::EMPTY);
+            self.latest = Some(newer.clone());
+            self.covered = MemberSet::EMPTY;
+            // All earlier answers are now out of date.
             stale = self.answered;
         }
         if tag_of(version) == tag_of(&self.latest) {
             self.covered.insert(from);
         }
+        // `poll_transmit` skips the owners that are covered.
         self.unsent = self.unsent | (stale & self.quorums.owners);
     }
 
-    fn maybe_over(&mut self) {
+    /// Sets the outcome once enough members have answered, and ends the operation once every owner
+    /// is covered.
+    fn maybe_finish(&mut self) {
         let Quorums { read, write, .. } = self.quorums;
         if self.is_open {
             self.outcome = match self.task {
-                Task::Reading if read.is_enough(self.answered) => {
-                    Some(Outcome::Read(self.latest.clone().map(|it| it.value)))
-                }
+                Task::Reading if read.is_enough(self.answered) => Some(Outcome::Read(
+                    self.latest.clone().map(|version| version.value),
+                )),
                 // An owner and its stand-in are two copies now but one after the handoff, so count
                 // owners too.
                 Task::Writing

@@ -1,4 +1,4 @@
-//! Hinted handoff.
+//! Hinted handoff: a stand-in stores a write for unreachable owners, and delivers it to them later.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -6,12 +6,12 @@ use quorum::{Member, MemberSet};
 use crate::quorum_register::{Message, Replica, Tag, Transmit, Version, pop};
 use crate::timer::Timer;
 
-/// What a stand-in stores.
+/// The durable record of a stand-in.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Hint<V> {
-    /// The latest value that it was given.
+    /// The latest value that the stand-in was given.
     pub version: Version<V>,
     /// The owners that have not confirmed it.
     pub owners: MemberSet,
@@ -32,26 +32,30 @@ pub struct Hint<V> {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct StandIn<V, const MEMBERS: usize> {
+    /// Holds the value, and tracks the replies that are due to clients.
     replica: Replica<V, MEMBERS>,
+    /// The owners that have not confirmed the value.
     owners: MemberSet,
+    /// The owners in the latest durable hint.
     stored_owners: MemberSet,
+    /// The owners to which an offer of the value is due.
     unsent: MemberSet,
-    /// When it offers the value again.
+    /// When the value is offered again.
     timer: Timer,
 }
 
 impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
     /// Restores a stand-in from its stored hint, if any. It offers the value to the owners after
-    /// each `patience`.
+    /// each `interval`.
     #[must_use]
-    pub fn restore(stored: Option<Hint<V>>, patience: Duration) -> Self {
-        let owners = stored.as_ref().map_or(MemberSet::EMPTY, |it| it.owners);
+    pub fn restore(stored: Option<Hint<V>>, interval: Duration) -> Self {
+        let owners = stored.as_ref().map_or(MemberSet::EMPTY, |hint| hint.owners);
         Self {
-            replica: Replica::restore(stored.map(|it| it.version)),
+            replica: Replica::restore(stored.map(|hint| hint.version)),
             owners,
             stored_owners: owners,
             unsent: MemberSet::EMPTY,
-            timer: Timer::new(Instant::ZERO, patience),
+            timer: Timer::new(Instant::ZERO, interval),
         }
     }
 
@@ -62,12 +66,15 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
             Message::Hint(version, owner) if from.index().max(owner.index()) < MEMBERS => {
                 self.replica.adopt(version);
                 self.owners.insert(*owner);
-                match self.is_stored() {
-                    true => self.replica.due.insert(from),
-                    false => self.replica.waiting.insert(from),
-                };
+                // Reply only once both the value and its owners are durable.
+                if self.is_stored() {
+                    self.replica.due.insert(from);
+                } else {
+                    self.replica.waiting.insert(from);
+                }
             }
-            Message::Stored(tag) if self.replica.version().is_some_and(|it| it.tag <= *tag) => {
+            // The handoff to this owner is complete: it has the value, or a later one.
+            Message::Stored(tag) if self.replica.version().is_some_and(|held| held.tag <= *tag) => {
                 self.owners.remove(from);
                 self.unsent.remove(from);
             }
@@ -86,15 +93,18 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         }
     }
 
-    /// The hint with this tag and these owners, which [`poll_persist`](Self::poll_persist) gave, is
-    /// durable.
+    /// Reports that the hint with this tag and these owners, which
+    /// [`poll_persist`](Self::poll_persist) gave, is durable.
     pub fn handle_persisted(&mut self, tag: Tag, owners: MemberSet) {
         let replica = &mut self.replica;
-        if Some(tag) < replica.stored || replica.version().is_none_or(|it| it.tag < tag) {
+        if Some(tag) < replica.stored || replica.version().is_none_or(|held| held.tag < tag) {
             return;
         }
-        (replica.stored, self.stored_owners) = (Some(tag), owners);
+
+        replica.stored = Some(tag);
+        self.stored_owners = owners;
         replica.due = replica.due | replica.waiting;
+        // If the hint changed during the write, the clients get another reply after the next one.
         if self.is_stored() {
             self.replica.waiting = MemberSet::EMPTY;
         }
@@ -110,14 +120,16 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         })
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
         if let Some(mut transmit) = self.replica.poll_transmit() {
+            // A client must not take a stand-in's reply for that of an owner.
             if let Message::Stored(tag) = transmit.message {
                 transmit.message = Message::Hinted(tag, self.stored_owners);
             }
             return Some(transmit);
         }
+
         let to = pop(&mut self.unsent)?;
         let message = Message::Store(self.replica.version()?.clone());
         Some(Transmit { to, message })
@@ -129,13 +141,14 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         (!(self.owners & self.stored_owners).is_empty()).then(|| self.timer.timeout(self.timer.due))
     }
 
-    /// The owners that still lack the value. When there are none, the stand-in and what it has
-    /// stored can be dropped.
+    /// The owners that still lack the value. When there are none, the stand-in and its stored hint
+    /// can be dropped.
     #[must_use]
     pub fn owners(&self) -> MemberSet {
         self.owners
     }
 
+    /// Whether the current value and the current owners are both durable.
     fn is_stored(&self) -> bool {
         self.replica.poll_persist().is_none() && self.owners == self.stored_owners
     }
