@@ -1,13 +1,15 @@
 //! Reads and writes the little-endian fields of frames and records.
+//!
+//! Nothing here panics: a truncated input, an invalid value or a full buffer gives `None`.
 
 use crate::{Sequence, View};
 
 /// The largest sequence number that is accepted, so that adding a window to one cannot overflow.
 const SEQUENCE_MAX: Sequence = 1 << 62;
-/// The last view. One more still fits a [`View`].
+/// The highest view that is accepted, so that adding one to a view cannot overflow.
 pub(crate) const VIEW_MAX: View = View::MAX - 1;
 
-/// The bytes that are left to read.
+/// A cursor over the bytes that are left to read.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -17,13 +19,13 @@ impl<'a> Reader<'a> {
         Some(array)
     }
 
-    /// A one-byte count, followed by that many arrays.
+    /// Reads a one-byte count, followed by that many arrays.
     pub(crate) fn arrays<const L: usize>(&mut self) -> Option<&'a [[u8; L]]> {
         let len = usize::from(self.u8()?) * L;
         Some(self.take(len)?.as_chunks().0)
     }
 
-    /// A two-byte length, followed by that many bytes.
+    /// Reads a two-byte length, followed by that many bytes.
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = self.u16()?;
         self.take(usize::from(len))
@@ -41,6 +43,7 @@ impl<'a> Reader<'a> {
         self.array().copied().map(u64::from_le_bytes)
     }
 
+    /// Reads a `bool`. Only 0 and 1 are valid, so that each value has one encoding.
     pub(crate) fn flag(&mut self) -> Option<bool> {
         self.u8().filter(|byte| *byte <= 1).map(|byte| byte == 1)
     }
@@ -54,11 +57,12 @@ impl<'a> Reader<'a> {
         self.u64().filter(|sequence| *sequence <= SEQUENCE_MAX)
     }
 
-    /// A flag, and a value if it is set.
+    /// Reads a flag, and then a value if the flag is set. The outer `None` means invalid input.
     pub(crate) fn option<T>(&mut self, read: fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
-        match self.flag()? {
-            true => read(self).map(Some),
-            false => Some(None),
+        if self.flag()? {
+            read(self).map(Some)
+        } else {
+            Some(None)
         }
     }
 
@@ -81,7 +85,7 @@ impl<'a> Writer<'a> {
         Writer { buffer, len: 0 }
     }
 
-    /// The next `L` bytes, for the caller to fill.
+    /// Reserves the next `L` bytes, for the caller to fill.
     #[inline]
     pub(crate) fn room<const L: usize>(&mut self) -> Option<&mut [u8; L]> {
         let room = self.buffer.get_mut(self.len..)?.first_chunk_mut()?;
@@ -94,6 +98,7 @@ impl<'a> Writer<'a> {
         self.room().map(|room| *room = *bytes)
     }
 
+    /// Writes the bytes without a length.
     pub(crate) fn put(&mut self, bytes: &[u8]) -> Option<()> {
         let room = self.buffer.get_mut(self.len..)?.get_mut(..bytes.len())?;
         copy(room, bytes);
@@ -101,11 +106,13 @@ impl<'a> Writer<'a> {
         Some(())
     }
 
+    /// Writes a one-byte count, followed by the arrays.
     pub(crate) fn arrays<const L: usize>(&mut self, arrays: &[[u8; L]]) -> Option<()> {
         self.u8(u8::try_from(arrays.len()).ok()?)?;
         self.put(arrays.as_flattened())
     }
 
+    /// Writes a two-byte length, followed by the bytes.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Option<()> {
         self.u16(u16::try_from(bytes.len()).ok()?)?;
         self.put(bytes)
@@ -149,10 +156,10 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Copies the shorter of the two lengths. `copy_from_slice` would link panic code.
+/// Copies as many elements as the shorter slice has. `copy_from_slice` would link panic code.
 #[inline]
 pub(crate) fn copy<T: Copy>(into: &mut [T], from: &[T]) {
     into.iter_mut()
         .zip(from)
-        .for_each(|(place, value)| *place = *value);
+        .for_each(|(target, value)| *target = *value);
 }

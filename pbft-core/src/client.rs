@@ -24,11 +24,14 @@ pub struct Client<K, const B: usize> {
     group: Group,
     keys: K,
     me: u16,
+    /// The time between retransmissions.
     interval: Duration,
     time: Latest,
+    /// The latest request, or the null request before the first one.
     request: Held<B>,
     /// When to retransmit the request; `None` once it has an outcome.
     again: Option<Instant>,
+    /// The members that the request must still be sent to.
     unsent: Set,
     /// The members that have replied to this request, and the digests of their results.
     answered: Set,
@@ -123,9 +126,12 @@ impl<K: Keys, const B: usize> Client<K, B> {
         if number <= self.request.number() {
             return Err(RequestError::OldNumber);
         }
+
         let request = Request::new(self.group, &self.keys, self.me, number, command);
         self.request = Held::new(Some(&request));
-        (self.answered, self.beyond) = (Set::EMPTY, Set::EMPTY);
+        self.answered = Set::EMPTY;
+        self.beyond = Set::EMPTY;
+
         // Sending restarts the only timer, so a correction of the clock needs nothing more.
         _ = self.time.observe(now);
         self.send();
@@ -148,12 +154,16 @@ impl<K: Keys, const B: usize> Client<K, B> {
             _ => return Err(Refusal::Stranger),
         };
         frame.authenticate(&self.group, &self.keys)?;
+
         let Message::Reply { number, result } = *frame.message() else {
             return Ok(None);
         };
+        // Ignore a reply that comes after the outcome, or that answers an earlier request.
         if self.again.is_none() || number < self.request.number() {
             return Ok(None);
         }
+
+        // Count the members that report the same outcome as this one.
         let (witnesses, outcome) = if number > self.request.number() {
             self.beyond.insert(from);
             (self.beyond.len(), Outcome::Superseded)
@@ -162,14 +172,18 @@ impl<K: Keys, const B: usize> Client<K, B> {
             self.answered.insert(from);
             self.results.set(from, digest);
             (
-                self.results.count(self.answered, |it| *it == digest),
+                self.results.count(self.answered, |other| *other == digest),
                 Outcome::Done(result),
             )
         };
+
+        // Up to f members may lie, so it takes f + 1 to include an honest one.
         if witnesses <= self.group.liars_max() {
             return Ok(None);
         }
-        (self.again, self.unsent) = (None, Set::EMPTY);
+
+        self.again = None;
+        self.unsent = Set::EMPTY;
         Ok(Some(outcome))
     }
 
@@ -179,9 +193,12 @@ impl<K: Keys, const B: usize> Client<K, B> {
         let Some(due) = self.poll_timeout() else {
             return;
         };
+        // An early call does nothing, unless the reading is behind the latest one: it may then
+        // correct the clock.
         if now < due && now >= self.time.now() {
             return;
         }
+
         let is_corrected = matches!(self.time.observe(now), Reading::Corrected { .. });
         if is_corrected || self.again.is_some_and(|again| again <= now) {
             self.send();
@@ -192,10 +209,8 @@ impl<K: Keys, const B: usize> Client<K, B> {
     /// [`FRAME_BYTES`](Self::FRAME_BYTES).
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
         let to = Party::Member(self.unsent.pop()?);
-        let (parties, message) = (
-            (Party::Client(self.me), to),
-            Message::Request(self.request.get()?),
-        );
+        let parties = (Party::Client(self.me), to);
+        let message = Message::Request(self.request.get()?);
         Some((
             to,
             Frame::encode(self.group, &self.keys, parties, &message, buffer)?,
@@ -205,12 +220,14 @@ impl<K: Keys, const B: usize> Client<K, B> {
     /// When to call [`handle_timeout`](Client::handle_timeout); `None` while no request waits for
     /// its outcome.
     pub const fn poll_timeout(&self) -> Option<Instant> {
+        // While the latest time is in doubt, so is `again`: read the clock again first.
         match (self.again, self.time.poll_timeout()) {
             (Some(_), Some(recheck)) => Some(recheck),
             (again, _) => again,
         }
     }
 
+    /// Schedules the request for all members, and restarts the retransmit timer.
     fn send(&mut self) {
         self.again = Some(self.time.now().saturating_add(self.interval));
         self.unsent = self.group.all();

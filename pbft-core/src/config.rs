@@ -11,7 +11,8 @@ use crate::{Duration, View};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Group {
-    /// The protocol, its version, the size of the group and its identifier.
+    /// The prefix of everything that is signed or tagged: the protocol's name and version, the size
+    /// of the group, and its identifier.
     name: [u8; 14],
     members: NonZeroU8,
     /// Derived from `members`, and cached because every vote needs it.
@@ -30,11 +31,13 @@ impl Group {
     pub const fn new(id: u64, members: u8) -> Result<Group, ConfigError> {
         match NonZeroU8::new(members) {
             Some(members) if members.get() <= Self::MEMBERS_MAX => {
-                let (n, [a, b, c, d, e, f, g, h]) = (members.get(), id.to_le_bytes());
+                let n = members.get();
+                let [a, b, c, d, e, f, g, h] = id.to_le_bytes();
                 let name = [b'p', b'b', b'f', b't', 1, n, a, b, c, d, e, f, g, h];
                 Ok(Group {
                     name,
                     members,
+                    // The smallest size at which any two quorums share f + 1 members.
                     quorum: (n + (n - 1) / 3) / 2 + 1,
                 })
             }
@@ -112,6 +115,7 @@ impl Config {
         }
     }
 
+    /// Validates the settings for a replica whose `F` is `liars_max`.
     pub(crate) fn check(&self, liars_max: usize) -> Result<(), ConfigError> {
         if usize::from(self.group.members()) > 3 * liars_max + 1 {
             return Err(ConfigError::Capacity);
@@ -144,9 +148,9 @@ pub enum Batching {
     /// The member refuses a proposal of a new batch with [`Capacity`](crate::Refusal::Capacity).
     #[default]
     Off,
-    /// It votes for batches, and proposes single requests.
+    /// The member votes for batches, and proposes single requests.
     Accept,
-    /// It also proposes batches.
+    /// The member also proposes batches.
     Propose,
 }
 

@@ -68,7 +68,7 @@ pub trait Verifier {
 
 /// The secret keys of one party.
 pub trait Keys: Verifier {
-    /// Signs these bytes.
+    /// Signs `statement` with this party's private key.
     fn sign(&self, statement: &[u8]) -> Signature;
 
     /// The MAC of `parts` under the key shared with `peer`. Only this party and the peer may be
@@ -121,12 +121,14 @@ impl Statement {
         let (kind, first, second, digest) = match self {
             Self::Request(digest) => (1, 0, 0, digest),
             Self::Prepare(view, sequence, digest) => (2, u64::from(*view), *sequence, digest),
-            Self::Checkpoint(it) => (3, it.size, it.sequence, &it.digest),
+            Self::Checkpoint(state) => (3, state.size, state.sequence, &state.digest),
             Self::ViewChange(view, stable, digest) => (4, u64::from(*view), *stable, digest),
         };
+
+        // All statements have the same layout, and unused numbers are zero.
         let mut bytes = [0; 63];
         let mut out = Writer::new(&mut bytes);
-        // The fields add up to the length of the array.
+        // The fields add up to the length of the array, so no write can fail.
         out.array(group.name());
         out.u8(kind);
         out.u64(first);
@@ -140,7 +142,7 @@ impl Statement {
         keys.sign(&self.to_bytes(group))
     }
 
-    /// Whether this member of the group has signed it.
+    /// Whether `member` belongs to the group and has signed this statement.
     pub(crate) fn is_signed(
         &self,
         member: u8,

@@ -1,7 +1,7 @@
 //! Sets of members, and tables indexed by member.
 
-/// A bit set of members. Each slot has seven, so it takes two bytes rather than the eight of
-/// `quorum::MemberSet`.
+/// A bit set of members. Each slot of the window has seven such sets, so a set takes two bytes
+/// rather than the eight of `quorum::MemberSet`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Set(pub(crate) u16);
 
@@ -45,6 +45,7 @@ impl Set {
     /// Removes and returns the lowest member.
     pub(crate) fn pop(&mut self) -> Option<u8> {
         let members = core::num::NonZeroU16::new(self.0)?;
+        // Clear the lowest set bit.
         self.0 &= members.get() - 1;
         u8::try_from(members.trailing_zeros()).ok()
     }
@@ -55,7 +56,7 @@ impl Set {
 }
 
 /// A value for each of 3F + 1 members. Stable Rust has no arithmetic in the length of an array, so
-/// the array is nested.
+/// member 0 has a field of its own, and the other 3F share a nested array.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Table<T, const F: usize>(T, [[T; 3]; F]);
 
@@ -71,17 +72,18 @@ impl<T: Copy, const F: usize> Table<T, F> {
         }
     }
 
+    /// Sets a member's value. Does nothing if the table has no such member.
     pub(crate) fn set(&mut self, member: u8, value: T) {
-        let place = match usize::from(member).checked_sub(1) {
+        let entry = match usize::from(member).checked_sub(1) {
             None => Some(&mut self.0),
             Some(index) => self.1.as_flattened_mut().get_mut(index),
         };
-        if let Some(place) = place {
-            *place = value;
+        if let Some(entry) = entry {
+            *entry = value;
         }
     }
 
-    /// How many of these members have a value that passes the test.
+    /// The number of members in `among` whose value passes `test`.
     pub(crate) fn count(&self, among: Set, test: impl Fn(&T) -> bool) -> usize {
         let passes = |member: &u8| self.get(*member).is_some_and(&test);
         among.iter().filter(passes).count()

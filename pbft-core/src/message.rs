@@ -25,11 +25,11 @@ pub enum Message<'a> {
     },
     /// The primary proposes a request for a slot.
     PrePrepare {
-        /// The view.
+        /// The view that the sender is the primary of.
         view: View,
-        /// The slot.
+        /// The slot's sequence number.
         sequence: Sequence,
-        /// `None` is the null request.
+        /// The request, or `None` for the null request.
         request: Option<Request<'a>>,
         /// The signature of [`Statement::Prepare`]: the proposal is also the primary's vote.
         signature: Signature,
@@ -38,9 +38,9 @@ pub enum Message<'a> {
     },
     /// A member has accepted a proposal. Other members may relay this.
     Prepare {
-        /// The view.
+        /// The view in which the vote is cast.
         view: View,
-        /// The slot.
+        /// The slot's sequence number.
         sequence: Sequence,
         /// The request's digest.
         digest: Digest,
@@ -50,9 +50,9 @@ pub enum Message<'a> {
     /// The sender has stored a prepared certificate. A commit is never shown to third parties, so
     /// it is not signed.
     Commit {
-        /// The view.
+        /// The view in which the vote is cast.
         view: View,
-        /// The slot.
+        /// The slot's sequence number.
         sequence: Sequence,
         /// The request's digest.
         digest: Digest,
@@ -69,9 +69,9 @@ pub enum Message<'a> {
     ViewChange(ViewChange<'a>),
     /// To the next primary: the proof of one claim of a view change.
     Certificate {
-        /// The slot.
+        /// The slot's sequence number.
         sequence: Sequence,
-        /// `None` is the null request.
+        /// The request, or `None` for the null request.
         request: Option<Request<'a>>,
         /// The prepared certificate for that request.
         prepared: Prepared<'a>,
@@ -79,26 +79,26 @@ pub enum Message<'a> {
     /// From the primary: one of the view changes that justify its view.
     #[cfg_attr(feature = "serde", serde(borrow))]
     NewView(ViewChange<'a>),
-    /// What the sender has, so that the receiver can send what it lacks.
+    /// The sender's progress, from which the receiver learns which messages to send again.
     Status(Status),
     /// The sender knows that this request is committed. Matching reports from f + 1 members decide
     /// the slot.
     Decided {
-        /// The slot.
+        /// The slot's sequence number.
         sequence: Sequence,
-        /// `None` is the null request.
+        /// The request, or `None` for the null request.
         request: Option<Request<'a>>,
     },
     /// Requests a snapshot chunk.
     Fetch {
-        /// The checkpoint.
+        /// The sequence number of the snapshot's checkpoint.
         sequence: Sequence,
         /// The chunk's byte offset.
         offset: u64,
     },
     /// A snapshot chunk: whole blocks of 128 bytes, or the rest of the snapshot.
     Part {
-        /// The checkpoint.
+        /// The sequence number of the snapshot's checkpoint.
         sequence: Sequence,
         /// The chunk's byte offset.
         offset: u64,
@@ -115,24 +115,24 @@ pub enum Message<'a> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
-    /// Its view.
+    /// The member's current view.
     pub view: View,
-    /// Whether it has the complete new-view message for that view.
+    /// Whether the member has the complete new-view message for that view.
     pub is_established: bool,
-    /// Whether it wants a status in return.
+    /// Whether the member wants the receiver's status in return.
     pub is_question: bool,
-    /// Its stable checkpoint.
+    /// The sequence number of the member's stable checkpoint.
     pub stable: Sequence,
     /// All slots up to this one are decided at the sender.
     pub decided: Sequence,
-    /// Slots in which it has voted.
+    /// The slots in which the member has voted.
     pub accepted: u64,
-    /// Slots for which it needs no more prepares.
+    /// The slots for which the member needs no more prepares.
     pub prepared: u64,
-    /// Slots for which it needs no more commits.
+    /// The slots for which the member needs no more commits.
     pub committed: u64,
-    /// The bit set of Byzantine members against which it has evidence. The highest bit is a flag
-    /// instead; see [`is_suspecting`](Status::is_suspecting).
+    /// The bit set of Byzantine members against which the member has evidence. The highest bit is a
+    /// flag instead; see [`is_suspecting`](Status::is_suspecting).
     #[doc(alias = "byzantine")]
     pub liars: u16,
 }
@@ -180,7 +180,8 @@ impl<'a> Message<'a> {
         self.request().is_none_or(is_signed) && self.has_votes(sender, &digest, group, verifier)
     }
 
-    /// Verifies only the members' signatures. `digest` is the request's.
+    /// Verifies the members' signatures, but not the clients'. `digest` is the digest of the
+    /// message's request.
     pub(crate) fn has_votes(
         &self,
         sender: u8,
@@ -195,6 +196,7 @@ impl<'a> Message<'a> {
             let statement = Statement::Prepare(prepared.view, sequence, *digest);
             prepared.quorum.proves(&statement, group, verifier)
         };
+
         match *self {
             Self::PrePrepare {
                 view,
@@ -207,7 +209,9 @@ impl<'a> Message<'a> {
                     sender,
                     signature,
                     Statement::Prepare(view, sequence, *digest),
-                ) && prepared.as_ref().is_none_or(|it| certifies(it, sequence))
+                ) && prepared
+                    .as_ref()
+                    .is_none_or(|prepared| certifies(prepared, sequence))
             }
             Self::Prepare {
                 view,

@@ -15,14 +15,14 @@ pub(crate) type RawVote = [u8; 65];
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Vote {
-    /// The member.
+    /// The member that signed.
     pub signer: u8,
-    /// Its signature.
+    /// The member's signature of the statement.
     pub signature: Signature,
 }
 
 impl Vote {
-    /// The signer, then the signature.
+    /// Encodes the vote: the signer, then the signature.
     #[must_use]
     pub const fn to_bytes(&self) -> [u8; 65] {
         let mut bytes = [self.signer; 65];
@@ -48,6 +48,7 @@ impl Vote {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Quorum<'a> {
+    // The last vote is separate, so that a `Certificate` can be borrowed without copying.
     others: &'a [RawVote],
     last: &'a RawVote,
 }
@@ -60,7 +61,7 @@ impl<'a> Quorum<'a> {
         Some(Quorum { others, last })
     }
 
-    /// The votes.
+    /// The decoded votes. Their signatures have not been verified.
     pub fn votes(&self) -> impl Iterator<Item = Vote> + use<'a> {
         self.others.iter().chain([self.last]).map(Vote::from_bytes)
     }
@@ -70,6 +71,9 @@ impl<'a> Quorum<'a> {
         let mut signers = Set::EMPTY;
         self.votes().for_each(|vote| signers.insert(vote.signer));
         let is_signed = |vote: Vote| vote.proves(statement, group, verifier);
+
+        // Count first, because verifying signatures is expensive. The second count rules out a
+        // member that votes twice.
         self.others.len() + 1 == group.quorum()
             && signers.len() == group.quorum()
             && self.votes().all(is_signed)
@@ -91,7 +95,7 @@ impl<'a> Quorum<'a> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Prepared<'a> {
-    /// The view.
+    /// The view in which the quorum accepted the request.
     pub view: View,
     /// The signatures of [`Statement::Prepare`].
     #[cfg_attr(feature = "serde", serde(borrow))]
@@ -100,7 +104,8 @@ pub struct Prepared<'a> {
 
 impl<'a> Prepared<'a> {
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
-        let (view, quorum) = (from.view()?, Quorum::read(from)?);
+        let view = from.view()?;
+        let quorum = Quorum::read(from)?;
         Some(Prepared { view, quorum })
     }
 
@@ -144,9 +149,9 @@ impl Checkpoint {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ViewChange<'a> {
-    /// The view that it is entering.
+    /// The view that the member is entering.
     pub view: View,
-    /// Its stable checkpoint.
+    /// The sequence number of the member's stable checkpoint.
     pub stable: Sequence,
     /// For each slot after `stable`: one more than the view of its certificate, or 0 if it has
     /// none; little endian.
@@ -157,7 +162,7 @@ pub struct ViewChange<'a> {
 }
 
 impl<'a> ViewChange<'a> {
-    /// What the member signs.
+    /// The statement that the member signs. It covers the claims through their digest.
     pub fn statement(&self, verifier: &impl Verifier) -> Statement {
         let digest = verifier.digest(&[domain::CLAIMS, self.claims.as_flattened()]);
         Statement::ViewChange(self.view, self.stable, digest)
@@ -190,15 +195,17 @@ pub struct Evidence {
     /// The Byzantine member.
     #[doc(alias = "byzantine")]
     pub liar: u8,
-    /// The view.
+    /// The view of both votes.
     pub view: View,
-    /// The slot.
+    /// The slot of both votes.
     pub sequence: Sequence,
     /// Both digests, each with the signature of its [`Statement::Prepare`].
     pub votes: [(Digest, Signature); 2],
 }
 
 impl Evidence {
+    /// Pairs an earlier vote for `one` with a later vote of the same member for `other`.
+    ///
     /// Inlining this would make the compiler link `memmove`, which takes 1.5 KB on a Cortex-M.
     #[inline(never)]
     pub(crate) const fn new(
@@ -227,7 +234,9 @@ impl Evidence {
     }
 
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Self> {
-        let (liar, view, sequence) = (from.u8()?, from.view()?, from.sequence()?);
+        let liar = from.u8()?;
+        let view = from.view()?;
+        let sequence = from.sequence()?;
         let mut vote = || Some((Digest(*from.array()?), Signature(*from.array()?)));
         Some(Evidence {
             liar,
@@ -269,12 +278,14 @@ impl<const F: usize> Tally<F> {
     }
 
     pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
-        self.votes().iter().find(|[it, ..]| *it == signer)
+        self.votes().iter().find(|[voter, ..]| *voter == signer)
     }
 
     pub(crate) fn signers(&self) -> Set {
         let mut signers = Set::EMPTY;
-        self.votes().iter().for_each(|[it, ..]| signers.insert(*it));
+        self.votes()
+            .iter()
+            .for_each(|[voter, ..]| signers.insert(*voter));
         signers
     }
 
@@ -301,8 +312,8 @@ impl<const F: usize> Tally<F> {
 
     fn push(&mut self, vote: &RawVote) {
         let len = self.len();
-        if let Some(place) = self.votes.as_flattened_mut().get_mut(len) {
-            *place = *vote;
+        if let Some(entry) = self.votes.as_flattened_mut().get_mut(len) {
+            *entry = *vote;
             self.next = self.next.saturating_add(1);
         }
     }
@@ -325,13 +336,15 @@ pub(crate) struct Certificate<const F: usize> {
 }
 
 impl<const F: usize> Certificate<F> {
+    /// A placeholder in which no member has a vote.
     pub(crate) const BLANK: Self = Certificate {
         others: Tally::EMPTY,
         last: [u8::MAX; 65],
     };
 
     pub(crate) fn new(quorum: Quorum<'_>) -> Self {
-        let (mut others, last) = (Tally::EMPTY, *quorum.last);
+        let mut others = Tally::EMPTY;
+        let last = *quorum.last;
         quorum.others.iter().for_each(|vote| others.push(vote));
         Certificate { others, last }
     }
@@ -345,7 +358,7 @@ impl<const F: usize> Certificate<F> {
 
     pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
         match &self.last {
-            last @ [it, ..] if *it == signer => Some(last),
+            last @ [voter, ..] if *voter == signer => Some(last),
             _ => self.others.find(signer),
         }
     }

@@ -77,13 +77,14 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     /// All members but this one.
     peers: Set,
     batching: Batching,
+    /// The latest reading of the clock.
     time: Latest,
 
     view: View,
     /// False from entering a view until its new-view message is complete.
     is_established: bool,
-    /// The view changes for this view, of which those in `basis` are valid. Once the view is
-    /// established, they form its new-view message.
+    /// Each member's view change for this view. Only the entries of the members in `basis` are
+    /// valid. Once the view is established, they form its new-view message.
     changes: Table<Change<W>, F>,
     basis: Set,
     /// The latest view that each member is known to have entered.
@@ -95,7 +96,8 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     queue: Queue<C, B>,
     /// All slots up to here are committed.
     decided: Sequence,
-    /// Below the stable checkpoint only while a damaged snapshot is being replaced.
+    /// The last executed slot. It is below the stable checkpoint only while a damaged snapshot is
+    /// being replaced.
     executed: Sequence,
     /// How many requests of the slot after `executed` have been handed out.
     executed_in_batch: u16,
@@ -107,17 +109,19 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     stable: Proven<F>,
     /// A later checkpoint, whose snapshot is still to be saved or fetched.
     proven: Option<Proven<F>>,
+    /// The votes for the next checkpoint.
     ballot: Ballot<F>,
     transfer: Transfer,
     pause: Pause,
 
     /// The next retransmit tick, at which peers are asked for missing messages.
     tick: Option<Instant>,
-    /// The members whose latest status matched this replica's.
+    /// The members that have caught up: their latest status matched this replica's.
     level: Set,
     /// The members whose messages came too early. They are asked to resend once this replica has
     /// advanced.
     deferred: Set,
+    /// Proofs of equivocation, at most one against each member.
     evidence: [Option<Evidence>; F],
     unsent: Unsent<F>,
     storage: Storage,
@@ -139,8 +143,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 {
     /// The maximum frame size, except for snapshot chunks, which the driver may make longer.
     pub const FRAME_BYTES: usize = {
+        // The fields of a pre-prepare: view and sequence number, optional request, signature, and
+        // optional certificate with its view.
         let pre_prepare = ENVELOPE_BYTES + 12 + 1 + REQUEST_BYTES + B + 64 + 5 + Self::QUORUM_BYTES;
         let view_change = ENVELOPE_BYTES + Self::CHANGE_BYTES;
+        // A frame of this size must also hold one block of a snapshot.
         assert!(pre_prepare >= PART_BYTES + BLOCK_BYTES);
         if pre_prepare > view_change {
             pre_prepare
@@ -151,12 +158,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// The maximum record size.
     pub const RECORD_BYTES: usize = {
+        // The terms follow the fields that `write_head` and `write_slots` write.
         let head = 1 + 14 + 6 + 5 + 1 + 48 + Self::QUORUM_BYTES + 1;
         let slot = 8 + 2 + 1 + REQUEST_BYTES + B + 5 + Self::QUORUM_BYTES;
         head + (2 * F + 1) * Self::CHANGE_BYTES + W * slot
     };
 
+    /// The size of an encoded quorum: a count, and 2F + 1 votes.
     const QUORUM_BYTES: usize = 1 + 65 * (2 * F + 1);
+    /// The size of an encoded view change: view and checkpoint, W claims with their count, and a
+    /// vote.
     const CHANGE_BYTES: usize = 12 + 1 + 4 * W + 65;
 
     /// Bootstraps a member that has never run. The seed must differ at each start.
@@ -227,8 +238,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     fn begin(&mut self, now: Instant) {
         self.time = Latest::new(now);
         self.storage.mark_all();
-        self.mark_question(self.peers);
-        self.mark_moved();
+        self.request_status(self.peers);
+        self.mark_status_changed();
     }
 
     /// The replica's configuration.
@@ -236,8 +247,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         &self.config
     }
 
-    /// Sets whether it accepts and proposes batches. The setting is not stored: make this call
-    /// after each start. [`Batching`] says how to change it in a running group.
+    /// Sets whether the replica accepts and proposes batches. The setting is not stored: make this
+    /// call after each start. [`Batching`] says how to change it in a running group.
     pub const fn set_batching(&mut self, batching: Batching) {
         self.batching = batching;
     }
@@ -269,7 +280,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// The checkpoint at which the window begins; `None` before the first one.
     pub fn stable(&self) -> Option<Checkpoint> {
-        self.stable.later().map(|stable| stable.checkpoint)
+        self.stable.unless_initial().map(|stable| stable.checkpoint)
     }
 
     const fn now(&self) -> Instant {
@@ -280,11 +291,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.config.group.primary(self.view)
     }
 
-    /// The low watermark, h.
+    /// The low watermark, h in the paper: the stable checkpoint's sequence number.
     fn low(&self) -> Sequence {
         self.stable.checkpoint.sequence
     }
 
+    /// The sequence numbers between the watermarks, which are those that have a slot.
     fn window(&self) -> core::ops::Range<Sequence> {
         self.low() + 1..self.low() + 1 + W as u64
     }
@@ -295,25 +307,28 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// The sequence number that an index of the ring currently holds.
-    fn sequence_at(&self, place: u32) -> Sequence {
-        let (first, width) = (self.low() + 1, W as u64);
-        first + (u64::from(place) + width - first % width) % width
+    fn sequence_at(&self, index: u32) -> Sequence {
+        let first = self.low() + 1;
+        let width = W as u64;
+        first + (u64::from(index) + width - first % width) % width
     }
 
-    fn place(&self, sequence: Sequence) -> Option<usize> {
-        let place = usize::try_from(sequence % W as u64).ok();
-        place.filter(|_| sequence.wrapping_sub(self.low() + 1) < W as u64)
+    /// The index of a sequence number in the ring, or `None` outside the window.
+    fn index_of(&self, sequence: Sequence) -> Option<usize> {
+        let index = usize::try_from(sequence % W as u64).ok();
+        // One comparison checks both watermarks: a number below the window wraps to a large one.
+        index.filter(|_| sequence.wrapping_sub(self.low() + 1) < W as u64)
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn slot(&self, sequence: Sequence) -> Option<&Slot<F, B>> {
-        self.slots.get(self.place(sequence)?)
+        self.slots.get(self.index_of(sequence)?)
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn slot_mut(&mut self, sequence: Sequence) -> Option<&mut Slot<F, B>> {
-        let place = self.place(sequence)?;
-        self.slots.get_mut(place)
+        let index = self.index_of(sequence)?;
+        self.slots.get_mut(index)
     }
 
     fn sign(&self, statement: &Statement) -> Vote {

@@ -19,9 +19,9 @@ const BATCH: u16 = u16::MAX;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Request<'a> {
-    /// The client.
+    /// The id of the client that signed the request.
     pub client: u16,
-    /// Larger than that of every earlier request of this client, and not 0.
+    /// The request's number: larger than that of every earlier request of this client, and not 0.
     pub number: u64,
     /// The command for the service.
     pub command: &'a [u8],
@@ -51,9 +51,10 @@ impl<'a> Request<'a> {
 
     /// The digest that members vote on. It covers everything but the signature.
     pub fn digest(request: Option<&Self>, verifier: &impl Verifier) -> Digest {
-        request.map_or(Digest::NULL, |it| {
-            let (client, number) = (it.client.to_le_bytes(), it.number.to_le_bytes());
-            verifier.digest(&[domain::REQUEST, &client, &number, it.command])
+        request.map_or(Digest::NULL, |request| {
+            let client = request.client.to_le_bytes();
+            let number = request.number.to_le_bytes();
+            verifier.digest(&[domain::REQUEST, &client, &number, request.command])
         })
     }
 
@@ -67,6 +68,7 @@ impl<'a> Request<'a> {
 
     /// The requests of a batch in order, or else this request alone.
     pub fn requests(&self) -> impl Iterator<Item = Request<'a>> + use<'a> {
+        // Only one of the two sources yields anything.
         let mut single = (!self.is_batch()).then_some(*self);
         let mut rest = Reader(if self.is_batch() { self.command } else { &[] });
         core::iter::from_fn(move || single.take().or_else(|| Request::read(&mut rest)))
@@ -82,8 +84,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether its client has signed it, or each request of a batch. The digest is that of the
-    /// whole. Requests for which `is_checked` holds are not checked again.
+    /// Whether the request, or each request of a batch, is signed by its client. `digest` is the
+    /// digest of `self`. Requests for which `is_checked` holds are not checked again.
     pub(crate) fn is_signed(
         &self,
         digest: Digest,
@@ -91,20 +93,28 @@ impl<'a> Request<'a> {
         verifier: &impl Verifier,
         is_checked: &impl Fn(&Request<'_>) -> bool,
     ) -> bool {
-        self.requests().filter(|it| !is_checked(it)).all(|it| {
-            let digest = match self.is_batch() {
-                true => Request::digest(Some(&it), verifier),
-                false => digest,
-            };
-            let statement = Statement::Request(digest).to_bytes(group);
-            verifier.verify(Party::Client(it.client), &statement, &it.signature)
-        })
+        self.requests()
+            .filter(|request| !is_checked(request))
+            .all(|request| {
+                let digest = if self.is_batch() {
+                    Request::digest(Some(&request), verifier)
+                } else {
+                    digest
+                };
+                let statement = Statement::Request(digest).to_bytes(group);
+                verifier.verify(
+                    Party::Client(request.client),
+                    &statement,
+                    &request.signature,
+                )
+            })
     }
 
     #[inline(never)]
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
         Some(Request {
             client: from.u16()?,
+            // Number 0 is reserved: in a `Held` it marks the null request.
             number: from.u64().filter(|number| *number > 0)?,
             command: from.bytes()?,
             signature: Signature(*from.array()?),
@@ -139,7 +149,7 @@ impl<const B: usize> Held<B> {
         signature: Signature([0; 64]),
     };
 
-    /// The caller has checked that the command fits.
+    /// Copies a request. The caller has checked that the command fits.
     pub(crate) fn new(request: Option<&Request<'_>>) -> Self {
         let mut held = Self::NULL;
         if let Some(request) = request {
@@ -152,11 +162,12 @@ impl<const B: usize> Held<B> {
         held
     }
 
-    /// 0 for the null request.
+    /// The request's number, or 0 for the null request.
     pub(crate) const fn number(&self) -> u64 {
         u64::from_le_bytes(self.number)
     }
 
+    /// Borrows the request, or returns `None` for the null request.
     pub(crate) fn get(&self) -> Option<Request<'_>> {
         (self.number() > 0).then_some(Request {
             client: self.client,
@@ -166,7 +177,7 @@ impl<const B: usize> Held<B> {
         })
     }
 
-    /// Whether both have the same digest.
+    /// Whether `other` is the same request. Like the digest, this ignores the signature.
     pub(crate) fn is(&self, other: Option<&Request<'_>>) -> bool {
         other.map_or(self.number() == 0, |other| {
             (self.client, self.number()) == (other.client, other.number)

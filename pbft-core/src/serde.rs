@@ -19,13 +19,15 @@ struct Arguments {
 
 impl Serialize for Group {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // The identifier is the last eight bytes of the name.
         let [_, _, _, _, _, _, id @ ..] = *self.name();
-        let (id, members) = (u64::from_le_bytes(id), self.members());
+        let id = u64::from_le_bytes(id);
+        let members = self.members();
         Arguments { id, members }.serialize(serializer)
     }
 }
 
-/// Refuses what [`Group::new`] refuses. The size of a quorum is computed, not read.
+/// Validates the group with [`Group::new`]. The size of a quorum is computed, not read.
 impl<'de> Deserialize<'de> for Group {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let Arguments { id, members } = Arguments::deserialize(deserializer)?;
@@ -33,7 +35,8 @@ impl<'de> Deserialize<'de> for Group {
     }
 }
 
-/// A tuple of 64 bytes, as serde writes the arrays that it knows.
+/// A tuple of 64 bytes, which is how serde writes arrays. Its own implementations stop at 32
+/// elements.
 impl Serialize for Signature {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut tuple = serializer.serialize_tuple(self.0.len())?;
@@ -50,6 +53,7 @@ impl<'de> Deserialize<'de> for Signature {
     }
 }
 
+/// The visitor that reads a [`Signature`].
 struct SignatureBytes;
 
 impl<'de> Visitor<'de> for SignatureBytes {

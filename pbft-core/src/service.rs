@@ -38,10 +38,13 @@ pub struct Replicated<S, const C: usize, const B: usize> {
     service: S,
 }
 
+/// A client's latest executed request and its result, kept to answer retransmissions.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Session<const B: usize> {
+    /// The request's number, or 0 before the client's first request.
     number: u64,
+    /// The number of bytes of `result` that are in use.
     len: u16,
     result: [u8; B],
 }
@@ -81,8 +84,12 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
         let Some(session) = session.filter(|session| session.number < number) else {
             return false;
         };
+
         let mut result = [0; B];
         let len = self.service.execute(client, command, &mut result).min(B);
+
+        // Copy only the reported length into a cleared session, so that the unused bytes are zero,
+        // as they are in a session that was loaded from a snapshot.
         *session = Session::NEW;
         session.number = number;
         session.len = u16::try_from(len).unwrap_or(0);
@@ -90,7 +97,7 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
         true
     }
 
-    /// The service.
+    /// The application's state machine, without the sessions.
     pub const fn service(&self) -> &S {
         &self.service
     }
@@ -115,11 +122,14 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
     pub fn load(read: &mut impl FnMut(&mut [u8]) -> Option<()>) -> Option<Self> {
         let mut sessions = [Session::NEW; C];
         for session in &mut sessions {
-            let (mut number, mut len) = ([0; 8], [0; 2]);
+            let mut number = [0; 8];
+            let mut len = [0; 2];
             read(&mut number).and(read(&mut len))?;
-            (session.number, session.len) = (u64::from_le_bytes(number), u16::from_le_bytes(len));
+            session.number = u64::from_le_bytes(number);
+            session.len = u16::from_le_bytes(len);
             read(session.result.get_mut(..usize::from(session.len))?)?;
         }
+
         let service = S::load(read)?;
         Some(Replicated { sessions, service })
     }
@@ -127,20 +137,29 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
     /// The checkpoint of this state, taken as the one after `sequence`. This hashes the whole
     /// snapshot.
     pub fn checkpoint(&self, sequence: Sequence, verifier: &impl Verifier) -> Checkpoint {
-        let (mut block, mut filled) = ([0; BLOCK_BYTES], 0);
-        let (mut digest, mut size) = (Digest::NULL, 0u64);
+        let mut block = [0; BLOCK_BYTES];
+        let mut filled = 0;
+        let mut digest = Digest::NULL;
+        let mut size = 0u64;
+
+        // The service writes chunks of any length. Regroup them into blocks, so that the digest
+        // depends only on the bytes.
         self.save(&mut |mut bytes: &[u8]| {
             size = size.saturating_add(bytes.len() as u64);
             while !bytes.is_empty() {
                 let room = block.get_mut(filled..).unwrap_or_default();
                 let len = room.len().min(bytes.len());
                 copy(room, bytes);
-                (filled, bytes) = (filled + len, bytes.get(len..).unwrap_or_default());
+                filled += len;
+                bytes = bytes.get(len..).unwrap_or_default();
                 if filled == BLOCK_BYTES {
-                    (digest, filled) = (chain(digest, &block, verifier), 0);
+                    digest = chain(digest, &block, verifier);
+                    filled = 0;
                 }
             }
         });
+
+        // Hash the last, partial block, if there is one.
         let digest = chain(digest, block.get(..filled).unwrap_or_default(), verifier);
         Checkpoint {
             sequence,

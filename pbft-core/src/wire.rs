@@ -14,13 +14,13 @@ use crate::{
     Signature, Status, Tag, ViewChange, Vote,
 };
 
-/// Marks a party as a client.
+/// The bit that marks an encoded party as a client.
 const CLIENT: u16 = 1 << 15;
-/// What a frame adds to the fields of its message: two parties, the kind and the tag.
+/// The bytes that a frame adds to the fields of its message: two parties, the kind and the tag.
 pub(crate) const ENVELOPE_BYTES: usize = 2 + 2 + 1 + 16;
-/// The view, the sequence number and the digest of a vote.
+/// The size of the view, the sequence number and the digest of a vote.
 const SLOT_BYTES: usize = 4 + 8 + 32;
-/// A request without its command.
+/// The size of a request without its command.
 pub(crate) const REQUEST_BYTES: usize = 2 + 8 + 2 + 64;
 /// The size of a snapshot chunk's frame, excluding its contents.
 pub(crate) const PART_BYTES: usize = ENVELOPE_BYTES + 8 + 8 + 2;
@@ -32,6 +32,7 @@ pub struct Frame<'a> {
     from: Party,
     to: Party,
     message: Message<'a>,
+    /// The bytes that the tag covers: the whole frame before the tag.
     tagged: &'a [u8],
     tag: &'a [u8; 16],
 }
@@ -48,6 +49,7 @@ impl<'a> Frame<'a> {
         Ok(frame)
     }
 
+    /// A placeholder for `read` to overwrite.
     #[inline]
     pub(crate) const fn blank() -> Self {
         Frame {
@@ -98,7 +100,7 @@ impl<'a> Frame<'a> {
         self.to
     }
 
-    /// The message.
+    /// The decoded message, which is not authenticated yet.
     #[must_use]
     pub const fn message(&self) -> &Message<'a> {
         &self.message
@@ -168,6 +170,7 @@ pub(crate) mod kind {
     pub(crate) const EVIDENCE: u8 = 15;
 }
 
+/// Decodes a party: a member below 256, or a client with the `CLIENT` bit set.
 fn read_party(bytes: [u8; 2]) -> Option<Party> {
     match bytes {
         [member, 0] => Some(Party::Member(member)),
@@ -177,14 +180,18 @@ fn read_party(bytes: [u8; 2]) -> Option<Party> {
     }
 }
 
-/// Most frames are votes, so they have a fast path.
+/// Decodes a message that must fill the rest of the frame. Most frames are votes, so they have a
+/// fast path.
 #[inline]
 fn read_message<'a>(kind: u8, mut from: Reader<'a>, into: &mut Message<'a>) -> Option<()> {
     if kind != kind::PREPARE && kind != kind::COMMIT {
         return read_other(kind, from, into);
     }
+
     let mut slot = Reader(from.array::<SLOT_BYTES>()?);
-    let (view, sequence, digest) = (slot.view()?, slot.sequence()?, Digest(*slot.array()?));
+    let view = slot.view()?;
+    let sequence = slot.sequence()?;
+    let digest = Digest(*slot.array()?);
     if kind == kind::COMMIT {
         *into = Message::Commit {
             view,
@@ -203,6 +210,7 @@ fn read_message<'a>(kind: u8, mut from: Reader<'a>, into: &mut Message<'a>) -> O
     from.0.is_empty().then_some(())
 }
 
+/// Decodes any message but a prepare or a commit.
 #[inline(never)]
 fn read_other<'a>(kind: u8, mut from: Reader<'a>, into: &mut Message<'a>) -> Option<()> {
     let from = &mut from;

@@ -41,6 +41,7 @@ pub struct Verified<'a> {
 }
 
 impl Admit {
+    /// `Verify` for a useful frame, and otherwise `Drop`.
     pub(super) const fn only_if(is_useful: bool) -> Admit {
         if is_useful {
             Admit::Verify
@@ -83,19 +84,27 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Ok(Verified { frame, digest })
     }
 
-    /// `digest` is that of the frame's request.
+    /// Checks the tag, the clients' signatures and the members' signatures, in this order. `digest`
+    /// is the digest of the frame's request.
     pub(super) fn check_signatures(
         &self,
         frame: &Frame<'_>,
         digest: &Digest,
     ) -> Result<(), Refusal> {
-        let (group, message) = (self.config.group, frame.message());
+        let group = self.config.group;
+        let message = frame.message();
         frame.authenticate(&self.config.group, &self.keys)?;
-        let has_client = message.request().is_none_or(|request| {
+
+        // Two cases skip the client's signature. An executed request that is submitted again is
+        // never queued, and a request that the queue holds was checked when it arrived.
+        let is_signed_by_client = message.request().is_none_or(|request| {
             let is_repeated = matches!(message, Message::Request(_)) && self.queue.is_done(request);
-            is_repeated || request.is_signed(*digest, group, &self.keys, &|it| self.queue.holds(it))
+            is_repeated
+                || request.is_signed(*digest, group, &self.keys, &|request| {
+                    self.queue.holds(request)
+                })
         });
-        let is_signed = has_client
+        let is_signed = is_signed_by_client
             && match frame.sender() {
                 Party::Member(from) => message.has_votes(from, digest, group, &self.keys),
                 Party::Client(_) => true,
@@ -105,6 +114,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .ok_or(Refusal::WrongSignature(frame.sender()))
     }
 
+    /// Checks that the frame is from a known party, is addressed to this replica, and fits the
+    /// replica's capacities.
     fn check_envelope(&self, frame: &Frame<'_>) -> Result<(), Refusal> {
         let is_known = match frame.sender() {
             Party::Member(from) => self.peers.contains(from),
@@ -113,8 +124,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if !is_known || frame.receiver() != Party::Member(self.config.me) {
             return Err(Refusal::Stranger);
         }
+
         let fits = match frame.message() {
             Message::ViewChange(change) | Message::NewView(change) => change.claims.len() == W,
+            // Only the primary builds batches, so none is submitted or forwarded as a request.
             Message::Request(request) if request.is_batch() => false,
             Message::PrePrepare {
                 request: Some(request),
@@ -127,20 +140,24 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         fits.then_some(()).ok_or(Refusal::Capacity)
     }
 
+    /// Whether a request or batch fits a slot and names only known clients. A batch must also hold
+    /// as many requests as its number says.
     pub(super) fn has_room_for(request: &Request<'_>) -> bool {
         let mut count = 0;
-        let has_clients = request.requests().all(|it| {
+        let has_clients = request.requests().all(|inner| {
             count += 1;
-            usize::from(it.client) < C
+            usize::from(inner.client) < C
         });
         has_clients
             && request.command.len() <= B
             && (!request.is_batch() || request.number == count)
     }
 
+    /// Decides on a message from another member.
     fn admit_message(&self, from: u8, message: &Message<'_>) -> Admit {
         let request = message.request();
-        let in_slot = match *message {
+        // `Err` is the verdict on a message whose slot is not open.
+        let verdict = match *message {
             Message::PrePrepare {
                 view,
                 sequence,
@@ -169,6 +186,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ref prepared,
                 ..
             } => self.open_slot(self.view, sequence).map(|slot| {
+                // Only a primary that is collecting view changes needs certificates, and for each
+                // slot only the latest one from an earlier view.
                 let is_better =
                     slot.prepared_view() < Some(prepared.view) && prepared.view < self.view;
                 Admit::only_if(self.is_collecting() && is_better && slot.allows(request))
@@ -181,6 +200,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             }
             Message::NewView(ref change) => Ok(self.admit_change(change, from == self.primary())),
             Message::Decided { sequence, .. } => {
+                // Reports are counted for one slot at a time, once per member.
                 let is_next = sequence == self.decided + 1 && self.window().contains(&sequence);
                 Ok(Admit::only_if(is_next && !self.reporters.contains(from)))
             }
@@ -191,14 +211,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             } => Ok(Admit::only_if(
                 self.wants_part(from, sequence, offset, bytes),
             )),
-            Message::Evidence(ref evidence) => Ok(Admit::only_if(self.can_convict(evidence.liar))),
+            Message::Evidence(ref evidence) => {
+                Ok(Admit::only_if(self.can_keep_evidence(evidence.liar)))
+            }
             Message::Status(_) | Message::Fetch { .. } => Ok(Admit::Verify),
             Message::Reply { .. } => Ok(Admit::Drop),
         };
-        in_slot.unwrap_or_else(|outside| outside)
+        verdict.unwrap_or_else(|not_open| not_open)
     }
 
     /// The slot, if the view is the current one and the number lies between the watermarks.
+    /// Otherwise `Drop` for a stale message, and `Defer` for an early one.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn open_slot(&self, view: View, sequence: Sequence) -> Result<&Slot<F, B>, Admit> {
         if view < self.view || sequence <= self.low() {
@@ -219,14 +242,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if from != self.primary() {
             return Admit::Drop;
         }
+
         match slot.stance {
+            // A proposal cannot be checked against the claims until the new view is complete.
             Stance::Open if !self.is_established => Admit::Defer,
             Stance::Open => {
                 let prepared = prepared.map(|prepared| prepared.view);
                 Admit::only_if(slot.allows(request) && self.is_justified(sequence, prepared))
             }
+            // After the vote, a different proposal is useful only as evidence against the primary.
             Stance::Voted => {
-                Admit::only_if(!slot.request.is(request) && self.can_expose(slot, from))
+                Admit::only_if(!slot.request.is(request) && self.would_be_evidence(slot, from))
             }
             Stance::Overruled => Admit::Drop,
         }
@@ -236,12 +262,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if !self.peers.contains(signer) {
             return Admit::Drop;
         }
-        if slot.digest.as_ref().is_some_and(|it| it != digest) {
-            return match self.can_expose(slot, signer) {
-                true => Admit::Verify,
-                false => Self::admit_other_digest(slot),
+
+        // A vote for another digest cannot be counted, but it may prove equivocation.
+        if slot.digest.as_ref().is_some_and(|known| known != digest) {
+            return if self.would_be_evidence(slot, signer) {
+                Admit::Verify
+            } else {
+                Self::admit_other_digest(slot)
             };
         }
+
         let lacks_votes = match slot.stance {
             // Leave room for this replica's vote, which completes the quorum.
             Stance::Open => !slot.prepares.is_full(self.config.group),
@@ -255,13 +285,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if slot.is_decided {
             return Admit::Drop;
         }
-        if slot.digest.as_ref().is_some_and(|it| it != digest) {
+        if slot.digest.as_ref().is_some_and(|known| known != digest) {
             return Self::admit_other_digest(slot);
         }
         Admit::only_if(!slot.commits.contains(from))
     }
 
-    /// Until the pre-prepare arrives, a vote for a second digest may be the honest one.
+    /// Decides on a vote for a digest other than the slot's. Until the pre-prepare arrives, a vote
+    /// for a second digest may be the honest one.
     fn admit_other_digest(slot: &Slot<F, B>) -> Admit {
         match slot.stance {
             Stance::Open => Admit::Defer,
@@ -269,6 +300,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Decides on a view change. `is_for_me` says that it took the right route: from its signer to
+    /// the collecting primary, or from the primary as part of the new view.
     fn admit_change(&self, change: &ViewChange<'_>, is_for_me: bool) -> Admit {
         if change.view > self.view {
             return Admit::Defer;

@@ -10,7 +10,7 @@
 //! needs only one copy of the state in memory, and two snapshots on disk. The first request after
 //! each checkpoint pays for that with one extra message delay and one save.
 
-use super::poll::Tell;
+use super::poll::ControlMessage;
 use super::slot::Slot;
 use super::transfer::Transfer;
 use super::{Admit, Replica};
@@ -60,8 +60,8 @@ impl<const F: usize> Proven<F> {
         certificate: Certificate::BLANK,
     };
 
-    /// Returns `self` unless it is the initial state.
-    pub(super) fn later(&self) -> Option<&Self> {
+    /// Returns `None` for the initial state, which has no snapshot and no certificate.
+    pub(super) fn unless_initial(&self) -> Option<&Self> {
         (self.checkpoint.sequence > 0).then_some(self)
     }
 }
@@ -71,6 +71,7 @@ impl<const F: usize> Proven<F> {
 pub(super) struct Ballot<const F: usize> {
     /// This replica's checkpoint or, until it has one, the first that a peer voted for.
     checkpoint: Option<Checkpoint>,
+    /// Whether this replica has computed `checkpoint` from its own state.
     pub(super) is_own: bool,
     votes: Tally<F>,
     /// The members that voted for a checkpoint other than this replica's.
@@ -85,6 +86,7 @@ impl<const F: usize> Ballot<F> {
         dissenters: Set::EMPTY,
     };
 
+    /// Whether this replica has computed this very checkpoint.
     pub(super) fn is_own(&self, checkpoint: &Checkpoint) -> bool {
         self.is_own && self.checkpoint.as_ref() == Some(checkpoint)
     }
@@ -92,7 +94,7 @@ impl<const F: usize> Ballot<F> {
 
 /// A request of a slot, by its position in the batch.
 #[inline(never)]
-fn nth<const B: usize>(held: &Held<B>, index: usize) -> Option<Request<'_>> {
+fn nth_request<const B: usize>(held: &Held<B>, index: usize) -> Option<Request<'_>> {
     held.get()?.requests().nth(index)
 }
 
@@ -101,12 +103,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 {
     /// Returns the next action on the replicated state, in order.
     pub fn poll_committed(&mut self) -> Option<Committed<'_>> {
+        // The state must not change while a snapshot is being written, and nothing can be executed
+        // without a state.
         if self.transfer.is_writing || self.lacks_state() {
             return None;
         }
         if self.executed < self.next_checkpoint() {
             return (self.executed < self.decided).then(|| self.execute_next())?;
         }
+
+        // Execution has reached a checkpoint, and waits there until the checkpoint is stable.
         if !self.ballot.is_own {
             return Some(Committed::Checkpoint);
         }
@@ -127,16 +133,19 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         {
             return;
         }
+
         let checkpoint = state.checkpoint(self.executed, &self.keys);
+        // Votes that arrived early count only if they are for the same state.
         if self.ballot.checkpoint != Some(checkpoint) {
             self.ballot = Ballot {
                 dissenters: self.ballot.votes.signers(),
                 ..Ballot::EMPTY
             };
         }
+
         self.ballot.is_own = true;
         self.on_checkpoint(checkpoint, &self.sign(&Statement::Checkpoint(checkpoint)));
-        self.unsent.mark(Tell::Checkpoint, self.peers);
+        self.unsent.mark(ControlMessage::Checkpoint, self.peers);
         self.mark_deferred();
         self.arm_tick();
     }
@@ -145,7 +154,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// nothing.
     pub fn handle_saved(&mut self, now: Instant) {
         if self.transfer.is_writing && self.proven_own().is_some() {
-            self.advance(now);
+            self.advance_clock(now);
             self.become_stable();
         }
     }
@@ -158,27 +167,39 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// to `None`. Otherwise the group stops at this checkpoint until the service is fixed.
     pub fn diverged(&self) -> Option<Checkpoint> {
         let own = self.ballot.checkpoint.filter(|_| self.ballot.is_own)?;
-        let is_outvoted = self.target().is_some_and(|it| it.sequence == own.sequence);
+        let is_outvoted = self
+            .target()
+            .is_some_and(|target| target.sequence == own.sequence);
         (is_outvoted || self.ballot.dissenters.len() > self.config.group.liars_max()).then_some(own)
     }
 
+    /// Hands out the next decided request. A slot counts as executed after the last request of its
+    /// batch.
     fn execute_next(&mut self) -> Option<Committed<'_>> {
         let sequence = self.executed + 1;
-        let (place, index) = (self.place(sequence)?, usize::from(self.executed_in_batch));
-        let held = self.slots.get(place)?.request;
-        let (request, following) = (nth(&held, index), nth(&held, index + 1));
+        let slot_index = self.index_of(sequence)?;
+        let index = usize::from(self.executed_in_batch);
+        let held = self.slots.get(slot_index)?.request;
+        let request = nth_request(&held, index);
+        let following = nth_request(&held, index + 1);
         (self.executed, self.executed_in_batch) = match following {
             Some(_) => (self.executed, self.executed_in_batch + 1),
             None => (sequence, 0),
         };
-        if request.is_some_and(|it| self.queue.complete(&it)) && self.is_established {
+
+        // Only progress, as `Queue::complete` defines it, restarts the view timer, so a primary
+        // that starves a client is still suspected.
+        if request.is_some_and(|request| self.queue.complete(&request)) && self.is_established {
             self.timer.decay(&self.config, self.now());
             self.restart_timer();
         }
-        let request = nth(&self.slots.get(place)?.request, index);
+
+        // `held` is a local copy, so the result has to borrow from the slot.
+        let request = nth_request(&self.slots.get(slot_index)?.request, index);
         Some(Committed::Execute(sequence, request))
     }
 
+    /// The sequence number of the checkpoint after the stable one: the middle of the window.
     pub(super) fn next_checkpoint(&self) -> Sequence {
         self.low() + W as u64 / 2
     }
@@ -199,28 +220,37 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .as_ref()
             .zip(self.ballot.votes.find(me));
         let mut proven = self.proven.iter().chain([&self.stable]);
-        counted.or_else(|| proven.find_map(|it| Some((&it.checkpoint, it.certificate.find(me)?))))
+        counted.or_else(|| {
+            proven.find_map(|known| Some((&known.checkpoint, known.certificate.find(me)?)))
+        })
     }
 
     pub(super) fn admit_checkpoint(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
-        let (ballot, next) = (&self.ballot, self.next_checkpoint());
+        let ballot = &self.ballot;
+        let next = self.next_checkpoint();
         if checkpoint.sequence > next {
             return Admit::Defer;
         }
         if checkpoint.sequence < next || self.proven_own().is_some() || self.transfer.is_writing {
             return Admit::Drop;
         }
-        if ballot.checkpoint.is_some_and(|it| it != *checkpoint) {
+
+        // A vote for another state is dissent if the ballot is for this replica's own state. Before
+        // that, either vote may be the honest one.
+        if ballot.checkpoint.is_some_and(|known| known != *checkpoint) {
             return if ballot.is_own {
                 Admit::only_if(!ballot.dissenters.contains(from))
             } else {
                 Admit::Defer
             };
         }
+
+        // Leave room for this replica's vote, which completes the quorum.
         let has_room = ballot.is_own || !ballot.votes.is_full(self.config.group);
         Admit::only_if(has_room && ballot.votes.find(from).is_none())
     }
 
+    /// Counts a vote for the next checkpoint, and keeps the certificate once a quorum has voted.
     pub(super) fn on_checkpoint(&mut self, checkpoint: Checkpoint, vote: &Vote) {
         if *self.ballot.checkpoint.get_or_insert(checkpoint) != checkpoint {
             self.ballot.dissenters.insert(vote.signer);
@@ -241,20 +271,29 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let Some(proven) = self.proven.take() else {
             return;
         };
+
         let low = proven.checkpoint.sequence;
-        for sequence in self.window().take_while(|it| *it <= low) {
+        // Free the slots that the checkpoint covers, for the sequence numbers that enter the
+        // window.
+        for sequence in self.window().take_while(|sequence| *sequence <= low) {
             if let Some(slot) = self.slot_mut(sequence) {
                 *slot = Slot::EMPTY;
             }
         }
+
         self.stable = proven;
         (self.ballot, self.transfer) = (Ballot::EMPTY, Transfer::NONE);
-        (self.executed, self.decided) = (low, self.decided.max(low));
-        (self.executed_in_batch, self.reporters) = (0, Set::EMPTY);
+        self.executed = low;
+        self.decided = self.decided.max(low);
+        self.executed_in_batch = 0;
+        self.reporters = Set::EMPTY;
         self.storage.mark_all();
+
+        // The window has moved, so deferred messages, a view change or pending requests may now be
+        // able to proceed.
         self.advance_decided();
         self.mark_deferred();
-        self.mark_moved();
+        self.mark_status_changed();
         self.maybe_establish();
         self.maybe_propose();
     }

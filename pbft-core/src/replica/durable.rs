@@ -15,11 +15,13 @@ use crate::{Checkpoint, Digest, Instant, Keys, Sequence, View};
 /// stable checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Storage {
-    /// Slots that have changed since the last write began, and those in that write.
+    /// The slots that have changed since the last write began, as a bit set.
     changed: u64,
+    /// The slots of the write in flight; 0 if there is no such write.
     writing: u64,
-    /// The same for the head.
+    /// Whether the head has changed since the last write began.
     has_head_changed: bool,
+    /// Whether the write in flight includes the head.
     is_writing_head: bool,
     /// The ticket of the write in flight, or of the next one.
     ticket: Ticket,
@@ -30,7 +32,9 @@ pub(super) struct Storage {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the replica says nothing more until it gets the ticket back"]
 pub struct Ticket {
+    /// The seed of this incarnation of the replica.
     start: u64,
+    /// The number of earlier writes in this incarnation.
     number: u64,
 }
 
@@ -58,13 +62,16 @@ impl Storage {
         }
     }
 
+    /// Marks a bit set of slots as changed.
     pub(super) const fn mark(&mut self, slots: u64) {
         self.changed |= slots;
     }
 
-    /// Marks the head as changed. The next record is a full one, which keeps the journal short.
+    /// Marks the head and all slots as changed. The next record is a full one, which keeps the
+    /// journal short.
     pub(super) const fn mark_all(&mut self) {
-        (self.changed, self.has_head_changed) = (u64::MAX, true);
+        self.changed = u64::MAX;
+        self.has_head_changed = true;
     }
 
     pub(super) const fn is_head_durable(&self) -> bool {
@@ -75,7 +82,7 @@ impl Storage {
         !(self.changed | self.writing)
     }
 
-    /// Ends the write with this ticket, and returns its slots.
+    /// Ends the write with this ticket, and returns its slots. Returns `None` for a stale ticket.
     fn end(&mut self, ticket: Ticket) -> Option<u64> {
         (ticket == self.ticket && self.writing != 0).then(|| {
             self.ticket.number = self.ticket.number.wrapping_add(1);
@@ -136,15 +143,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let Some(written) = self.storage.end(ticket) else {
             return;
         };
-        self.advance(now);
-        // This replica's own commit counts only once it is durable, like any other member's.
-        let mut slots = written & u64::MAX >> (64 - W);
+        self.advance_clock(now);
+
+        // A full record sets all 64 bits, but only the lowest W stand for slots.
+        let mut slots = written & (u64::MAX >> (64 - W));
         while slots != 0 {
             let sequence = self.sequence_at(slots.trailing_zeros());
             slots &= slots - 1;
+
+            // This replica's own commit counts only once it is durable, like any other member's.
             if let Some(digest) = self
                 .durable_slot(sequence)
-                .and_then(|it| it.prepared(self.view).copied())
+                .and_then(|slot| slot.prepared(self.view).copied())
             {
                 self.on_commit(self.config.me, sequence, &digest);
             }
@@ -159,11 +169,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// The slot, unless it has changes that are not yet on disk.
     pub(super) fn durable_slot(&self, sequence: Sequence) -> Option<Durable<'_, Slot<F, B>>> {
         let is_durable = self.storage.durable_slots() & Self::bit(sequence) != 0;
         self.slot(sequence).filter(|_| is_durable).map(Durable)
     }
 
+    /// A member's view change, unless the head has changes that are not yet on disk.
     pub(super) fn durable_change(&self, member: u8) -> Option<Durable<'_, Change<W>>> {
         let change = self.changes.get(member);
         change
@@ -182,7 +194,8 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
             .filter(|_| self.0.stance == Stance::Voted)
     }
 
-    /// The digest that it may commit.
+    /// The digest that this member may commit: it has voted for it, and has a certificate from
+    /// `view`.
     fn prepared(&self, view: View) -> Option<&Digest> {
         self.voted()
             .filter(|_| self.0.prepared_view() == Some(view))
@@ -201,7 +214,8 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
         out.commit(slot, self.prepared(slot.0)?)
     }
 
-    /// Includes the certificate if the new view has a claim for the slot.
+    /// Writes the primary's proposal, with the certificate if the new view has a claim for the
+    /// slot.
     #[inline(never)]
     pub(super) fn write_pre_prepare(
         &self,

@@ -18,24 +18,27 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.evidence.iter().flatten()
     }
 
+    /// The members against which this replica has evidence.
     pub(super) fn liars(&self) -> Set {
         let mut liars = Set::EMPTY;
-        self.evidence().for_each(|it| liars.insert(it.liar));
+        self.evidence()
+            .for_each(|evidence| liars.insert(evidence.liar));
         liars
     }
 
-    pub(super) fn can_convict(&self, member: u8) -> bool {
+    /// Whether evidence against this member would be kept: there is none yet, and there is room.
+    pub(super) fn can_keep_evidence(&self, member: u8) -> bool {
         !self.liars().contains(member) && self.liars().len() < F
     }
 
     /// Whether a vote of this member for another digest would be new evidence.
-    pub(super) fn can_expose(&self, slot: &Slot<F, B>, member: u8) -> bool {
-        self.can_convict(member) && slot.vote(member, self.view).is_some()
+    pub(super) fn would_be_evidence(&self, slot: &Slot<F, B>, member: u8) -> bool {
+        self.can_keep_evidence(member) && slot.vote(member, self.view).is_some()
     }
 
     /// Records evidence if the signer has voted for another digest before, and returns whether it
-    /// had.
-    pub(super) fn maybe_expose(
+    /// has. Such a vote must not be counted.
+    pub(super) fn detect_equivocation(
         &mut self,
         sequence: Sequence,
         digest: &Digest,
@@ -48,7 +51,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let Some((other, earlier)) = earlier else {
             return false;
         };
-        self.convict(&Evidence::new(
+        self.keep_evidence(&Evidence::new(
             (self.view, sequence),
             other,
             earlier,
@@ -58,14 +61,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         true
     }
 
+    /// Keeps and broadcasts new evidence, and leaves the view if it is against the primary.
     #[cold]
-    pub(super) fn convict(&mut self, evidence: &Evidence) {
-        if self.can_convict(evidence.liar)
-            && let Some(place) = self.evidence.iter_mut().find(|it| it.is_none())
+    pub(super) fn keep_evidence(&mut self, evidence: &Evidence) {
+        if self.can_keep_evidence(evidence.liar)
+            && let Some(free) = self.evidence.iter_mut().find(|entry| entry.is_none())
         {
-            *place = Some(*evidence);
+            *free = Some(*evidence);
+            // Send only the new evidence.
             self.mark_evidence(self.liars().without(Set::one(evidence.liar)), self.peers);
-            self.mark_moved();
+            self.mark_status_changed();
             if evidence.liar == self.primary() {
                 self.become_changing(self.view + 1);
             }
@@ -75,7 +80,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Schedules for `to` the evidence against all members that are not in `known`.
     pub(super) fn mark_evidence(&mut self, known: Set, to: Set) {
         for (evidence, unsent) in self.evidence.iter().zip(&mut self.unsent.evidence) {
-            if evidence.as_ref().is_some_and(|it| !known.contains(it.liar)) {
+            if evidence
+                .as_ref()
+                .is_some_and(|proof| !known.contains(proof.liar))
+            {
                 unsent.extend(to);
                 self.unsent.has_news = true;
             }

@@ -1,4 +1,7 @@
-//! The inputs: frames and timeouts.
+//! The replica's inputs: frames and timeouts.
+//!
+//! A frame is decoded, admitted and verified, and then goes to the `on_…` method for its message.
+//! Those methods rely on the checks of `admit`, and do not repeat them.
 
 use clocks::Reading;
 
@@ -16,9 +19,9 @@ pub enum Errand<'a> {
     /// A member requests a chunk of the stable snapshot: read [`Replica::part_len`] bytes, and send
     /// the frame from [`Replica::part`].
     Serve {
-        /// The member.
+        /// The member that asked.
         to: u8,
-        /// The snapshot.
+        /// The checkpoint that identifies the snapshot.
         checkpoint: Checkpoint,
         /// The chunk's byte offset.
         offset: u64,
@@ -28,7 +31,7 @@ pub enum Errand<'a> {
     /// After the last chunk, load the snapshot and call [`Replica::handle_loaded`] instead. A chunk
     /// at offset 0 starts a new snapshot.
     Store {
-        /// The snapshot.
+        /// The checkpoint that identifies the snapshot.
         checkpoint: Checkpoint,
         /// The chunk's byte offset.
         offset: u64,
@@ -54,6 +57,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let mut frame = Frame::blank();
         frame.read(bytes).ok_or(Refusal::Malformed)?;
         let frame = &frame;
+
         match (self.admit(frame)?, frame.sender()) {
             (Admit::Verify, _) => {
                 let digest = Request::digest(frame.message().request(), &self.keys);
@@ -61,6 +65,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 return Ok(self.on_frame(now, frame, &digest));
             }
             (Admit::Defer, Party::Member(from)) => {
+                // Check the tag, so that a forged frame cannot make this replica query a member.
                 frame.authenticate(&self.config.group, &self.keys)?;
                 self.on_early(now, from);
             }
@@ -76,6 +81,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         verified: Verified<'a>,
     ) -> Option<Errand<'a>> {
         let Verified { frame, digest } = verified;
+        // The replica may have changed since the frame was verified, so admit it again.
         match (self.admit(frame).ok()?, frame.sender()) {
             (Admit::Verify, _) => return self.on_frame(now, frame, &digest),
             (Admit::Defer, Party::Member(from)) => self.on_early(now, from),
@@ -91,7 +97,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if now >= self.now() && !is_due(self.poll_timeout()) {
             return;
         }
-        self.advance(now);
+
+        self.advance_clock(now);
         if is_due(self.timer.deadline(&self.config)) {
             self.on_timer_expired();
         }
@@ -119,8 +126,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         )
     }
 
+    /// Records a clock reading. If it corrects the clock, the deadlines that were computed from the
+    /// wrong time are set again.
     #[inline(never)]
-    pub(super) fn advance(&mut self, now: Instant) {
+    pub(super) fn advance_clock(&mut self, now: Instant) {
         if let Reading::Corrected { by } = self.time.observe(now) {
             self.tick = None;
             self.arm_tick();
@@ -130,24 +139,29 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Remembers the sender of a deferred frame, to ask it for the message again later.
     fn on_early(&mut self, now: Instant, from: u8) {
-        self.advance(now);
+        self.advance_clock(now);
         self.deferred.insert(from);
         self.arm_tick();
     }
 
+    /// Handles an admitted and verified frame. `digest` is the digest of the frame's request.
     fn on_frame<'a>(
         &mut self,
         now: Instant,
         frame: &Frame<'a>,
         digest: &Digest,
     ) -> Option<Errand<'a>> {
-        self.advance(now);
+        self.advance_clock(now);
         self.arm_tick();
-        let (message, request) = (frame.message(), frame.message().request());
+
+        let message = frame.message();
+        let request = frame.message().request();
         let from = match (frame.sender(), request) {
             (Party::Member(from), _) => from,
-            (Party::Client(from), Some(it)) if self.queue.is_done(it) => {
+            // A client that repeats an executed request has missed the reply.
+            (Party::Client(from), Some(request)) if self.queue.is_done(request) => {
                 return Some(Errand::Reply(from));
             }
             (Party::Client(_), request) => {
@@ -155,6 +169,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 return None;
             }
         };
+
         let vote = |signature| Vote {
             signer: from,
             signature,
@@ -193,7 +208,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             Message::Decided { sequence, .. } => self.on_decided(from, sequence, request, digest),
             Message::Fetch { sequence, offset } => return self.on_fetch(from, sequence, offset),
             Message::Part { offset, bytes, .. } => return self.on_part(offset, bytes),
-            Message::Evidence(ref evidence) => self.convict(evidence),
+            Message::Evidence(ref evidence) => self.keep_evidence(evidence),
             Message::Reply { .. } => {}
         }
         None

@@ -11,7 +11,7 @@
 //! simply a quorum of signers.
 
 use super::Replica;
-use super::slot::{Say, Stance};
+use super::slot::{SlotMessage, Stance};
 use crate::bytes::Writer;
 use crate::members::Set;
 use crate::request::Held;
@@ -21,12 +21,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
     pub(super) fn on_request(&mut self, request: &Request<'_>) {
-        self.note(request);
+        self.enqueue(request);
         self.maybe_propose();
     }
 
-    /// Queues a request, or those of a batch, if they are new.
-    pub(super) fn note(&mut self, request: &Request<'_>) {
+    /// Queues a request, or the requests of a batch, if they are new. In an established view, a new
+    /// request starts the view timer.
+    pub(super) fn enqueue(&mut self, request: &Request<'_>) {
         let is_primary = self.primary() == self.config.me;
         for request in request.requests() {
             if self.queue.push(&request, is_primary) && self.is_established {
@@ -40,6 +41,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if !self.is_primary() || self.pause.deadline(&self.config).is_some() {
             return;
         }
+
         for sequence in self.decided + 1..self.window().end {
             let slot = self.slot(sequence);
             if !slot.is_some_and(|slot| slot.stance == Stance::Open && !slot.is_decided) {
@@ -48,6 +50,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             let Some(&oldest) = self.queue.next_unordered() else {
                 return;
             };
+            // `propose` marks the request as ordered, so the next slot gets another one.
             let held = self.take_batch().unwrap_or(oldest);
             self.propose(sequence, held.get().as_ref());
         }
@@ -60,19 +63,25 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if self.batching != Batching::Propose {
             return None;
         }
-        let (mut bytes, mut count, mut len) = ([0; B], 0, 0);
+        let mut bytes = [0; B];
+        let mut count = 0;
+        let mut len = 0;
         let mut out = Writer::new(&mut bytes);
         while let Some(&held) = self.queue.next_unordered()
             && let Some(request) = held.get()
             && request.write(&mut out).is_some()
         {
             self.queue.mark_ordered(&request);
-            (count, len) = (count + 1, out.written().len());
+            count += 1;
+            // A request that does not fit may be written in part, so note where this one ends.
+            len = out.written().len();
         }
+
         let batch = Request::batch(count, bytes.get(..len)?);
         (count > 1).then(|| Held::new(Some(&batch)))
     }
 
+    /// Votes for a request as the primary, and schedules its pre-prepare.
     pub(super) fn propose(&mut self, sequence: Sequence, request: Option<&Request<'_>>) {
         self.accept(
             sequence,
@@ -80,7 +89,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             &Request::digest(request, &self.keys),
             None,
         );
-        self.mark(sequence, Say::PrePrepare, self.peers);
+        self.mark(sequence, SlotMessage::PrePrepare, self.peers);
     }
 
     pub(super) fn on_pre_prepare(
@@ -90,7 +99,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         digest: &Digest,
         vote: &Vote,
     ) {
-        if self.maybe_expose(sequence, digest, vote) {
+        if self.detect_equivocation(sequence, digest, vote) {
             return;
         }
         if self
@@ -98,12 +107,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .is_some_and(|slot| slot.stance == Stance::Open)
         {
             self.accept(sequence, request, digest, Some(vote));
-            self.mark(sequence, Say::Prepare, self.peers);
+            self.mark(sequence, SlotMessage::Prepare, self.peers);
+            // Votes that were deferred because the slot's digest was in doubt can be judged now.
             self.mark_deferred();
         }
     }
 
-    /// Votes for a request. The vote is sent once the slot is durable.
+    /// Votes for a request. The vote is sent once the slot is durable. At a backup, `primary` is
+    /// the primary's vote from the pre-prepare.
     fn accept(
         &mut self,
         sequence: Sequence,
@@ -115,19 +126,24 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let Some(slot) = self.slot_mut(sequence) else {
             return;
         };
-        let was_misled = slot.digest.is_some_and(|it| it != *digest);
+
+        // Votes that arrived before the proposal may be for another request.
+        let was_misled = slot.digest.is_some_and(|known| known != *digest);
         if was_misled {
             slot.clear_votes();
         }
         slot.hold(request);
+        // If the tally is full, this replica's vote completes the quorum without the primary's.
         if let Some(vote) = primary.filter(|_| !slot.prepares.is_full(group)) {
             slot.prepares.add(vote, group);
         }
+
         self.storage.mark(Self::bit(sequence));
         self.vote(sequence, digest);
         if let Some(request) = request {
             self.mark_ordered(request);
         }
+        // A quorum of commits may have arrived before the proposal.
         self.maybe_decide(sequence);
     }
 
@@ -140,21 +156,25 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.count_prepare(sequence, digest, &vote);
     }
 
+    /// Records that a request, or each request of a batch, has a slot in this view.
     pub(super) fn mark_ordered(&mut self, request: &Request<'_>) {
-        self.note(request);
+        self.enqueue(request);
         request
             .requests()
-            .for_each(|it| self.queue.mark_ordered(&it));
+            .for_each(|inner| self.queue.mark_ordered(&inner));
     }
 
     pub(super) fn on_prepare(&mut self, sequence: Sequence, digest: &Digest, vote: &Vote) {
-        if !self.maybe_expose(sequence, digest, vote) {
+        if !self.detect_equivocation(sequence, digest, vote) {
             self.count_prepare(sequence, digest, vote);
         }
     }
 
+    /// Counts a prepare. If it completes a quorum and this replica has voted, the slot is prepared:
+    /// the certificate is stored, and then the commit is sent.
     fn count_prepare(&mut self, sequence: Sequence, digest: &Digest, vote: &Vote) {
-        let (group, view) = (self.config.group, self.view);
+        let group = self.config.group;
+        let view = self.view;
         let Some(slot) = self.slot_mut(sequence) else {
             return;
         };
@@ -162,7 +182,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if slot.prepares.add(vote, group) && slot.stance == Stance::Voted {
             slot.prepared = Some((view, slot.prepares.complete(vote)));
             self.storage.mark(Self::bit(sequence));
-            self.mark(sequence, Say::Commit, self.peers);
+            self.mark(sequence, SlotMessage::Commit, self.peers);
         }
     }
 
@@ -188,14 +208,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Moves `decided` past all consecutive decided slots.
     pub(super) fn advance_decided(&mut self) {
         while self
             .slot(self.decided + 1)
             .is_some_and(|slot| slot.is_decided)
         {
             self.decided += 1;
+            // The reports were about the slot that is now decided.
             self.reporters = Set::EMPTY;
-            self.mark_moved();
+            self.mark_status_changed();
         }
     }
 }

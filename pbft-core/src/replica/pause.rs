@@ -13,6 +13,7 @@ use crate::{Config, Duration, Instant};
 /// The time between two pauses, as a multiple of the earlier pause's length.
 const REST_FACTOR: u64 = 9;
 
+/// The primary's current pause, or the interval until it may pause again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Pause {
     /// The members that have to catch up. Empty between pauses.
@@ -21,6 +22,7 @@ pub(super) struct Pause {
     start: Instant,
 }
 
+/// The longest that a pause may last.
 const fn length_max(config: &Config) -> Duration {
     Duration::from_micros(config.view_timeout.as_micros() / 2)
 }
@@ -59,7 +61,7 @@ impl Pause {
         has_ended
     }
 
-    /// The clock went back by this much.
+    /// Adjusts to a correction that has set the clock back by `by`.
     pub(super) const fn move_back(&mut self, by: Duration) {
         self.start = self.start.saturating_sub(by);
     }

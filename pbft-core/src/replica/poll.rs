@@ -4,15 +4,17 @@
 //! Memory use is therefore independent of what others send, and an obsolete message is never built.
 
 use super::Replica;
-use super::slot::Say;
+use super::slot::SlotMessage;
 use crate::bytes::Writer;
 use crate::members::{Set, Table};
 use crate::wire::kind;
 use crate::{Keys, Party, Replicated, Sequence, Service, Status};
 
-/// The message types other than slot messages, fetches, new views, evidence and requests.
+/// The messages about the replica's overall state, each of which needs only one set of recipients.
+/// Slot messages, fetches, new views, evidence and requests are tracked separately.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Tell {
+pub(super) enum ControlMessage {
+    /// A status that asks for the receiver's status in return.
     Question,
     Status,
     ViewChange,
@@ -20,25 +22,28 @@ pub(super) enum Tell {
     Stable,
 }
 
-impl Tell {
-    const ALL: [Tell; 5] = [
-        Tell::Question,
-        Tell::Status,
-        Tell::ViewChange,
-        Tell::Checkpoint,
-        Tell::Stable,
+impl ControlMessage {
+    const ALL: [ControlMessage; 5] = [
+        ControlMessage::Question,
+        ControlMessage::Status,
+        ControlMessage::ViewChange,
+        ControlMessage::Checkpoint,
+        ControlMessage::Stable,
     ];
 }
 
 /// The pending recipients of each message. The flags make polling an idle replica cheap.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Unsent<const F: usize> {
+    /// The pending recipients of each [`ControlMessage`].
     tell: [Set; 5],
     /// For each member of the basis, the pending recipients of its view change.
     new_view: Table<Set, F>,
+    /// The pending recipients of each proof of equivocation.
     pub(super) evidence: [Set; F],
-    /// Whether any of the above may be pending.
+    /// Whether any *news* may be pending: one of the messages above, or a fetch.
     pub(super) has_news: bool,
+    /// Whether any request may have to be forwarded.
     pub(super) has_requests: bool,
     /// The slots that may have a pending message.
     slots: u64,
@@ -54,8 +59,9 @@ impl<const F: usize> Unsent<F> {
         slots: 0,
     };
 
-    pub(super) fn mark(&mut self, tell: Tell, to: Set) {
-        if let Some(unsent) = self.tell.get_mut(tell as usize) {
+    /// Schedules a message for the members in `to`.
+    pub(super) fn mark(&mut self, message: ControlMessage, to: Set) {
+        if let Some(unsent) = self.tell.get_mut(message as usize) {
             unsent.extend(to);
             self.has_news |= !to.is_empty();
         }
@@ -64,7 +70,7 @@ impl<const F: usize> Unsent<F> {
     /// Drops the pending view-change and new-view messages.
     pub(super) fn clear_view(&mut self) {
         self.new_view = Table::new(Set::EMPTY);
-        if let Some(unsent) = self.tell.get_mut(Tell::ViewChange as usize) {
+        if let Some(unsent) = self.tell.get_mut(ControlMessage::ViewChange as usize) {
             *unsent = Set::EMPTY;
         }
     }
@@ -73,11 +79,15 @@ impl<const F: usize> Unsent<F> {
 /// The next message to send.
 #[derive(Clone, Copy)]
 enum Next {
-    Tell(Tell),
+    Control(ControlMessage),
+    /// A request for the snapshot chunk at this offset.
     Fetch(u64),
+    /// The view change of the given member, as part of the new view.
     NewView(u8),
+    /// The proof of equivocation at this index.
     Evidence(usize),
-    Slot(Sequence, Say),
+    Slot(Sequence, SlotMessage),
+    /// The pending request of this client.
     Request(usize),
 }
 
@@ -87,12 +97,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// The next frame and its recipient. A frame that does not fit is dropped;
     /// [`FRAME_BYTES`](Self::FRAME_BYTES) is always enough.
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
+        // A message that is obsolete or does not fit is skipped.
         loop {
             let (to, next) = self
                 .next_news()
                 .or_else(|| self.next_of_slots())
                 .or_else(|| self.next_request())?;
             let to = Party::Member(to);
+            // Only the length is kept, because the borrow checker rejects returning the frame from
+            // one iteration while the next one borrows `buffer` again.
             if let Some(len) = self
                 .encode(to, buffer, |out| self.write(next, out))
                 .map(<[u8]>::len)
@@ -116,6 +129,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
+    /// Encodes a frame for `to`. The closure writes its message.
     pub(super) fn encode<'b>(
         &self,
         to: Party,
@@ -127,16 +141,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         out.seal(&self.config.group, &self.keys, to)
     }
 
-    pub(super) fn mark(&mut self, sequence: Sequence, say: Say, to: Set) {
+    /// Schedules a message about a slot for the members in `to`. Does nothing outside the window.
+    pub(super) fn mark(&mut self, sequence: Sequence, message: SlotMessage, to: Set) {
         if let Some(unsent) = self
             .slot_mut(sequence)
-            .and_then(|it| it.unsent.get_mut(say as usize))
+            .and_then(|slot| slot.unsent.get_mut(message as usize))
         {
             unsent.extend(to);
             self.unsent.slots |= Self::bit(sequence);
         }
     }
 
+    /// Schedules the new-view message, which is one frame for each view change of the basis.
     pub(super) fn mark_new_view(&mut self, to: Set) {
         for member in self.basis.iter() {
             let mut unsent = self
@@ -151,6 +167,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.unsent.has_news = true;
     }
 
+    /// The next message that is neither about a slot nor a request, and its recipient. These
+    /// messages wait until the view and the stable checkpoint are durable.
     fn next_news(&mut self) -> Option<(u8, Next)> {
         let is_due = self.unsent.has_news && self.storage.is_head_durable();
         is_due.then(|| self.take_news())?
@@ -158,14 +176,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     #[inline(never)]
     fn take_news(&mut self) -> Option<(u8, Next)> {
-        for (tell, to) in Tell::ALL.into_iter().zip(&mut self.unsent.tell) {
+        for (message, to) in ControlMessage::ALL.into_iter().zip(&mut self.unsent.tell) {
             if let Some(to) = to.pop() {
-                return Some((to, Next::Tell(tell)));
+                return Some((to, Next::Control(message)));
             }
         }
+
         if let Some((to, offset)) = self.next_fetch() {
             return Some((to, Next::Fetch(offset)));
         }
+
         let unsent = &mut self.unsent;
         for member in self.basis.iter() {
             let mut rest = unsent.new_view.get(member).copied().unwrap_or_default();
@@ -174,30 +194,37 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 return Some((to, Next::NewView(member)));
             }
         }
+
         let mut evidence = unsent.evidence.iter_mut().enumerate();
         let next = evidence.find_map(|(index, to)| Some((to.pop()?, Next::Evidence(index))));
+        // Evidence comes last, so without any there is no news left.
         unsent.has_news = next.is_some();
         next
     }
 
+    /// The next message about a slot, and its recipient. A slot sends nothing until its changes are
+    /// durable.
     fn next_of_slots(&mut self) -> Option<(u8, Next)> {
         loop {
             let ready = self.unsent.slots & self.storage.durable_slots();
-            let place = core::num::NonZeroU64::new(ready)?.trailing_zeros();
-            let slot = self.slots.get_mut(place as usize)?;
-            let mut unsent = Say::ALL.into_iter().zip(&mut slot.unsent);
+            let index = core::num::NonZeroU64::new(ready)?.trailing_zeros();
+            let slot = self.slots.get_mut(index as usize)?;
+            let mut unsent = SlotMessage::ALL.into_iter().zip(&mut slot.unsent);
             let next = unsent
                 .find(|(_, to)| !to.is_empty())
-                .and_then(|(say, to)| Some((to.pop()?, say)));
+                .and_then(|(message, to)| Some((to.pop()?, message)));
+
+            // Clear the slot's bit once none of its messages has a recipient left.
             if slot.unsent.iter().fold(0, |all, to| all | to.0) == 0 {
-                self.unsent.slots &= !(1 << place);
+                self.unsent.slots &= !(1 << index);
             }
-            if let Some((to, say)) = next {
-                return Some((to, Next::Slot(self.sequence_at(place), say)));
+            if let Some((to, message)) = next {
+                return Some((to, Next::Slot(self.sequence_at(index), message)));
             }
         }
     }
 
+    /// The next request to forward, and its recipient.
     fn next_request(&mut self) -> Option<(u8, Next)> {
         if !self.unsent.has_requests {
             return None;
@@ -207,11 +234,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         next.map(|(to, client)| (to, Next::Request(client)))
     }
 
-    /// Returns `None` if the message is obsolete.
+    /// Builds a message from the current state. Returns `None` if it is obsolete or does not fit.
     fn write(&self, next: Next, out: &mut Writer<'_>) -> Option<()> {
         match next {
-            Next::Slot(sequence, say) => self.write_slot(sequence, say, out),
-            Next::Tell(tell) => self.write_news(tell, out),
+            Next::Slot(sequence, message) => self.write_slot(sequence, message, out),
+            Next::Control(message) => self.write_control(message, out),
             Next::Fetch(offset) => out.fetch(self.target()?.sequence, offset),
             Next::NewView(member) => {
                 self.durable_change(member)?
@@ -223,48 +250,51 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     #[inline(never)]
-    fn write_news(&self, tell: Tell, out: &mut Writer<'_>) -> Option<()> {
+    fn write_control(&self, message: ControlMessage, out: &mut Writer<'_>) -> Option<()> {
         let me = self.config.me;
-        match tell {
-            Tell::Question | Tell::Status => out.status(&Status {
-                is_question: tell == Tell::Question,
+        match message {
+            ControlMessage::Question | ControlMessage::Status => out.status(&Status {
+                is_question: message == ControlMessage::Question,
                 ..self.status()
             }),
-            Tell::ViewChange => {
+            ControlMessage::ViewChange => {
                 self.durable_change(me)?
                     .write(kind::VIEW_CHANGE, self.view, me, out)
             }
-            Tell::Checkpoint => {
+            ControlMessage::Checkpoint => {
                 let (checkpoint, [_, signature @ ..]) = self.own_checkpoint()?;
                 out.checkpoint(checkpoint, signature)
             }
-            Tell::Stable => {
-                let stable = self.stable.later()?;
+            ControlMessage::Stable => {
+                let stable = self.stable.unless_initial()?;
                 out.stable(&stable.checkpoint, stable.certificate.quorum())
             }
         }
     }
 
-    fn write_slot(&self, sequence: Sequence, say: Say, out: &mut Writer<'_>) -> Option<()> {
-        let (slot, at, me) = (
-            self.durable_slot(sequence)?,
-            (self.view, sequence),
-            self.config.me,
-        );
-        match say {
-            Say::PrePrepare => slot.write_pre_prepare(me, at, self.claim(sequence), out),
-            Say::Prepare | Say::Relay => {
-                let signer = if say == Say::Relay {
+    fn write_slot(
+        &self,
+        sequence: Sequence,
+        message: SlotMessage,
+        out: &mut Writer<'_>,
+    ) -> Option<()> {
+        let slot = self.durable_slot(sequence)?;
+        let at = (self.view, sequence);
+        let me = self.config.me;
+        match message {
+            SlotMessage::PrePrepare => slot.write_pre_prepare(me, at, self.claim(sequence), out),
+            SlotMessage::Prepare | SlotMessage::Relay => {
+                let signer = if message == SlotMessage::Relay {
                     self.primary()
                 } else {
                     me
                 };
                 slot.write_prepare(signer, at, out)
             }
-            Say::Commit => slot.write_commit(at, out),
-            Say::Certificate => slot.write_certificate(sequence, out),
-            Say::Decided => {
-                let slot = self.slot(sequence).filter(|it| it.is_decided)?;
+            SlotMessage::Commit => slot.write_commit(at, out),
+            SlotMessage::Certificate => slot.write_certificate(sequence, out),
+            SlotMessage::Decided => {
+                let slot = self.slot(sequence).filter(|slot| slot.is_decided)?;
                 out.decided(sequence, slot.request.get().as_ref())
             }
         }

@@ -1,8 +1,9 @@
 //! The requests that wait to be executed, in order of arrival, `[Castro02]`.
 //!
-//! Each client has one entry. A view change keeps the order, and a request that replaces an earlier
-//! one of its client goes to the back, except at the primary, where a client could otherwise avoid
-//! its turn until the backups suspect the primary. The primary proposes from the front.
+//! Each client has one entry. The primary proposes from the front, and a view change keeps the
+//! order. A request that replaces an earlier one of its client goes to the back, except at the
+//! primary. There it keeps its position, because the client could otherwise avoid its turn until
+//! the backups suspect the primary.
 //!
 //! # Deviations
 //!
@@ -15,19 +16,20 @@ use crate::Request;
 use crate::members::Set;
 use crate::request::Held;
 
-/// What a replica knows of one client.
+/// One client's latest request, and its position in the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 struct Entry<const B: usize> {
-    /// The latest number that was executed.
+    /// The number of the client's latest executed request.
     done: u64,
     /// The latest request. It waits if its number is above `done`.
     request: Held<B>,
-    /// The arrival counter when the request arrived, and when the client was last served.
+    /// The value of the arrival counter when the request arrived.
     arrived: u32,
+    /// The value of the arrival counter when a request of this client was last executed.
     served: u32,
-    /// How many retransmit intervals have ended since the request came.
+    /// How many retransmit intervals have ended since the request arrived.
     ticks: u8,
-    /// Whether it has a slot in this view.
+    /// Whether the request has a slot in this view.
     is_ordered: bool,
     /// The members that the request must still be forwarded to.
     forward_to: Set,
@@ -49,10 +51,12 @@ impl<const B: usize> Entry<B> {
     }
 }
 
+/// The pending requests, indexed by client. Their order follows from the arrival counter.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Queue<const C: usize, const B: usize> {
     entries: [Entry<B>; C],
-    /// Counts the requests that have come. It wraps, so only differences are compared.
+    /// The arrival counter: the number of requests queued so far. It wraps, so only differences are
+    /// compared.
     arrivals: u32,
 }
 
@@ -70,20 +74,22 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         !self.entries.iter().any(Entry::waits)
     }
 
+    /// Whether this request, or a later one of its client, has been executed.
     pub(super) fn is_done(&self, request: &Request<'_>) -> bool {
         self.entry(request)
-            .is_some_and(|it| request.number <= it.done)
+            .is_some_and(|entry| request.number <= entry.done)
     }
 
+    /// Whether this request is later than every queued or executed request of its client.
     pub(super) fn is_new(&self, request: &Request<'_>) -> bool {
         self.entry(request)
-            .is_some_and(|it| request.number > it.done.max(it.request.number()))
+            .is_some_and(|entry| request.number > entry.done.max(entry.request.number()))
     }
 
     /// Whether this very request is held, so that its signature has been checked.
     pub(super) fn holds(&self, request: &Request<'_>) -> bool {
         self.entry(request)
-            .is_some_and(|it| it.request.get().as_ref() == Some(request))
+            .is_some_and(|entry| entry.request.get().as_ref() == Some(request))
     }
 
     pub(super) fn request(&self, client: usize) -> Option<Request<'_>> {
@@ -116,8 +122,8 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         let unordered = self
             .entries
             .iter()
-            .filter(|it| it.waits() && !it.is_ordered);
-        let oldest = unordered.max_by_key(|it| self.arrivals.wrapping_sub(it.arrived))?;
+            .filter(|entry| entry.waits() && !entry.is_ordered);
+        let oldest = unordered.max_by_key(|entry| self.arrivals.wrapping_sub(entry.arrived))?;
         Some(&oldest.request)
     }
 
@@ -127,8 +133,11 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         }
     }
 
+    /// Forgets which requests have a slot, so that the primary of a new view proposes them again.
     pub(super) fn clear_ordered(&mut self) {
-        self.entries.iter_mut().for_each(|it| it.is_ordered = false);
+        self.entries
+            .iter_mut()
+            .for_each(|entry| entry.is_ordered = false);
     }
 
     /// Records that a request was executed, and returns whether that counts as progress: it was the
@@ -136,15 +145,21 @@ impl<const C: usize, const B: usize> Queue<C, B> {
     pub(super) fn complete(&mut self, request: &Request<'_>) -> bool {
         let arrivals = self.arrivals;
         let age = |count: u32| arrivals.wrapping_sub(count);
-        let waiting = self.entries.iter().filter(|it| it.waits());
-        let head = waiting.map(|it| age(it.arrived)).max().unwrap_or(0);
+        let waiting = self.entries.iter().filter(|entry| entry.waits());
+        // The age of the head of the queue, which is the oldest waiting request.
+        let head = waiting.map(|entry| age(entry.arrived)).max().unwrap_or(0);
+
         let entry = self.entries.get_mut(usize::from(request.client));
-        let Some(entry) = entry.filter(|it| request.number > it.done) else {
+        let Some(entry) = entry.filter(|entry| request.number > entry.done) else {
             return false;
         };
+
         let is_head = entry.waits() && age(entry.arrived) == head;
+        // The client has not been served since the head arrived.
         let is_first = age(entry.served) >= head;
-        (entry.done, entry.served) = (request.number, arrivals);
+        entry.done = request.number;
+        entry.served = arrivals;
+        // The head is served only if the executed request was not an older one of its client.
         is_first || (is_head && !entry.waits())
     }
 
@@ -155,10 +170,10 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         }
     }
 
-    /// A retransmit interval has ended. Requests go to the primary at doubling intervals, so that a
-    /// long queue that moves causes little traffic.
+    /// Counts a retransmit interval. Requests are forwarded to the primary at doubling intervals,
+    /// so that a long queue that moves causes little traffic.
     pub(super) fn tick(&mut self, primary: Set) {
-        for entry in self.entries.iter_mut().filter(|it| it.waits()) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.waits()) {
             entry.ticks = entry.ticks.wrapping_add(1);
             if entry.ticks > 1 && entry.ticks.is_power_of_two() {
                 entry.forward_to.extend(primary);
@@ -166,14 +181,15 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         }
     }
 
+    /// Schedules every waiting request for all of `peers`.
     pub(super) fn forward_all(&mut self, peers: Set) {
-        let waiting = self.entries.iter_mut().filter(|it| it.waits());
-        waiting.for_each(|it| it.forward_to = peers);
+        let waiting = self.entries.iter_mut().filter(|entry| entry.waits());
+        waiting.for_each(|entry| entry.forward_to = peers);
     }
 
-    /// A member, and the client whose request is to be forwarded to it.
+    /// Takes the next pending forward: its recipient, and the client whose request it is.
     pub(super) fn next_forward(&mut self) -> Option<(u8, usize)> {
         let mut entries = self.entries.iter_mut().enumerate();
-        entries.find_map(|(client, it)| Some((it.forward_to.pop()?, client)))
+        entries.find_map(|(client, entry)| Some((entry.forward_to.pop()?, client)))
     }
 }

@@ -127,7 +127,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         now: Instant,
         state: &mut Replicated<S, C, B>,
     ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
-        let (replica, progress) = (&mut self.replica, self.progress);
+        let replica = &mut self.replica;
+        let progress = self.progress;
         Replay { replica, progress }.finish_or_fetch(now, state)?;
         Ok(self.replica)
     }
@@ -151,20 +152,23 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ///
     /// # Errors
     ///
-    /// The same. Do not use the replica after an error.
+    /// As for [`Recovery::finish_or_fetch`]. Do not use the replica after an error.
     pub fn finish_or_fetch<S: Service>(
         self,
         now: Instant,
         state: &mut Replicated<S, C, B>,
     ) -> Result<(), RestoreError> {
         self.progress?;
+
         let is_damaged = !self.replica.is_stable_state(state);
         if is_damaged {
+            // A group of one has no member to fetch the snapshot from.
             if self.replica.peers.is_empty() {
                 return Err(RestoreError::Snapshot);
             }
             *state = Replicated::default();
         }
+
         self.replica.resume(now, state);
         if is_damaged {
             self.replica.fetch_stable();
@@ -184,17 +188,24 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// See [`ConfigError`]. Do not use the replica after an error.
     pub fn replay(&mut self) -> Result<Replay<'_, K, F, W, C, B>, ConfigError> {
         self.config.check(F)?;
-        let (replica, progress) = (self, Ok(false));
-        Ok(Replay { replica, progress })
+        Ok(Replay {
+            replica: self,
+            progress: Ok(false),
+        })
     }
 
+    /// Whether `state` hashes to the stable checkpoint. Always true before the first checkpoint.
     fn is_stable_state<S: Service>(&self, state: &Replicated<S, C, B>) -> bool {
-        let is_state = |it: Checkpoint| it == state.checkpoint(it.sequence, &self.keys);
+        let is_state = |stable: Checkpoint| stable == state.checkpoint(stable.sequence, &self.keys);
         self.stable().is_none_or(is_state)
     }
 
+    /// Applies one record: a flag that says whether it is a full one, the head if so, and then
+    /// slots up to its end.
     fn read_record(&mut self, progress: Progress, record: &[u8]) -> Progress {
-        let (mut has_head, from) = (progress?, &mut Reader(record));
+        let mut has_head = progress?;
+        let from = &mut Reader(record);
+
         if from.flag().ok_or(RestoreError::Damaged)? {
             let owner = from.array().ok_or(RestoreError::Damaged)?;
             if *owner != self.owner() {
@@ -203,9 +214,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.read_head(from).ok_or(RestoreError::Damaged)?;
             has_head = true;
         }
+
         while !from.0.is_empty() {
             self.read_slot(from).ok_or(RestoreError::Damaged)?;
         }
+
+        // A journal must begin with a full record.
         has_head.then_some(true).ok_or(RestoreError::Damaged)
     }
 
@@ -221,14 +235,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         bytes
     }
 
+    /// Writes the head: the journal's identity, the view, the stable checkpoint and the new-view
+    /// message.
     pub(super) fn write_head(&self, out: &mut Writer<'_>) -> Option<()> {
         out.put(&self.owner())?;
         out.view(self.view)?;
         out.flag(self.is_established)?;
-        out.option(self.stable.later(), |stable, out| {
+        out.option(self.stable.unless_initial(), |stable, out| {
             stable.checkpoint.write(out)?;
             stable.certificate.quorum().write(out)
         })?;
+
+        // An incomplete basis is not stored. It is collected again after a restart.
         let basis = if self.is_established {
             self.basis
         } else {
@@ -237,9 +255,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         out.u8(u8::try_from(basis.len()).ok()?)?;
         basis
             .iter()
-            .try_for_each(|it| self.changes.get(it)?.get(self.view, it).write(out))
+            .try_for_each(|member| self.changes.get(member)?.get(self.view, member).write(out))
     }
 
+    /// Reads the head after its identity, and empties all slots, because a full record replaces
+    /// them.
     fn read_head(&mut self, from: &mut Reader<'_>) -> Option<()> {
         (self.view, self.is_established) = (from.view()?, from.flag()?);
         let stable = from.option(|from| {
@@ -251,6 +271,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })?;
         self.stable = stable.unwrap_or(Proven::FIRST);
         self.slots.fill(Slot::EMPTY);
+
         self.basis = Set::EMPTY;
         for _ in 0..from.u8()? {
             let change = ViewChange::read(from)?;
@@ -259,6 +280,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.changes.set(change.vote.signer, Change::new(&change));
             self.basis.insert(change.vote.signer);
         }
+
+        // An established view rests on exactly a quorum of view changes, except for view 0, which
+        // needs none.
         let has_new_view = self.is_established && self.view > 0;
         let expected = if has_new_view {
             self.config.group.quorum()
@@ -268,12 +292,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         (self.basis.len() == expected).then_some(())
     }
 
+    /// Writes the slots in the bit set `slots`.
     pub(super) fn write_slots(&self, slots: u64, out: &mut Writer<'_>) -> Option<()> {
-        for sequence in self.window().filter(|it| slots & Self::bit(*it) != 0) {
+        for sequence in self
+            .window()
+            .filter(|sequence| slots & Self::bit(*sequence) != 0)
+        {
             let slot = self.slot(sequence)?;
+            // A slot without a vote, a certificate or a decision has nothing to remember.
             if slot.stance == Stance::Open && slot.prepared.is_none() && !slot.is_decided {
                 continue;
             }
+
             out.u64(sequence)?;
             out.u8(slot.stance as u8)?;
             out.flag(slot.is_decided)?;
@@ -289,14 +319,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             *[Stance::Open, Stance::Voted, Stance::Overruled].get(usize::from(from.u8()?))?;
         let is_decided = from.flag()?;
         let (request, prepared) = (from.option(Request::read)?, from.option(Prepared::read)?);
+
+        // Refuse a slot that this replica cannot have written: it votes only in an established
+        // view, and has a certificate from the current view only after its own vote.
         let is_sound = request.as_ref().is_none_or(Self::has_room_for)
             && (self.is_established || stance == Stance::Open)
-            && prepared.is_none_or(|it| {
-                it.view < self.view || (it.view == self.view && stance == Stance::Voted)
+            && prepared.is_none_or(|prepared| {
+                prepared.view < self.view || (prepared.view == self.view && stance == Stance::Voted)
             });
         *self.slot_mut(sequence).filter(|_| is_sound)? = Slot {
             request: Held::new(request.as_ref()),
-            prepared: prepared.map(|it| (it.view, Certificate::new(it.quorum))),
+            prepared: prepared.map(|prepared| (prepared.view, Certificate::new(prepared.quorum))),
             is_decided,
             stance,
             ..Slot::EMPTY
@@ -304,11 +337,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(())
     }
 
-    /// Rebuilds what is not stored: digests, this replica's signatures, and the queue.
+    /// Rebuilds the state that is not stored: digests, this replica's signatures, and the queue.
     fn resume<S: Service>(&mut self, now: Instant, state: &Replicated<S, C, B>) {
         self.begin(now);
         self.take_sessions(state);
-        (self.executed, self.decided) = (self.low(), self.low());
+        self.executed = self.low();
+        self.decided = self.low();
+
         for sequence in self.window() {
             let Some(&Slot {
                 request: held,
@@ -325,9 +360,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             let request = held.get();
             match (&request, stance) {
                 (Some(request), Stance::Voted) => self.mark_ordered(request),
-                (Some(request), Stance::Open | Stance::Overruled) => self.note(request),
+                (Some(request), Stance::Open | Stance::Overruled) => self.enqueue(request),
                 (None, _) => {}
             }
+
+            // A certificate from this view already has the votes. Without one, this replica signs
+            // its prepare again, for the same request as before the restart.
             let digest = Request::digest(request.as_ref(), &self.keys);
             if let Some(slot) = self.slot_mut(sequence).filter(|_| is_prepared) {
                 slot.digest = Some(digest);
@@ -335,6 +373,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 self.vote(sequence, &digest);
             }
         }
+
         self.advance_decided();
         if !self.is_established {
             self.begin_change();

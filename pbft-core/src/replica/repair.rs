@@ -6,8 +6,8 @@
 //! idle group therefore falls silent, even if one member has left the view alone.
 
 use super::Replica;
-use super::poll::Tell;
-use super::slot::{Say, Stance};
+use super::poll::ControlMessage;
+use super::slot::{SlotMessage, Stance};
 use crate::members::Set;
 use crate::{Digest, Keys, Request, Sequence, Status};
 
@@ -15,17 +15,20 @@ use crate::{Digest, Keys, Request, Sequence, Status};
 /// view.
 fn is_in_sync(one: &Status, other: &Status) -> bool {
     let later = if one.view > other.view { one } else { other };
-    let views_agree = match one.view == other.view {
-        true => one.is_established == other.is_established,
-        false => !later.is_established,
+    // A member that waits for a later view to be established has no new-view message to send.
+    let views_agree = if one.view == other.view {
+        one.is_established == other.is_established
+    } else {
+        !later.is_established
     };
-    let summary = |it: &Status| (it.stable, it.decided, it.liars);
+    let summary = |status: &Status| (status.stable, status.decided, status.liars);
     views_agree && summary(one) == summary(other)
 }
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
+    /// Schedules a retransmit tick, unless one is scheduled.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn arm_tick(&mut self) {
         if self.tick.is_none() {
@@ -33,22 +36,25 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// This replica's status has changed, so no peer is known to match it.
-    pub(super) fn mark_moved(&mut self) {
+    /// Notes that this replica's status has changed. No peer is known to match it any more.
+    pub(super) fn mark_status_changed(&mut self) {
         self.level = Set::EMPTY;
         self.arm_tick();
     }
 
-    pub(super) fn mark_question(&mut self, to: Set) {
-        self.unsent.mark(Tell::Question, to);
+    /// Schedules this replica's status for the members in `to`, and asks for theirs in return.
+    pub(super) fn request_status(&mut self, to: Set) {
+        self.unsent.mark(ControlMessage::Question, to);
     }
 
     /// Prompts the senders of early messages to resend them.
     pub(super) fn mark_deferred(&mut self) {
         self.unsent
-            .mark(Tell::Status, core::mem::take(&mut self.deferred));
+            .mark(ControlMessage::Status, core::mem::take(&mut self.deferred));
     }
 
+    /// Runs a retransmit tick: queries peers, retries the state transfer, and forwards waiting
+    /// requests.
     pub(super) fn on_tick(&mut self) {
         let peers = self.peers;
         let mut asked = if self.is_busy() {
@@ -57,12 +63,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             peers.without(self.level)
         };
         asked.extend(core::mem::take(&mut self.deferred));
-        self.mark_question(asked);
+        self.request_status(asked);
         self.tick_transfer();
+
         // A member that has left its view alone does not know the group's primary.
-        let primary = match self.is_established {
-            true => Set::one(self.primary()),
-            false => peers,
+        let primary = if self.is_established {
+            Set::one(self.primary())
+        } else {
+            peers
         };
         self.queue.tick(primary.without(Set::one(self.config.me)));
         // Without progress all requests go to all members, so that they suspect the primary
@@ -74,12 +82,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.queue.forward_all(peers);
         }
         self.unsent.has_requests = true;
+
+        // With no member to query, the ticks stop until there is work again.
         self.tick = None;
         if !asked.is_empty() {
             self.arm_tick();
         }
     }
 
+    /// Whether this replica has unfinished work: a view change, a checkpoint, a request or a slot.
     fn is_busy(&self) -> bool {
         let is_unfinished = |slot: &super::Slot<F, B>| {
             slot.stance == Stance::Voted
@@ -104,44 +115,58 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             liars: self.liars().0 | (u16::from(self.is_suspecting()) * Status::SUSPECTING),
             ..Status::default()
         };
-        for (place, slot) in self.slots.iter().enumerate() {
+        for (index, slot) in self.slots.iter().enumerate() {
+            // An overruled slot has no use for prepares either.
             let is_prepared =
                 slot.prepared_view() == Some(self.view) || slot.stance == Stance::Overruled;
-            status.accepted |= u64::from(slot.stance != Stance::Open) << place;
-            status.prepared |= u64::from(is_prepared) << place;
-            status.committed |= u64::from(slot.is_decided) << place;
+            status.accepted |= u64::from(slot.stance != Stance::Open) << index;
+            status.prepared |= u64::from(is_prepared) << index;
+            status.committed |= u64::from(slot.is_decided) << index;
         }
         status
     }
 
+    /// Learns a peer's progress from its status, and schedules the messages that the peer lacks.
     #[cold]
     pub(super) fn on_status(&mut self, from: u8, status: &Status) {
         self.on_view_seen(from, status.view);
         let to = Set::one(from);
+
+        // Only the latest status counts: a member that sees progress withdraws its suspicion.
         self.timer.expired_peers = self.timer.expired_peers.without(to);
         if status.is_suspecting() && status.view == self.view {
             self.timer.expired_peers.insert(from);
         }
         self.maybe_leave();
+
         self.level = self.level.without(to);
         if is_in_sync(status, &self.status()) {
             self.level.insert(from);
         }
+
+        // The primary pauses for a member that is more than one checkpoint behind, until that
+        // member has caught up.
         if status.decided >= self.decided {
             self.stop_waiting_for(to);
         } else if status.stable + (W as u64 / 2) < self.low() && self.is_primary() {
             self.pause.wait_for(from, self.now());
         }
+
         if status.is_question {
-            self.unsent.mark(Tell::Status, to);
+            self.unsent.mark(ControlMessage::Status, to);
         }
         if status.stable < self.low() {
-            self.unsent.mark(Tell::Stable, to);
+            self.unsent.mark(ControlMessage::Stable, to);
         } else if status.stable == self.low() && self.ballot.is_own {
-            self.unsent.mark(Tell::Checkpoint, to);
+            self.unsent.mark(ControlMessage::Checkpoint, to);
         }
-        self.mark(status.decided + 1, Say::Decided, to);
+        // This is sent only if the peer's next slot is decided here.
+        self.mark(status.decided + 1, SlotMessage::Decided, to);
         self.mark_evidence(Set(status.liars), to);
+
+        // A peer lacks the new view if it is in an earlier view, or has not established this one.
+        // The primary sends it the new-view message. If the peer is the primary itself, it may
+        // still need this replica's view change.
         let lacks_new_view = (status.view, status.is_established) < (self.view, true);
         if lacks_new_view && self.is_primary() {
             self.mark_new_view(to);
@@ -152,6 +177,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         {
             self.mark_change();
         }
+
         if status.view == self.view {
             self.mark_votes(status, to);
         }
@@ -166,27 +192,32 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Schedules the votes that a member in the same view lacks.
     fn mark_votes(&mut self, status: &Status, to: Set) {
-        let theirs = status.stable + 1..status.stable + 1 + W as u64;
-        for sequence in self.window().filter(|it| theirs.contains(it)) {
+        let their_window = status.stable + 1..status.stable + 1 + W as u64;
+        for sequence in self
+            .window()
+            .filter(|sequence| their_window.contains(sequence))
+        {
             let lacks = |slots: u64| slots & Self::bit(sequence) == 0;
             if lacks(status.prepared) {
                 match (self.is_primary(), lacks(status.accepted)) {
-                    (true, true) => self.mark(sequence, Say::PrePrepare, to),
-                    (true, false) | (false, true) => self.mark(sequence, Say::Prepare, to),
+                    (true, true) => self.mark(sequence, SlotMessage::PrePrepare, to),
+                    (true, false) | (false, true) => self.mark(sequence, SlotMessage::Prepare, to),
+                    // The peer has voted but has no certificate. It may have been sent another
+                    // proposal, which the relayed vote of the primary would expose.
                     (false, false) => {
-                        self.mark(sequence, Say::Prepare, to);
-                        self.mark(sequence, Say::Relay, to);
+                        self.mark(sequence, SlotMessage::Prepare, to);
+                        self.mark(sequence, SlotMessage::Relay, to);
                     }
                 }
             }
             if lacks(status.committed) {
-                self.mark(sequence, Say::Commit, to);
+                self.mark(sequence, SlotMessage::Commit, to);
             }
         }
     }
 
-    /// Lets a member that missed a proposal, or left the view, catch up. Any f + 1 matching reports
-    /// include an honest one.
+    /// Counts a peer's report that a slot is decided. This lets a member that missed a proposal, or
+    /// left the view, catch up. Any f + 1 matching reports include an honest one.
     #[cold]
     pub(super) fn on_decided(
         &mut self,
@@ -197,18 +228,24 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ) {
         self.reports.set(from, *digest);
         self.reporters.insert(from);
-        if self.reports.count(self.reporters, |it| it == digest) <= self.config.group.liars_max() {
+        if self.reports.count(self.reporters, |other| other == digest)
+            <= self.config.group.liars_max()
+        {
             return;
         }
+
         let Some(slot) = self.slot_mut(sequence) else {
             return;
         };
+        // The slot is about to lose the request that this replica voted for. It must not vote for
+        // another one in the same view.
         if slot.stance == Stance::Voted && !slot.request.is(request) {
             slot.stance = Stance::Overruled;
         }
         slot.hold(request);
         slot.is_decided = true;
         self.advance_decided();
-        self.unsent.mark(Tell::Status, self.peers);
+        // The new status makes the peers report the next slot without waiting for a tick.
+        self.unsent.mark(ControlMessage::Status, self.peers);
     }
 }

@@ -17,17 +17,18 @@ use crate::{Digest, Prepared, Request, View};
 /// How this member has voted on the slot in the current view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Stance {
-    /// It has not voted.
+    /// The member has not voted.
     Open,
-    /// It has voted for the request that the slot holds.
+    /// The member has voted for the request that the slot holds.
     Voted,
-    /// It has voted, and then learned that another request was decided. It sends no further votes.
+    /// The member has voted, and then learned that another request was decided. It sends no further
+    /// votes.
     Overruled,
 }
 
 /// The message types that concern a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Say {
+pub(super) enum SlotMessage {
     PrePrepare,
     Prepare,
     Commit,
@@ -37,30 +38,34 @@ pub(super) enum Say {
     Decided,
 }
 
-impl Say {
-    pub(super) const ALL: [Say; 6] = [
-        Say::PrePrepare,
-        Say::Prepare,
-        Say::Commit,
-        Say::Relay,
-        Say::Certificate,
-        Say::Decided,
+impl SlotMessage {
+    pub(super) const ALL: [SlotMessage; 6] = [
+        SlotMessage::PrePrepare,
+        SlotMessage::Prepare,
+        SlotMessage::Commit,
+        SlotMessage::Relay,
+        SlotMessage::Certificate,
+        SlotMessage::Decided,
     ];
 }
 
+/// The state of one sequence number in the window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Slot<const F: usize, const B: usize> {
+    /// The request that was last proposed, certified or decided here. Initially the null request.
     pub(super) request: Held<B>,
     /// The certificate for `request` from the latest view that is known to have one.
     pub(super) prepared: Option<(View, Certificate<F>)>,
+    /// Whether `request` is known to be committed.
     pub(super) is_decided: bool,
     pub(super) stance: Stance,
     /// The digest that the votes below are for. Until this member votes, it is the first one
     /// received.
     pub(super) digest: Option<Digest>,
     pub(super) prepares: Tally<F>,
+    /// The members whose commits have been counted.
     pub(super) commits: Set,
-    /// The pending recipients of each [`Say`].
+    /// The pending recipients of each [`SlotMessage`].
     pub(super) unsent: [Set; 6],
 }
 
@@ -83,16 +88,17 @@ impl<const F: usize, const B: usize> Slot<F, B> {
         }
     }
 
-    /// Forgets the votes of others.
+    /// Forgets the prepares and commits that were counted, but keeps the certificate.
     pub(super) const fn clear_votes(&mut self) {
         (self.digest, self.prepares, self.commits) = (None, Tally::EMPTY, Set::EMPTY);
     }
 
-    /// Whether it may still take this request.
+    /// Whether the slot may still take this request. A decided slot never changes its request.
     pub(super) fn allows(&self, request: Option<&Request<'_>>) -> bool {
         !self.is_decided || self.request.is(request)
     }
 
+    /// The view of the slot's certificate, if it has one.
     pub(super) fn prepared_view(&self) -> Option<View> {
         self.prepared.as_ref().map(|(view, _)| *view)
     }
@@ -105,10 +111,11 @@ impl<const F: usize, const B: usize> Slot<F, B> {
         })
     }
 
-    /// The prepare of a member in the current view, for `digest`.
+    /// A member's prepare for `digest` in `view`, which must be the current view. Once the slot is
+    /// prepared, the certificate has the votes.
     pub(super) fn vote(&self, signer: u8, view: View) -> Option<&RawVote> {
         match &self.prepared {
-            Some((of, certificate)) if *of == view => certificate.find(signer),
+            Some((prepared_in, certificate)) if *prepared_in == view => certificate.find(signer),
             _ => self.prepares.find(signer),
         }
     }

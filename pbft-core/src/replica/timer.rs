@@ -22,13 +22,15 @@ use crate::{Config, Duration, Instant};
 enum Phase {
     Stopped,
     Running,
+    /// The member suspects the primary, but has not left the view.
     Expired,
 }
 
+/// The view timer, with its exponential backoff.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct ViewTimer {
     phase: Phase,
-    /// When it was last started.
+    /// When the timer was last started.
     since: Instant,
     /// How many times the configured timeout has been doubled.
     doublings: u8,
@@ -36,9 +38,9 @@ pub(super) struct ViewTimer {
     pub(super) expired_peers: Set,
 }
 
-/// A duration that is doubled a number of times.
+/// `duration` times 2 to the power of `times`, saturating.
 pub(super) fn doubled(duration: Duration, times: u8) -> Duration {
-    (0..times).fold(duration, |it, _| it.saturating_add(it))
+    (0..times).fold(duration, |total, _| total.saturating_add(total))
 }
 
 impl ViewTimer {
@@ -61,15 +63,16 @@ impl ViewTimer {
         self.phase == Phase::Expired
     }
 
-    /// Whether it has run for this long without a restart.
+    /// Whether the timer has run for this long without a restart.
     pub(super) fn has_run(&self, duration: Duration, now: Instant) -> bool {
         self.phase != Phase::Stopped && now.saturating_since(self.since) >= duration
     }
 
-    /// Starts it unless it runs or has expired.
+    /// Starts the timer, unless it is running or has expired.
     pub(super) fn start(&mut self, now: Instant) {
         if self.phase == Phase::Stopped {
-            (self.phase, self.since) = (Phase::Running, now);
+            self.phase = Phase::Running;
+            self.since = now;
         }
     }
 
@@ -83,16 +86,19 @@ impl ViewTimer {
 
     /// Stops the timer for a view change, and doubles the timeout.
     pub(super) fn back_off(&mut self, config: &Config) {
+        // Stop counting at the cap, so that the count cannot overflow.
         self.doublings += u8::from(self.timeout(config) < config.view_timeout_max);
-        (self.phase, self.expired_peers) = (Phase::Stopped, Set::EMPTY);
+        self.phase = Phase::Stopped;
+        self.expired_peers = Set::EMPTY;
     }
 
     /// After progress, resets the timeout to the configured one if that would have been enough, and
     /// otherwise halves it.
     pub(super) fn decay(&mut self, config: &Config, now: Instant) {
-        self.doublings = match self.has_run(config.view_timeout, now) {
-            true => self.doublings.saturating_sub(1),
-            false => 0,
+        self.doublings = if self.has_run(config.view_timeout, now) {
+            self.doublings.saturating_sub(1)
+        } else {
+            0
         };
     }
 }

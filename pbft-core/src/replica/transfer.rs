@@ -12,7 +12,7 @@
 //! primary of a busy group therefore [pauses](super::pause) for it.
 
 use super::checkpoint::Proven;
-use super::poll::Tell;
+use super::poll::ControlMessage;
 use super::timer::doubled;
 use super::{Admit, Errand, Replica, RestoreError};
 use crate::members::Set;
@@ -26,20 +26,23 @@ const PARTS_IN_FLIGHT_MAX: u8 = 16;
 /// How often silent sources double the timeouts. It bounds the delay after a long partition.
 const DOUBLINGS_MAX: u8 = 5;
 
+/// The progress of a state transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Transfer {
+    /// The member that the snapshot is fetched from.
     source: u8,
     /// When the source was chosen.
     pub(super) since: Instant,
     /// How many sources were too slow.
     slow_sources: u8,
-    /// How many sent nothing in time.
+    /// How many sources sent nothing in time.
     silent_sources: u8,
     /// The retransmit intervals since the latest chunk.
     silent_ticks: u32,
-    /// The limit on chunks in flight from `offset` on, and their current number. The limit grows
-    /// with each stored chunk, and returns to one when a chunk is missed.
+    /// The limit on chunks in flight. It grows with each stored chunk, and returns to one when a
+    /// chunk is missed. It is 0 until fetching begins.
     in_flight_max: u8,
+    /// The number of chunks from `offset` on that have been requested.
     in_flight: u8,
     /// The length of the latest chunk, which is assumed for the next ones.
     part_len: u16,
@@ -76,9 +79,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if self.transfer.is_writing
             && self
                 .target()
-                .is_some_and(|it| self.transfer.offset < it.size)
+                .is_some_and(|target| self.transfer.offset < target.size)
         {
-            self.advance(now);
+            self.advance_clock(now);
             self.transfer.is_writing = false;
             self.transfer.in_flight_max = PARTS_IN_FLIGHT_MAX.min(self.transfer.in_flight_max + 1);
             self.unsent.has_news = true;
@@ -96,15 +99,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         now: Instant,
         state: &Replicated<S, C, B>,
     ) -> Result<(), RestoreError> {
-        let target = self.target().filter(|it| self.transfer.offset == it.size);
-        if !target.is_some_and(|it| it == state.checkpoint(it.sequence, &self.keys)) {
+        let target = self
+            .target()
+            .filter(|target| self.transfer.offset == target.size);
+        if !target.is_some_and(|target| target == state.checkpoint(target.sequence, &self.keys)) {
             return Err(RestoreError::Snapshot);
         }
-        self.advance(now);
+
+        self.advance_clock(now);
         self.take_sessions(state);
         self.restart_timer();
         self.become_stable();
-        self.mark_question(self.peers);
+        self.request_status(self.peers);
         Ok(())
     }
 
@@ -124,6 +130,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .min(usize::from(u16::MAX))
             .saturating_sub(PART_BYTES);
         let left = usize::try_from(checkpoint.size.saturating_sub(offset)).unwrap_or(usize::MAX);
+        // Every chunk but the last must be whole blocks of the hash chain.
         left.min(room - room % BLOCK_BYTES)
     }
 
@@ -140,6 +147,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
+    /// Tells the queue which requests `state` has executed.
     pub(super) fn take_sessions<S: Service>(&mut self, state: &Replicated<S, C, B>) {
         self.queue
             .restore(|client| state.latest(client).map_or(0, |(done, _)| done));
@@ -157,25 +165,29 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.mark_fetch();
     }
 
-    /// The checkpoint that has to be fetched.
+    /// The checkpoint that has to be fetched: one that a quorum has signed, and that this replica's
+    /// state does not match.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn target(&self) -> Option<Checkpoint> {
         let checkpoint = self.proven.as_ref()?.checkpoint;
         (!self.ballot.is_own(&checkpoint)).then_some(checkpoint)
     }
 
-    /// Only the source may change the target. Otherwise a Byzantine member could keep announcing a
-    /// checkpoint whose snapshot no member has.
+    /// Decides on a checkpoint certificate. Only the source may change the target. Otherwise a
+    /// Byzantine member could keep announcing a checkpoint whose snapshot no member has.
     pub(super) fn admit_stable(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
         let is_settled = self.transfer.is_writing || self.proven_own().is_some();
         let is_wanted = self.target().is_none_or(|target| {
             self.ballot.is_own(checkpoint)
                 || (from == self.transfer.source && target != *checkpoint)
         });
+        // The stable checkpoint itself is of use only while its snapshot has to be replaced.
         let oldest = self.low() + u64::from(!self.lacks_state());
         Admit::only_if(checkpoint.sequence >= oldest && !is_settled && is_wanted)
     }
 
+    /// Takes a peer's certified checkpoint as the next stable one. The bytes fetched for an earlier
+    /// target are discarded.
     #[cold]
     pub(super) fn on_stable(&mut self, from: u8, checkpoint: Checkpoint, quorum: Quorum<'_>) {
         let had_target = self.proven.is_some();
@@ -199,6 +211,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ..Transfer::NONE
             };
         }
+
         // This member may yet reach the next checkpoint by itself, so it fetches that one only
         // after a tick.
         if had_target || checkpoint.sequence > self.next_checkpoint() {
@@ -206,6 +219,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Handles a request for a snapshot chunk. A member that asks for another snapshot than the
+    /// stable one is told which one that is.
     pub(super) fn on_fetch<'a>(
         &mut self,
         from: u8,
@@ -214,7 +229,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ) -> Option<Errand<'a>> {
         let checkpoint = self.stable().filter(|_| !self.lacks_state())?;
         if checkpoint.sequence != sequence {
-            self.unsent.mark(Tell::Stable, Set::one(from));
+            self.unsent.mark(ControlMessage::Stable, Set::one(from));
             return None;
         }
         (offset < checkpoint.size).then_some(Errand::Serve {
@@ -224,6 +239,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
+    /// Whether a chunk is from the source, belongs to the target, has not been received yet, and
+    /// has a valid length.
     pub(super) fn wants_part(
         &self,
         from: u8,
@@ -231,7 +248,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         offset: u64,
         bytes: &[u8],
     ) -> bool {
-        let (transfer, len) = (&self.transfer, bytes.len() as u64);
+        let transfer = &self.transfer;
+        let len = bytes.len() as u64;
         let is_ahead = from == transfer.source && offset >= transfer.offset && len > 0;
         let fits = |target: Checkpoint| {
             let left = target.size.saturating_sub(offset);
@@ -241,9 +259,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         is_ahead && self.target().is_some_and(fits)
     }
 
+    /// Hashes the next chunk, and hands it to the driver to store.
     #[cold]
     pub(super) fn on_part<'a>(&mut self, offset: u64, bytes: &'a [u8]) -> Option<Errand<'a>> {
         let checkpoint = self.target()?;
+        // As for a save, the disk may drop the previous snapshot only once a durable record refers
+        // to the stable one.
         let has_room = !self.transfer.is_writing && self.storage.is_head_durable();
         if offset != self.transfer.offset || !has_room {
             // An earlier chunk was lost, or the disk is busy. Request this chunk again.
@@ -252,13 +273,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             }
             return None;
         }
+
         let end = offset.saturating_add(bytes.len() as u64);
         let digest = chain(self.transfer.digest, bytes, &self.keys);
+        // Only the whole snapshot can be verified. If it is wrong, start again with the next
+        // source.
         if end == checkpoint.size && digest != checkpoint.digest {
             self.next_source();
             self.mark_fetch();
             return None;
         }
+
         self.transfer = Transfer {
             offset: end,
             digest,
@@ -280,11 +305,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if self.target().is_none() || self.transfer.is_writing {
             return;
         }
-        let (now, config, transfer) = (self.now(), &self.config, &mut self.transfer);
+
+        let now = self.now();
+        let config = &self.config;
+        let transfer = &mut self.transfer;
         let silence = config
             .retransmit_interval
             .saturating_mul(u64::from(transfer.silent_ticks));
         transfer.silent_ticks = transfer.silent_ticks.saturating_add(1);
+
+        // The timeout doubles after every f + 1 silent sources, because one of them was honest. The
+        // time allowed for the whole snapshot also doubles with each slow source.
         let tries = u8::try_from(config.group.liars_max() + 1).ok();
         let doublings = tries.and_then(|tries| transfer.silent_sources.checked_div(tries));
         let timeout = doubled(
@@ -292,8 +323,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             doublings.unwrap_or(0).min(DOUBLINGS_MAX),
         );
         let allowed = doubled(timeout, transfer.slow_sources);
+
         let is_slow = now.saturating_since(transfer.since) >= allowed;
         if is_slow || silence >= timeout {
+            // A source counts as slow only if it has sent something, and otherwise as silent.
             let is_sending = is_slow && transfer.offset > 0;
             transfer.slow_sources = transfer.slow_sources.saturating_add(u8::from(is_sending));
             transfer.silent_sources = transfer
@@ -301,14 +334,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 .saturating_add(u8::from(!is_sending));
             self.next_source();
         }
+
+        // Ask again if no chunk has arrived yet, or none for a whole interval.
         if self.transfer.offset == 0 || self.transfer.silent_ticks > 1 {
             self.mark_fetch();
         }
     }
 
-    /// The source, and the offset of the next chunk to request.
+    /// The source, and the offset of the next chunk to request, which then counts as in flight.
     pub(super) fn next_fetch(&mut self) -> Option<(u8, u64)> {
-        let (size, transfer) = (self.target()?.size, &mut self.transfer);
+        let size = self.target()?.size;
+        let transfer = &mut self.transfer;
         let ahead = u64::from(transfer.in_flight) * u64::from(transfer.part_len);
         let offset = transfer.offset.saturating_add(ahead);
         if transfer.is_writing || transfer.in_flight >= transfer.in_flight_max || offset >= size {
@@ -318,6 +354,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some((transfer.source, offset))
     }
 
+    /// Restarts the transfer from the next peer, in round-robin order.
     fn next_source(&mut self) {
         let mut later = self.peers.without(Set::first(self.transfer.source + 1));
         let source = later.pop().or(self.peers.iter().next()).unwrap_or(0);
@@ -332,7 +369,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Forgets the chunks in flight, and requests only the next one.
     fn mark_fetch(&mut self) {
-        (self.transfer.in_flight, self.transfer.in_flight_max) = (0, 1);
+        self.transfer.in_flight = 0;
+        self.transfer.in_flight_max = 1;
         self.unsent.has_news = true;
     }
 }

@@ -21,7 +21,8 @@
 //! request, so the primary never has to propose a request that no member still has.
 
 use super::Replica;
-use super::slot::{Say, Stance};
+use super::poll::ControlMessage;
+use super::slot::{SlotMessage, Stance};
 use crate::bytes::{VIEW_MAX, copy};
 use crate::members::Set;
 use crate::proof::Certificate;
@@ -66,6 +67,7 @@ impl<const W: usize> Change<W> {
         }
     }
 
+    /// The view in which the signer claims to have prepared this slot, if any.
     fn claim(&self, sequence: Sequence) -> Option<View> {
         let index = usize::try_from(sequence.checked_sub(self.stable + 1)?).ok()?;
         View::from_le_bytes(*self.claims.get(index)?).checked_sub(1)
@@ -83,26 +85,28 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// on executing, but votes again only in a later view.
     pub fn suspect(&mut self, now: Instant) {
         if self.is_established {
-            self.advance(now);
+            self.advance_clock(now);
             self.become_changing(self.view + 1);
         }
     }
 
-    /// Whether its view timer has expired, and it waits for f others to suspect the primary too.
-    /// If this lasts, the member is cut off or lags, or too many others are down.
+    /// Whether the replica's view timer has expired, and it waits for f others to suspect the
+    /// primary too. If this lasts, the member is cut off or lags, or too many others are down.
     pub fn is_suspecting(&self) -> bool {
         self.timer.is_expired()
     }
 
-    /// Whether it is the primary of a view that it has yet to establish.
+    /// Whether this replica is the primary of a view that it has yet to establish, and so collects
+    /// view changes.
     pub(super) fn is_collecting(&self) -> bool {
         !self.is_established && self.primary() == self.config.me
     }
 
     /// Restarts the view timer. In an established view it runs only if a request is pending.
     pub(super) fn restart_timer(&mut self) {
+        // The restart withdraws the suspicion, which is part of the status.
         if self.timer.is_expired() {
-            self.mark_moved();
+            self.mark_status_changed();
         }
         self.timer.stop();
         if self.is_established && !self.queue.is_empty() {
@@ -111,16 +115,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.maybe_start_change_timer();
     }
 
+    /// Announces that this replica suspects the primary, and leaves the view if f others agree.
     pub(super) fn on_timer_expired(&mut self) {
         self.timer.expire();
-        self.mark_question(self.peers);
-        self.mark_moved();
+        self.request_status(self.peers);
+        self.mark_status_changed();
         self.maybe_leave();
     }
 
     /// Leaves the view if this member and f others want to.
     pub(super) fn maybe_leave(&mut self) {
         let expired = self.timer.expired_peers;
+        // A member that has suspected the primary and then left must count only once.
         let others = self.peers.without(expired);
         let left = self.views.count(others, |known| *known > self.view);
         if self.timer.is_expired() && expired.len() + left >= self.config.group.liars_max() {
@@ -136,7 +142,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Whether the new view allows a proposal whose certificate, if any, is from view `prepared`.
     pub(super) fn is_justified(&self, sequence: Sequence, prepared: Option<View>) -> bool {
-        let is_closed = self.changes.count(self.basis, |it| sequence <= it.stable) > 0;
+        // A slot is closed if a member of the basis has a checkpoint that covers it.
+        let covers = |change: &Change<W>| sequence <= change.stable;
+        let is_closed = self.changes.count(self.basis, covers) > 0;
+        // `None` is less than any view, so a slot without a claim needs no certificate.
         !is_closed && self.claim(sequence) <= prepared && prepared <= Some(self.view)
     }
 
@@ -147,11 +156,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             return;
         }
         self.views.set(from, view);
+
         let has_honest = |view: &View| self.reached(*view) > self.config.group.liars_max();
         let views = self
             .peers
             .iter()
-            .filter_map(|it| self.views.get(it).copied());
+            .filter_map(|peer| self.views.get(peer).copied());
         match views.filter(has_honest).max() {
             Some(view) if view > self.view => self.become_changing(view),
             _ => self.maybe_start_change_timer(),
@@ -171,28 +181,39 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Leaves the current view for `view` or a later one, and begins the view change.
     pub(super) fn become_changing(&mut self, view: View) {
         if view > VIEW_MAX {
             return;
         }
-        let (group, liars) = (self.config.group, self.liars());
+
+        // Skip the views whose primary is known to have equivocated. There is evidence against at
+        // most F members.
+        let group = self.config.group;
+        let liars = self.liars();
         let is_honest = |view: &View| !liars.contains(group.primary(*view));
         let view = (view..=VIEW_MAX)
             .take(F + 1)
             .find(is_honest)
             .unwrap_or(view);
-        (self.view, self.is_established) = (view, false);
+
+        self.view = view;
+        self.is_established = false;
         self.basis = Set::EMPTY;
         self.timer.back_off(&self.config);
+
+        // Votes belong to the old view. Requests, certificates and decisions carry over.
         for slot in &mut self.slots {
             slot.clear_votes();
-            (slot.stance, slot.unsent) = (Stance::Open, Default::default());
+            slot.stance = Stance::Open;
+            slot.unsent = Default::default();
         }
         self.queue.clear_ordered();
         self.unsent.clear_view();
+
         self.storage.mark_all();
-        self.mark_question(self.peers);
-        self.mark_moved();
+        self.request_status(self.peers);
+        self.mark_status_changed();
         self.begin_change();
     }
 
@@ -207,6 +228,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Builds and signs this replica's view change, with a claim for each slot that has a
+    /// certificate.
     fn sign_change(&mut self) {
         let mut change = Change {
             stable: self.low(),
@@ -216,6 +239,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             let view = self.slot(sequence).and_then(|slot| slot.prepared_view());
             *claim = view.map_or(0, |view| view + 1).to_le_bytes();
         }
+
         let statement = change.get(self.view, self.config.me).statement(&self.keys);
         change.signature = self.sign(&statement).signature;
         self.changes.set(self.config.me, change);
@@ -224,9 +248,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Schedules the view change and its certificates for the primary.
     pub(super) fn mark_change(&mut self) {
         let primary = Set::one(self.primary());
-        self.unsent.mark(super::poll::Tell::ViewChange, primary);
+        self.unsent.mark(ControlMessage::ViewChange, primary);
         for sequence in self.window() {
-            self.mark(sequence, Say::Certificate, primary);
+            self.mark(sequence, SlotMessage::Certificate, primary);
         }
     }
 
@@ -242,6 +266,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// Keeps a certificate that the collecting primary has received, which may back a view change.
     #[cold]
     pub(super) fn on_certificate(
         &mut self,
@@ -261,13 +286,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// claims.
     fn is_backed(&self, change: &Change<W>) -> bool {
         let prepared = |sequence| self.slot(sequence)?.prepared_view();
-        change.stable <= self.low() && self.window().all(|it| change.claim(it) <= prepared(it))
+        change.stable <= self.low()
+            && self
+                .window()
+                .all(|sequence| change.claim(sequence) <= prepared(sequence))
     }
 
+    /// Establishes the view, if this replica is its primary and has a quorum of backed view
+    /// changes.
     pub(super) fn maybe_establish(&mut self) {
         if !self.is_collecting() {
             return;
         }
+
+        // Choose exactly a quorum: this replica, and members whose claims it can prove.
         let quorum = self.config.group.quorum();
         let mut basis = Set::one(self.config.me);
         for member in self.basis.iter() {
@@ -275,7 +307,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 && self
                     .changes
                     .get(member)
-                    .is_some_and(|it| self.is_backed(it))
+                    .is_some_and(|change| self.is_backed(change))
             {
                 basis.insert(member);
             }
@@ -283,29 +315,36 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if basis.len() < quorum {
             return;
         }
+
         // The primary signs its own view change last, so that it claims every collected
         // certificate.
         self.sign_change();
         self.basis = basis;
         self.become_established();
         self.mark_new_view(self.peers);
-        let last = self.window().rfind(|it| self.claim(*it).is_some());
+
+        // Propose again every slot up to the last claim: its request if that is prepared or
+        // decided, and otherwise the null request.
+        let last = self
+            .window()
+            .rfind(|sequence| self.claim(*sequence).is_some());
         for sequence in self.low() + 1..last.map_or(0, |last| last + 1) {
             let slot = self
                 .slot(sequence)
-                .filter(|it| it.prepared.is_some() || it.is_decided);
+                .filter(|slot| slot.prepared.is_some() || slot.is_decided);
             let held = slot.map_or(Held::NULL, |slot| slot.request);
             self.propose(sequence, held.get().as_ref());
         }
         self.maybe_propose();
     }
 
+    /// Completes the view change, at the primary or at a backup.
     fn become_established(&mut self) {
         self.is_established = true;
         self.restart_timer();
         self.unsent.clear_view();
         self.storage.mark_all();
         self.mark_deferred();
-        self.mark_moved();
+        self.mark_status_changed();
     }
 }

@@ -1,7 +1,7 @@
 //! Writes frames: [`begin`](Writer::begin), one message, [`seal`](Writer::seal).
 //!
-//! A replica calls the function for each kind with what it has in its slots, so no [`Message`] is
-//! built on the way out.
+//! There is one function for each kind of message. A replica calls them directly with the data in
+//! its slots, so no [`Message`] is built on the way out.
 
 use super::{CLIENT, SLOT_BYTES, kind};
 use crate::bytes::Writer;
@@ -11,7 +11,7 @@ use crate::{
     Status, View, ViewChange,
 };
 
-fn party(party: Party) -> Option<[u8; 2]> {
+fn encode_party(party: Party) -> Option<[u8; 2]> {
     match party {
         Party::Member(member) => Some([member, 0]),
         Party::Client(client) => client.checked_add(CLIENT).map(u16::to_le_bytes),
@@ -19,13 +19,17 @@ fn party(party: Party) -> Option<[u8; 2]> {
 }
 
 impl<'a> Writer<'a> {
+    /// Starts a frame with its sender and receiver.
     #[inline]
     pub(crate) fn begin(from: Party, to: Party, buffer: &'a mut [u8]) -> Option<Self> {
-        let (mut out, [a, b], [c, d]) = (Writer::new(buffer), party(from)?, party(to)?);
+        let mut out = Writer::new(buffer);
+        let [a, b] = encode_party(from)?;
+        let [c, d] = encode_party(to)?;
         out.array(&[a, b, c, d])?;
         Some(out)
     }
 
+    /// Appends the tag over the group and everything written so far, and returns the frame.
     #[inline]
     pub(crate) fn seal(mut self, group: &Group, keys: &impl Keys, to: Party) -> Option<&'a [u8]> {
         let tag = keys.tag(to, &[group.name(), self.written()]);
@@ -134,7 +138,7 @@ impl<'a> Writer<'a> {
         quorum.write(self)
     }
 
-    /// A view change, sent alone or as part of a new view.
+    /// Writes a view change, sent alone or as part of a new view.
     pub(crate) fn change(&mut self, kind: u8, change: &ViewChange<'_>) -> Option<()> {
         self.u8(kind)?;
         change.write(self)
@@ -151,21 +155,21 @@ impl<'a> Writer<'a> {
         prepared.write(self)
     }
 
-    pub(crate) fn status(&mut self, it: &Status) -> Option<()> {
+    pub(crate) fn status(&mut self, status: &Status) -> Option<()> {
         self.u8(kind::STATUS)?;
-        self.view(it.view)?;
-        self.flag(it.is_established)?;
-        self.flag(it.is_question)?;
+        self.view(status.view)?;
+        self.flag(status.is_established)?;
+        self.flag(status.is_question)?;
         for number in [
-            it.stable,
-            it.decided,
-            it.accepted,
-            it.prepared,
-            it.committed,
+            status.stable,
+            status.decided,
+            status.accepted,
+            status.prepared,
+            status.committed,
         ] {
             self.u64(number)?;
         }
-        self.u16(it.liars)
+        self.u16(status.liars)
     }
 
     pub(crate) fn decided(
@@ -193,12 +197,14 @@ impl<'a> Writer<'a> {
         evidence.write(self)
     }
 
+    /// Writes the kind, and the number with which the message begins.
     fn numbered(&mut self, kind: u8, number: u64) -> Option<()> {
         self.u8(kind)?;
         self.u64(number)
     }
 
-    /// Most frames are votes, so this checks for room only once.
+    /// Writes the fields that prepares and commits share. Most frames are votes, so this checks for
+    /// room only once.
     #[inline]
     fn vote(
         &mut self,
