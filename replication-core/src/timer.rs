@@ -1,12 +1,17 @@
-//! A periodic timer that follows the rule of [`Latest`] for a wrong clock.
+//! The periodic timer of this crate's state machines.
+//!
+//! It survives a clock reading far in the future, by the rule of [`Latest`]: once later readings
+//! show that the latest time was wrong, the time is corrected, and the timer is due at once.
 
 use clocks::{Duration, Instant, Latest, Reading};
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Timer {
+    /// The latest reading of the clock.
     latest: Latest,
     period: Duration,
+    /// When the timer fires next.
     pub(crate) due: Instant,
 }
 
@@ -24,7 +29,8 @@ impl Timer {
         self.latest.now()
     }
 
-    /// Takes a reading, and returns whether it corrects the clock. The timer is then due at once.
+    /// Records a clock reading, and returns whether it corrects the clock. If so, the timer is due
+    /// at once.
     pub(crate) fn observe(&mut self, now: Instant) -> bool {
         let is_corrected = matches!(self.latest.observe(now), Reading::Corrected { .. });
         if is_corrected {
@@ -33,33 +39,39 @@ impl Timer {
         is_corrected
     }
 
+    /// Makes the timer due one period from now.
     pub(crate) fn restart(&mut self) {
         self.due = self.now().saturating_add(self.period);
     }
 
-    /// Whether `handle_timeout` must change nothing. A reading before the latest one is never
-    /// early, because it may correct the clock.
+    /// Whether `now` is before the state machine's `timeout`, so that `handle_timeout` must change
+    /// nothing. A reading before the latest one is never early, because it may correct the clock.
     pub(crate) fn is_early(&self, now: Instant, timeout: Option<Instant>) -> bool {
         now >= self.now() && timeout.is_none_or(|timeout| now < timeout)
     }
 
-    /// When to wake for `deadline`. After a reading far behind, the clock is read again first.
+    /// When to wake for `deadline`. After a reading far behind the latest time, this is instead the
+    /// time at which to read the clock again.
     pub(crate) fn timeout(&self, deadline: Instant) -> Instant {
         self.latest.poll_timeout().unwrap_or(deadline)
     }
 
-    /// Whether `timeout` has come. None does while the latest time is in doubt.
+    /// Whether `timeout` has expired. No timeout expires while the latest time is in doubt.
     pub(crate) fn has_reached(&self, timeout: Option<Instant>) -> bool {
-        self.latest.poll_timeout().is_none() && timeout.is_some_and(|it| it <= self.now())
+        self.latest.poll_timeout().is_none() && timeout.is_some_and(|at| at <= self.now())
     }
 
-    /// Handles a timeout of a machine without other deadlines, and returns whether the timer fired.
+    /// Handles a timeout for a state machine that has no other deadlines, and returns whether the
+    /// timer fired.
     #[cfg(any(feature = "causal", feature = "quorum_register", feature = "reconcile"))]
     pub(crate) fn fire(&mut self, now: Instant, timeout: Option<Instant>) -> bool {
         if self.is_early(now, timeout) {
             return false;
         }
+
         self.observe(now);
+        // The reading may have moved `due`, so `timeout` only tells whether the state machine is
+        // waiting at all.
         let has_fired = self.has_reached(timeout.map(|_| self.due));
         if has_fired {
             self.restart();
@@ -67,7 +79,8 @@ impl Timer {
         has_fired
     }
 
-    /// Takes a reading. If it corrects the clock, an `until` in the wrong future moves back too.
+    /// Records a clock reading. If it corrects the clock, a deadline `until` that has not passed
+    /// moves back too, and keeps its remaining time.
     #[cfg(feature = "quorum_register")]
     #[inline(never)]
     pub(crate) fn observe_until(&mut self, now: Instant, until: &mut Instant) {
