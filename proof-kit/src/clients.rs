@@ -5,12 +5,15 @@
 //! that the clients saw must be linearizable. [`Decisions`] checks that all nodes report the same
 //! decision for each slot.
 
+mod client_op;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 
+use self::client_op::{ClientOp, Stage};
 use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Fault, Judge, Law, law};
@@ -22,10 +25,11 @@ use crate::random::Random;
 const STEPS_MAX: u64 = 4 * search::STEPS_MAX;
 /// The limit on writes with an unknown outcome. Each doubles the orders that may have to be tried.
 const UNKNOWN_MAX: usize = 12;
-/// Operations start in bursts of `BURST`, every `PAUSE` timeouts, so that they contend.
+/// Operations start in bursts of this many, so that they contend.
 const BURST: usize = 8;
+/// The number of node timeouts between two bursts.
 const PAUSE: u64 = 5;
-/// Timeouts after which a client retries at another node.
+/// The number of node timeouts after which a client retries at another node.
 const WAIT: u64 = 4;
 /// One response in this many is lost.
 const MISSED: u32 = 16;
@@ -49,9 +53,9 @@ pub enum Want {
 pub struct Request {
     /// The operation's id, which a retry keeps.
     pub number: u32,
-    /// The register.
+    /// The register that the operation is on.
     pub key: u32,
-    /// The operation.
+    /// What to do with the register.
     pub want: Want,
 }
 
@@ -102,18 +106,19 @@ pub struct Habits {
 
 impl Habits {
     /// Draws a random workload.
-    pub fn draw(chance: &mut Random, is_repeatable: bool) -> Self {
+    pub fn draw(rng: &mut Random, is_repeatable: bool) -> Self {
         // Deletions all write the same value, so the checker has more orders to try.
-        let (deletions, operations_max) = match chance.chance(500) {
-            true => (300, 20 + chance.index(30)),
-            false => (0, 20 + chance.index(100)),
+        let (deletions, operations_max) = if rng.chance(500) {
+            (300, 20 + rng.index(30))
+        } else {
+            (0, 20 + rng.index(100))
         };
         Habits {
             is_repeatable,
-            keys: chance.pick(&[1, 1, 2, 3]),
+            keys: rng.pick(&[1, 1, 2, 3]),
             operations_max,
-            open_max: chance.pick(&[2, 4, 8]),
-            patience: chance.between(2, 20),
+            open_max: rng.pick(&[2, 4, 8]),
+            patience: rng.between(2, 20),
             deletions,
         }
     }
@@ -130,71 +135,6 @@ impl Want {
     }
 }
 
-/// The progress of an operation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
-    /// Waiting for a response.
-    Asked,
-    /// Waiting to be retried.
-    Again,
-    /// No response will come, or the client has given up.
-    Lost,
-    /// The resulting value, and the logical time of the response.
-    Done(u32, u64),
-}
-
-/// A client operation.
-#[derive(Clone, Debug)]
-struct ClientOp {
-    request: Request,
-    stage: Stage,
-    /// The node of the latest attempt. `first` and `last` are the attempts' times in microseconds.
-    member: usize,
-    repeats: u32,
-    first: u64,
-    last: u64,
-    call: u64,
-}
-
-impl ClientOp {
-    const fn value(&self) -> Option<u32> {
-        match self.stage {
-            Stage::Done(value, _) => Some(value),
-            Stage::Asked | Stage::Again | Stage::Lost => None,
-        }
-    }
-
-    const fn is_over(&self) -> bool {
-        matches!(self.stage, Stage::Lost | Stage::Done(..))
-    }
-
-    /// The operation as the checker sees it: its effect, or without a response its intent.
-    fn operation(&self) -> Operation {
-        let want = self.request.want;
-        let value = self.value().unwrap_or(match want {
-            Want::Read => 0,
-            Want::Write(value) | Want::Swap(_, value) => value,
-        });
-        Operation {
-            key: self.request.key,
-            action: match want {
-                Want::Write(_) => Action::Write(value.into()),
-                Want::Swap(from, to) if to == value => Action::Swap {
-                    from: from.into(),
-                    to: to.into(),
-                },
-                // A failed swap returns the current value, so it counts as a read.
-                Want::Read | Want::Swap(..) => Action::Read(value.into()),
-            },
-            call: self.call,
-            end: match self.stage {
-                Stage::Done(_, end) => Some(end),
-                Stage::Asked | Stage::Again | Stage::Lost => None,
-            },
-        }
-    }
-}
-
 /// A register workload, and the linearizability check of its history.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
@@ -206,23 +146,31 @@ pub struct Clients {
 }
 
 impl Clients {
-    fn next(&self) -> u32 {
+    /// An operation id that has not been used yet.
+    fn next_number(&self) -> u32 {
         let numbers = self.ops.iter().map(|op| op.request.number + 1);
         numbers.max().unwrap_or(0)
     }
 
     /// Draws a new request.
-    fn begin(&self, habits: &Habits, chance: &mut Random) -> Request {
-        let (number, key) = (self.next(), chance.below(habits.keys.into()) as u32);
+    fn draw_request(&self, habits: &Habits, rng: &mut Random) -> Request {
+        let number = self.next_number();
+        let key = rng.below(habits.keys.into()) as u32;
+
+        // A swap expects the value of the latest operation on this register that has a response, so
+        // that it has a fair chance to succeed.
         let of_key = |op: &&ClientOp| op.request.key == key;
         let mut seen = self.ops.iter().rev().filter(of_key);
         let seen = seen.find_map(ClientOp::value).unwrap_or(0);
+
+        // Too many writes with an unknown outcome would exhaust the checker, so only reads follow
+        // then. Writes use `number + 1`, which is unique and never 0.
         let is_unknown = |op: &&ClientOp| op.value().is_none() && op.request.want != Want::Read;
         let unknown = self.ops.iter().filter(is_unknown).count();
-        let want = match chance.below(10) {
+        let want = match rng.below(10) {
             _ if unknown >= UNKNOWN_MAX => Want::Read,
             0..4 => Want::Read,
-            4..7 if chance.chance(habits.deletions) => Want::Write(0),
+            4..7 if rng.chance(habits.deletions) => Want::Write(0),
             4..7 => Want::Write(number + 1),
             _ => Want::Swap(seen, number + 1),
         };
@@ -232,8 +180,10 @@ impl Clients {
     /// The next request of the recovery phase, which writes each register and then reads it at
     /// every node in turn.
     fn probe(&self, keys: u32, members: usize) -> Option<(usize, Request)> {
-        let (key, step) = (self.probes / (members + 1), self.probes % (members + 1));
-        let (number, key) = (self.next(), key as u32);
+        let key = self.probes / (members + 1);
+        let step = self.probes % (members + 1);
+        let number = self.next_number();
+        let key = key as u32;
         let want = match step {
             0 => Want::Write(number + 1),
             _ => Want::Read,
@@ -242,12 +192,14 @@ impl Clients {
         is_next.then_some((step.saturating_sub(1), Request { number, key, want }))
     }
 
+    /// Records a request that was sent to `member`, either as a retry or as a new operation.
     fn note_asked(&mut self, member: usize, request: Request, now: u64, is_repeatable: bool) {
         let mut stage = Stage::Asked;
         let mut ops = self.ops.iter_mut().rev();
         if let Some(op) = ops.find(|op| op.request == request) {
             if is_repeatable || op.stage == Stage::Again {
-                (op.member, op.last) = (member, now);
+                op.member = member;
+                op.last = now;
                 op.repeats += 1;
                 if !op.is_over() {
                     op.stage = Stage::Asked;
@@ -261,6 +213,7 @@ impl Clients {
                 op.stage = stage;
             }
         }
+
         self.clock += 1;
         self.ops.push(ClientOp {
             request,
@@ -273,6 +226,7 @@ impl Clients {
         });
     }
 
+    /// Records a node's response, unless no operation is waiting for it.
     fn note_answer(
         &mut self,
         member: usize,
@@ -281,12 +235,14 @@ impl Clients {
         is_repeatable: bool,
     ) {
         let is_meant = |op: &&mut ClientOp| {
+            // Unless requests are repeatable, only the node of the latest attempt can answer.
             let was_asked = is_repeatable || op.member == member;
             op.request.number == number && was_asked && !op.is_over()
         };
         let Some(op) = self.ops.iter_mut().rev().find(is_meant) else {
             return;
         };
+
         // This uses no RNG, so that a replay misses the same responses.
         let is_missed = !is_calm && (number + op.repeats) % MISSED == 1;
         op.stage = match answer {
@@ -294,15 +250,16 @@ impl Clients {
                 self.clock += 1;
                 Stage::Done(value, self.clock)
             }
+            // The client missed the response. It keeps waiting, and retries after its timeout.
             Answer::Done(_) if is_repeatable => return,
             Answer::Done(_) | Answer::Unknown => Stage::Lost,
             Answer::Elsewhere => Stage::Again,
         };
     }
 
-    /// Abandons operations older than `patience` microseconds, unless they were just retried.
-    fn give_up(&mut self, now: u64, patience: u64) {
-        let is_late = |op: &&mut ClientOp| now > op.first + patience && now > op.last;
+    /// Abandons operations older than `timeout` microseconds, unless they were just retried.
+    fn give_up(&mut self, now: u64, timeout: u64) {
+        let is_late = |op: &&mut ClientOp| now > op.first + timeout && now > op.last;
         for op in self.ops.iter_mut().filter(is_late) {
             if !op.is_over() {
                 op.stage = Stage::Lost;
@@ -329,16 +286,18 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 
     fn look(&mut self, group: &Group<'_, P>, event: &Event<'_, P>, _: &mut Court) {
-        let (habits, is_calm) = (group.plan.as_ref(), group.is_calm());
+        let habits = group.plan.as_ref();
+        let is_calm = group.is_calm();
         match event {
             Event::Asked(me, wish) => {
                 if let Some(request) = wish.asked() {
-                    self.probes += usize::from(is_calm && request.number == self.next());
+                    // In the recovery phase, every request that is not a retry is a probe.
+                    self.probes += usize::from(is_calm && request.number == self.next_number());
                     let now = group.now().as_micros();
                     self.note_asked(*me, request, now, habits.is_repeatable);
                     if !is_calm {
-                        let patience = habits.patience * P::patience(group.plan).as_micros();
-                        self.give_up(now, patience);
+                        let timeout = habits.patience * P::patience(group.plan).as_micros();
+                        self.give_up(now, timeout);
                     }
                 }
             }
@@ -348,11 +307,13 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 }
             }
             Event::Crashed(me) => {
+                // The crashed node will not answer the requests that it was working on.
                 let is_there = |op: &&mut ClientOp| op.stage == Stage::Asked && op.member == *me;
                 for op in self.ops.iter_mut().filter(is_there) {
-                    op.stage = match habits.is_repeatable {
-                        true => Stage::Again,
-                        false => Stage::Lost,
+                    op.stage = if habits.is_repeatable {
+                        Stage::Again
+                    } else {
+                        Stage::Lost
                     };
                 }
             }
@@ -360,18 +321,22 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
         }
     }
 
-    fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, P::Wish)> {
-        let (habits, ops) = (group.plan.as_ref(), || self.ops.iter());
-        let patience = P::patience(group.plan).as_micros().max(1);
-        let patiences = |since: u64| (group.now().as_micros() - since) / patience;
+    fn wish(&self, group: &Group<'_, P>, rng: &mut Random) -> Option<(usize, P::Wish)> {
+        let habits = group.plan.as_ref();
+        let ops = || self.ops.iter();
+        let timeout = P::patience(group.plan).as_micros().max(1);
+        let timeouts_since = |since: u64| (group.now().as_micros() - since) / timeout;
+
+        // Retries come first, starting with the one that has waited longest. While faults last, a
+        // retry is sometimes put off.
         let is_due = |op: &&ClientOp| match op.stage {
-            Stage::Asked => habits.is_repeatable && patiences(op.last) >= WAIT,
+            Stage::Asked => habits.is_repeatable && timeouts_since(op.last) >= WAIT,
             Stage::Again => true,
             Stage::Lost | Stage::Done(..) => false,
         };
-        let again = ops().filter(is_due).min_by_key(|op| op.last);
-        let again = again.filter(|_| group.is_calm() || chance.chance(800));
-        let request = match again {
+        let retry = ops().filter(is_due).min_by_key(|op| op.last);
+        let retry = retry.filter(|_| group.is_calm() || rng.chance(800));
+        let request = match retry {
             Some(op) => op.request,
             None if group.is_calm() => {
                 let (member, request) = self.probe(habits.keys, group.len())?;
@@ -379,18 +344,19 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
             }
             None => {
                 let is_open =
-                    |op: &&ClientOp| op.stage == Stage::Asked && patiences(op.last) < WAIT;
-                let crowds = 1 + patiences(0) / PAUSE;
+                    |op: &&ClientOp| op.stage == Stage::Asked && timeouts_since(op.last) < WAIT;
+                let bursts = 1 + timeouts_since(0) / PAUSE;
                 let may_begin = ops().filter(is_open).count() < habits.open_max
-                    && self.ops.len() < habits.operations_max.min(BURST * crowds as usize);
-                may_begin.then(|| self.begin(habits, chance))?
+                    && self.ops.len() < habits.operations_max.min(BURST * bursts as usize);
+                may_begin.then(|| self.draw_request(habits, rng))?
             }
         };
+
         // Most requests go to a node that believes it is the leader.
         let leaders = || group.members().filter(|(_, member, _)| member.is_leader());
-        let leader = leaders().nth(chance.index(leaders().count()));
-        let leader = leader.filter(|_| chance.chance(700));
-        let member = leader.map_or_else(|| chance.index(group.len()), |(me, ..)| me);
+        let leader = leaders().nth(rng.index(leaders().count()));
+        let leader = leader.filter(|_| rng.chance(700));
+        let member = leader.map_or_else(|| rng.index(group.len()), |(me, ..)| me);
         Some((member, P::Wish::ask(request)))
     }
 
@@ -412,6 +378,8 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
             court.meet(case, 1);
             court.meet("questions asked again", op.repeats.into());
         }
+
+        // A check that runs out of steps is counted, but is not a violation.
         let verdict = search::check(&operations, STEPS_MAX);
         court.meet(UNDECIDED, (verdict == Verdict::Undecided).into());
         let is_wrong = matches!(verdict, Verdict::Contradiction { .. });
@@ -430,7 +398,8 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 }
 
-/// An agreement checker. It keeps the first report of each decision, and the reporting node.
+/// An agreement checker. For each object and slot, it keeps the first report of a decision, and the
+/// node that made it.
 #[derive(Clone, Debug)]
 pub struct Decisions<F>(BTreeMap<(u64, u64), (usize, F)>);
 

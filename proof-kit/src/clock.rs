@@ -18,7 +18,7 @@ impl Moment {
         Moment(micros)
     }
 
-    /// Microseconds since the beginning.
+    /// The microseconds since the simulation began.
     pub const fn as_micros(self) -> u64 {
         self.0
     }
@@ -28,13 +28,14 @@ impl Moment {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 
-    /// Later by `duration`.
+    /// The moment `duration` later.
     #[must_use]
     pub const fn plus(self, duration: Duration) -> Self {
         Moment(self.0.saturating_add(duration.as_micros()))
     }
 }
 
+/// Formats the moment in milliseconds, with three decimals.
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:6}.{:03}", self.0 / 1000, self.0 % 1000)
@@ -65,11 +66,12 @@ impl HostClock {
     /// The clock's reading at true time `now`.
     #[inline]
     pub fn show(&self, now: Moment) -> Instant {
-        let shown = self.stopped_at.unwrap_or_else(|| self.shown(now));
+        let shown = self.stopped_at.unwrap_or_else(|| self.running_micros(now));
         Instant::from_micros(u64::try_from(shown).unwrap_or(0))
     }
 
-    fn shown(&self, now: Moment) -> i64 {
+    /// The reading in microseconds that the clock would have at `now` if it were running.
+    fn running_micros(&self, now: Moment) -> i64 {
         // Simulated times are far below 2^43 microseconds, so the products fit.
         let elapsed = i64::try_from(now.0).unwrap_or(i64::MAX / (2 * MILLION));
         let drifted = match self.rate_ppm {
@@ -87,19 +89,25 @@ impl HostClock {
         if self.rate_ppm == 0 {
             return Moment(u64::try_from(drifted).unwrap_or(0));
         }
+
+        // Invert the drift: `drifted * MILLION / (MILLION + rate)`, computed in two parts so that
+        // the product does not overflow.
         let whole = drifted / (MILLION + self.rate_ppm) * MILLION;
         let rest = drifted % (MILLION + self.rate_ppm) * MILLION / (MILLION + self.rate_ppm);
         let mut moment = Moment(u64::try_from(whole + rest).unwrap_or(0));
         if self.stopped_at.is_some() {
             return moment;
         }
+
+        // The divisions round down, so step forward to the deadline. The second condition ends the
+        // loop if the reading does not advance.
         while self.show(moment) < deadline && self.show(moment) < self.show(Moment(moment.0 + 4)) {
             moment.0 += 1;
         }
         moment
     }
 
-    /// Sets it forward or back.
+    /// Makes the clock jump forward or back by `micros`.
     pub fn step(&mut self, micros: i64) {
         self.offset_micros = self.offset_micros.saturating_add(micros);
         if let Some(shown) = &mut self.stopped_at {
@@ -109,9 +117,9 @@ impl HostClock {
 
     /// Changes the rate without a jump in the reading.
     pub fn set_rate(&mut self, now: Moment, rate_ppm: i64) {
-        let before = self.shown(now);
+        let before = self.running_micros(now);
         self.rate_ppm = rate_ppm.clamp(-MILLION / 2, MILLION);
-        let jump = self.shown(now) - before;
+        let jump = self.running_micros(now) - before;
         self.offset_micros = self.offset_micros.saturating_sub(jump);
     }
 
@@ -120,9 +128,9 @@ impl HostClock {
         self.stopped_at.is_none()
     }
 
-    /// Stops the clock.
+    /// Freezes the reading at its value at `now`, unless the clock is stopped already.
     pub fn stop(&mut self, now: Moment) {
-        self.stopped_at.get_or_insert(self.shown(now));
+        self.stopped_at.get_or_insert(self.running_micros(now));
     }
 
     /// Resumes the clock from where it stopped, or with `catches_up` as if it had never stopped.
@@ -130,7 +138,7 @@ impl HostClock {
         let behind = self
             .stopped_at
             .take()
-            .map_or(0, |shown| self.shown(now) - shown);
+            .map_or(0, |shown| self.running_micros(now) - shown);
         if !catches_up {
             self.step(-behind);
         }

@@ -1,5 +1,6 @@
-//! Crash-point testing: a passing run is repeated with a crash at each write, on each host and with
-//! each part of the pending writes surviving.
+//! Crash-point testing: a passing run is repeated with one extra crash. There is a crash point for
+//! each event at which a host has pending writes, and for each prefix of those writes that may
+//! survive.
 
 use crate::decision::Decision;
 use crate::law::{Breach, Fault, Judge};
@@ -37,40 +38,52 @@ pub fn everywhere<P: Process, J: Judge<P>>(
         // The simulation check reports runs that fail without an extra crash.
         return Ok(0);
     };
+
     let begin = || story.begin::<P, J>(story.group::<P>());
     let (Ok(mut scout), Ok(mut world)) = (begin(), begin()) else {
         return Ok(0);
     };
-    // Each point is a line of the trace, a node, and the number of pending writes that survive.
+
+    // Replay the trace once in `scout` to list the crash points. Each is a line of the trace, a
+    // node, and the number of pending writes that survive.
     let mut points = Vec::new();
-    for (place, (at, decision)) in story.lines.iter().enumerate() {
+    for (line, (at, decision)) in story.lines.iter().enumerate() {
         for (me, host) in scout.hosts.iter().enumerate() {
             let kept = (0..=host.writing.len()).filter(|_| !host.writing.is_empty());
-            points.extend(kept.map(|kept| (place, me, kept)));
+            points.extend(kept.map(|kept| (line, me, kept)));
         }
         scout.pass(*at);
         scout.perform(decision.clone());
     }
-    let apart = points.len().div_ceil(POINTS_MAX).max(1);
-    let (mut tried, mut played) = (0, 0);
-    for (place, me, kept) in points
+
+    // The points are in trace order, so `world` only ever moves forward, and each crash is tried on
+    // a clone of it.
+    let stride = points.len().div_ceil(POINTS_MAX).max(1);
+    let mut tried = 0;
+    let mut played = 0;
+    for (line, me, kept) in points
         .into_iter()
-        .skip(seed as usize % apart)
-        .step_by(apart)
+        .skip(seed as usize % stride)
+        .step_by(stride)
     {
-        for (at, decision) in &story.lines[played..place] {
+        for (at, decision) in &story.lines[played..line] {
             world.pass(*at);
             world.perform(decision.clone());
         }
-        (tried, played) = (tried + 1, place);
+        tried += 1;
+        played = line;
+
+        // Crash and restart the node, continue with the original trace for a while, and then begin
+        // the recovery phase.
         let now = |decision| (world.now, decision);
         let mut lines: Lines<P::Wish> =
             vec![now(Decision::Crash(me, kept)), now(Decision::Start(me))];
-        lines.extend(story.lines[place..].iter().take(LINES_MAX).cloned());
+        lines.extend(story.lines[line..].iter().take(LINES_MAX).cloned());
         let last = lines.last().map_or(world.now, |(at, _)| *at);
         lines.push((last, Decision::Calm));
+
         if let Some(breach) = play_events(world.clone(), &lines) {
-            let lines = [&story.lines[..place], &lines].concat();
+            let lines = [&story.lines[..line], &lines].concat();
             let expect = Some(breach.law.into());
             let story = Story {
                 expect,

@@ -1,5 +1,8 @@
 //! The events of a simulation. Each is a decision, made by the RNG, the model checker, a recorded
 //! trace or a Byzantine node.
+//!
+//! In a trace, each event is one line of text, such as `crash 2 1`. `Display` writes that line, and
+//! `FromStr` parses it.
 
 use core::fmt;
 use core::str::FromStr;
@@ -17,11 +20,11 @@ pub enum Which {
     /// The oldest packet on this link with this description, or else the newest of the same kind
     /// (its first word). The fallback lets a trace continue after lines were removed.
     Named {
-        /// Its sender.
+        /// The node that sent the packet.
         from: usize,
-        /// Its receiver.
+        /// The node that the packet is addressed to.
         to: usize,
-        /// Its description, from [`Process::words`](crate::Process::words).
+        /// The packet's description, from [`Process::words`](crate::Process::words).
         words: String,
     },
 }
@@ -66,13 +69,14 @@ pub enum Decision<W> {
 }
 
 impl<W> Decision<W> {
-    /// The highest node id that it names.
+    /// The highest node id that the event names.
     pub(crate) fn highest_node(&self) -> Option<usize> {
         match self.injection() {
             Some((node, Injection::Foreign(from, _))) => return Some(node.max(from)),
             Some((node, _)) => return Some(node),
             None => {}
         }
+
         match self {
             Decision::Deliver(which, _) | Decision::Lose(which) => match which {
                 Which::Named { from, to, .. } => Some(*from.max(to)),
@@ -97,7 +101,7 @@ impl<W> Decision<W> {
 }
 
 impl Members {
-    /// One member.
+    /// The set that has only `member`.
     pub const fn one(member: usize) -> Self {
         Members(1 << member)
     }
@@ -135,14 +139,14 @@ impl FromStr for Members {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut members = Members::default();
         for word in text.split(',') {
-            members.0 |= 1 << number(word)?;
+            members.0 |= 1 << parse_node(word)?;
         }
         Ok(members)
     }
 }
 
 /// Parses a node id.
-fn number(word: &str) -> Result<usize, String> {
+fn parse_node(word: &str) -> Result<usize, String> {
     let number = word.trim().parse().ok().filter(|number| *number < 64);
     number.ok_or_else(|| format!("`{word}` is not a member: they are numbered from 0"))
 }
@@ -199,39 +203,45 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
     fn from_str(line: &str) -> Result<Self, String> {
         let (verb, rest) = first_word(line);
         let (first, second) = first_word(rest);
+
+        // Parsers for the arguments that several events share. This one reads `FROM>TO` with two
+        // nodes, and also returns the text after it.
         let ends = || {
-            let (from, rest) = link(rest)?;
+            let (from, rest) = split_link(rest)?;
             let (to, more) = first_word(rest);
-            Ok::<_, String>((number(from)?, number(to)?, more))
+            Ok::<_, String>((parse_node(from)?, parse_node(to)?, more))
         };
         let which = || {
             let (from, to, words) = ends()?;
             let words = words.to_owned();
             Ok::<_, String>(Which::Named { from, to, words })
         };
+        // `FROM>TO` with two sets of nodes.
         let links = || {
-            let (from, to) = link(rest)?;
+            let (from, to) = split_link(rest)?;
             Ok::<_, String>((from.parse()?, to.parse()?))
         };
-        let alone = || match second {
-            "" => number(first),
+        let only_node = || match second {
+            "" => parse_node(first),
             more => Err(format!(
                 "`{more}`: `{verb}` takes a member and nothing else"
             )),
         };
+
         Ok(match verb.to_ascii_lowercase().as_str() {
             "deliver" => Decision::Deliver(which()?, false),
             "repeat" => Decision::Deliver(which()?, true),
             "lose" => Decision::Lose(which()?),
-            "wake" => Decision::Wake(alone()?),
-            "idle" => Decision::Idle(alone()?),
-            "serve" => Decision::Serve(alone()?),
+            "wake" => Decision::Wake(only_node()?),
+            "idle" => Decision::Idle(only_node()?),
+            "serve" => Decision::Serve(only_node()?),
             "serve-once" => {
                 let chore = if second.is_empty() { "0" } else { second };
                 let wrong = |_| format!("`{chore}`: tasks are numbered from 0");
-                Decision::ServeOnce(number(first)?, chore.parse().map_err(wrong)?)
+                Decision::ServeOnce(parse_node(first)?, chore.parse().map_err(wrong)?)
             }
             "written" => {
+                // Only the node is required. The file defaults to 0, the outcome to `stored`.
                 let (file, fate) = match first_word(second) {
                     (file, fate) if file.starts_with(|ch: char| ch.is_ascii_digit()) => {
                         let file = file.parse();
@@ -243,22 +253,22 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
                 let mut fates = Fate::ALL.iter();
                 let known = fates.find(|(known, _)| known.eq_ignore_ascii_case(fate));
                 let wrong = || format!("`{fate}`: a write is stored, failed or failed-yet-stored");
-                Decision::Written(number(first)?, file, known.ok_or_else(wrong)?.1)
+                Decision::Written(parse_node(first)?, file, known.ok_or_else(wrong)?.1)
             }
             "crash" => {
                 let kept = if second.is_empty() { "0" } else { second };
                 let wrong = |_| format!("`{kept}`: a whole number says how many writes are kept");
-                Decision::Crash(number(first)?, kept.parse().map_err(wrong)?)
+                Decision::Crash(parse_node(first)?, kept.parse().map_err(wrong)?)
             }
-            "start" => Decision::Start(alone()?),
+            "start" => Decision::Start(only_node()?),
             "ask" => {
                 let wish = if second.is_empty() { "()" } else { second };
                 let wrong = |error| format!("`{wish}` cannot be asked: {error}");
-                Decision::Ask(number(first)?, ron::from_str(wish).map_err(wrong)?)
+                Decision::Ask(parse_node(first)?, ron::from_str(wish).map_err(wrong)?)
             }
             "lie" => {
                 let (from, to, word) = ends()?;
-                Decision::Lie(from, to, bytes(word)?)
+                Decision::Lie(from, to, parse_hex(word)?)
             }
             "cut" => {
                 let (from, to) = links()?;
@@ -270,29 +280,31 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
             }
             "clock" => {
                 let wrong = |_| format!("`{second}` is not a drift in ppm, such as +50000");
-                Decision::Rate(number(first)?, second.parse().map_err(wrong)?)
+                Decision::Rate(parse_node(first)?, second.parse().map_err(wrong)?)
             }
             "calm" if rest.is_empty() => Decision::Calm,
             "damage" => {
                 let wrong = |_| format!("`{second}`: records are numbered from 0");
-                Injection::Damage(second.parse().map_err(wrong)?).at(number(first)?)
+                Injection::Damage(second.parse().map_err(wrong)?).at(parse_node(first)?)
             }
             "clock-jump" => {
                 let wrong = |_| format!("`{second}`: a clock jumps by whole seconds");
-                Injection::ClockJump(second.parse().map_err(wrong)?).at(number(first)?)
+                Injection::ClockJump(second.parse().map_err(wrong)?).at(parse_node(first)?)
             }
             "foreign" => {
                 let (from, to, word) = ends()?;
-                Injection::Foreign(from, bytes(word)?).at(to)
+                Injection::Foreign(from, parse_hex(word)?).at(to)
             }
+            // The remaining events are injected faults whose only argument is a node.
             verb => match Injection::PLAIN.iter().find(|(known, _)| *known == verb) {
-                Some((_, injection)) => injection.at(alone()?),
+                Some((_, injection)) => injection.at(only_node()?),
                 None => return Err(format!("`{line}`: the events are {VERBS}")),
             },
         })
     }
 }
 
+/// The first words of all events, for the error message about an unknown one.
 const VERBS: &str = "deliver, repeat, lose, wake, idle, serve, serve-once, written, crash, start, ask, lie, cut, mend, clock, calm, \
     start-late, wipe, back-up, restore, hang, resume, damage, duplicate, swap, foreign, clock-jump, overload, \
     slow-member and slowdown";
@@ -304,13 +316,14 @@ pub(crate) fn first_word(line: &str) -> (&str, &str) {
     (word, rest.trim_start())
 }
 
-fn link(words: &str) -> Result<(&str, &str), String> {
+/// Splits `FROM>TO` at the arrow.
+fn split_link(words: &str) -> Result<(&str, &str), String> {
     let link = words.split_once('>');
     link.ok_or_else(|| format!("`{words}` names no link: it is written FROM>TO"))
 }
 
 /// Parses hexadecimal bytes.
-fn bytes(word: &str) -> Result<Vec<u8>, String> {
+fn parse_hex(word: &str) -> Result<Vec<u8>, String> {
     let digit = |digit: u8| char::from(digit).to_digit(16);
     let byte = |pair: &[u8]| match *pair {
         [high, low] => u8::try_from(digit(high)? << 4 | digit(low)?).ok(),

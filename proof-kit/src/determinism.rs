@@ -20,7 +20,8 @@ use crate::storm::{Options, Schedule, Storm};
 pub fn check<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
     let mut runs = 0;
     for seed in seeds.take(seeds.seeds.unwrap_or(20)) {
-        let (first, second) = (events::<P, J>(seed), events::<P, J>(seed));
+        let first = events::<P, J>(seed);
+        let second = events::<P, J>(seed);
         let mut places = 0..first.len().max(second.len());
         if let Some(place) = places.find(|place| first.get(*place) != second.get(*place)) {
             let [first, second] =
@@ -35,20 +36,24 @@ pub fn check<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
     Ok(format!("{runs} seeds gave the same run twice"))
 }
 
+/// Runs a seed, and returns a line of text for each event, up to the end or the first panic.
 fn events<P: Process, J: Judge<P>>(seed: u64) -> Vec<String> {
     let start = || Storm::<P, (Log, J)>::with(Schedule::Standard, seed, Options::default());
     // The other checks report panics and violations.
-    let Ok(mut storm) = crate::panics::catch(start) else {
+    let Ok(mut simulation) = crate::panics::catch(start) else {
         return Vec::new();
     };
     _ = crate::panics::catch(|| {
-        while !storm.is_over() {
-            storm.step();
+        while !simulation.is_over() {
+            simulation.step();
         }
     });
-    storm.world.judge.0.0
+
+    // The checker is the pair `(Log, J)`.
+    simulation.world.judge.0.0
 }
 
+/// A checker without invariants, which only records the events as text.
 #[derive(Clone, Default)]
 struct Log(Vec<String>);
 

@@ -9,13 +9,17 @@ use crate::read;
 
 /// A node's durable state: numbered files, each a sequence of records.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Disk(Vec<(u8, Vec<u8>)>, Option<Damage>);
+pub struct Disk(
+    /// The records of all files, oldest first, each with the number of its file.
+    Vec<(u8, Vec<u8>)>,
+    Option<Damage>,
+);
 
 /// The one record whose checksum would fail.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 struct Damage {
     file: u8,
-    /// Its index in the file.
+    /// The record's index in its file.
     index: usize,
 }
 
@@ -31,7 +35,7 @@ pub(crate) struct Write {
 impl Disk {
     /// The records of a file, the oldest first.
     pub fn records(&self, file: u8) -> impl DoubleEndedIterator<Item = &[u8]> {
-        let records = self.0.iter().filter(move |(of, _)| *of == file);
+        let records = self.0.iter().filter(move |(owner, _)| *owner == file);
         records.map(|(_, record)| record.as_slice())
     }
 
@@ -63,26 +67,31 @@ impl Disk {
         self.0.len()
     }
 
-    /// Flips a bit of a record, unless there is no such record or one is damaged already.
+    /// Flips a bit of a record, unless there is no such record or one is damaged already. Returns
+    /// whether it did. `record` counts the records of all files.
     pub(crate) fn damage(&mut self, record: usize) -> bool {
         let Some((file, bytes)) = self.0.get_mut(record).filter(|_| self.1.is_none()) else {
             return false;
         };
+
+        // The record's hash chooses the bit, so that a replay flips the same one without an RNG.
         let mut print = Print::new(Instant::ZERO, &[]);
         print.value(bytes);
         let bit = print.end() as usize % (8 * bytes.len()).max(1);
         if let Some(byte) = bytes.get_mut(bit / 8) {
             *byte ^= 1 << (bit % 8);
         }
+
         let file = *file;
         let index = self.0[..record]
             .iter()
-            .filter(|(of, _)| *of == file)
+            .filter(|(owner, _)| *owner == file)
             .count();
         self.1 = Some(Damage { file, index });
         true
     }
 
+    /// Makes a write durable. Replacing a file also removes its damage.
     pub(crate) fn store(&mut self, write: Write) {
         if write.is_replacement {
             self.0.retain(|(file, _)| *file != write.file);
@@ -100,15 +109,16 @@ impl Disk {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[doc(alias = "WriteOutcome")]
 pub enum Fate {
-    /// It is stored.
+    /// The write is stored.
     Stored,
-    /// It failed, and the file is unchanged.
+    /// The write failed, and the file is unchanged.
     Failed,
-    /// It is reported as failed, but was stored.
+    /// The write is reported as failed, but was stored.
     FailedYetStored,
 }
 
 impl Fate {
+    /// Each outcome with its name in a trace.
     pub(crate) const ALL: [(&'static str, Fate); 3] = [
         ("stored", Fate::Stored),
         ("failed", Fate::Failed),

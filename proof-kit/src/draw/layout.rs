@@ -1,4 +1,7 @@
 //! Positions the elements of an SVG diagram so that labels do not overlap.
+//!
+//! The rows are placed first, from top to bottom, and the areas of their text are recorded. Each
+//! arrow label then takes the candidate position that overlaps those areas least.
 
 use super::svg::{LEGEND_WIDTH, LOG_MAX, colours, role_text};
 use super::text::said;
@@ -7,10 +10,12 @@ use super::{Cause, Diagram, Log, Pen, Rank, Row, State, wrap};
 /// An area in pixels: its left side, its top, its width and its height.
 pub(super) type Area = [i32; 4];
 
+/// The size of the intersection of two areas, in square pixels.
 fn overlap(one: Area, other: Area) -> i32 {
-    let side = |from: usize| {
-        let end = (one[from] + one[from + 2]).min(other[from] + other[from + 2]);
-        (end - one[from].max(other[from])).max(0)
+    // The overlap along one axis: 0 is horizontal, and 1 is vertical.
+    let side = |axis: usize| {
+        let end = (one[axis] + one[axis + 2]).min(other[axis] + other[axis + 2]);
+        (end - one[axis].max(other[axis])).max(0)
     };
     side(0) * side(1)
 }
@@ -32,6 +37,7 @@ pub(super) struct Lost {
     pub(super) pen: Pen,
     pub(super) start: (i32, i32),
     pub(super) end: (i32, i32),
+    /// The row in which the packet was sent.
     row: usize,
     label: String,
     receivers: Vec<String>,
@@ -53,11 +59,23 @@ pub(super) struct Layout {
     pub(super) outs: Vec<i32>,
     pub(super) lost: Vec<Lost>,
     pub(super) lines: Vec<Line>,
+    /// The logs to draw, each with its x and y coordinates.
     pub(super) logs: Vec<(i32, i32, Log)>,
     /// The violation's text, wrapped into lines.
     pub(super) ending: Vec<String>,
     pub(super) ending_height: i32,
+    /// The areas that are occupied so far, which labels avoid.
     taken: Vec<Area>,
+}
+
+/// The text and the state that a row shows beside its lane.
+struct RowContent {
+    /// The row's text, wrapped into lines.
+    words: Vec<String>,
+    /// Whether the role and the round are shown, because they changed or the node restarted.
+    has_role: bool,
+    /// Whether the log is shown, because it changed or the node restarted.
+    has_log: bool,
 }
 
 /// The height of a row without its text, in pixels.
@@ -66,11 +84,11 @@ const ROW: i32 = 25;
 const LINE: i32 = 15;
 /// The approximate width of a character, in pixels.
 const CHAR_WIDTH: i32 = 7;
-/// The same for the title.
+/// The approximate width of a character of the title, in pixels.
 const TITLE_CHAR_WIDTH: i32 = 10;
-/// Characters in a line of a label or a note.
+/// The maximum number of characters in a line of a label or a note.
 const LINE_CHARS: usize = 36;
-/// Pixels left of the first lane.
+/// The margin to the left of the first lane, in pixels.
 const LEFT: i32 = 100;
 
 impl Layout {
@@ -83,6 +101,7 @@ impl Layout {
         };
         let title = 48 + TITLE_CHAR_WIDTH * diagram.title.chars().count() as i32;
         let width = (LEFT + lanes * gap).max(2 * LEGEND_WIDTH + 40).max(title);
+
         let mut layout = Layout {
             width,
             top: 104,
@@ -98,8 +117,13 @@ impl Layout {
     /// The vertical level of each row. Causally independent rows can share a level.
     fn levels(diagram: &Diagram) -> Vec<usize> {
         let mut levels: Vec<usize> = Vec::new();
+        // The first free level of each lane.
         let mut next = vec![0; diagram.lanes.len()];
-        let (mut floor, mut top, mut micros) = (0, 0, None);
+        // No new row may go above `floor`, and all rows so far are above `top`.
+        let mut floor = 0;
+        let mut top = 0;
+        let mut micros = None;
+
         for row in &diagram.rows {
             // A scheduled event goes below all earlier rows, but its consequences need not.
             let follows = matches!(row.cause, Cause::Receives(_) | Cause::Disk);
@@ -108,14 +132,18 @@ impl Layout {
                 micros = Some(row.micros);
                 floor = top;
             }
+
             let mut level = next[row.lane].max(floor);
             if let Cause::Receives(message) = row.cause {
+                // An arrow must point downwards.
                 let sent = diagram.messages[message].row;
                 level = level.max(levels[sent] + 1);
             }
+
             levels.push(level);
             next[row.lane] = level + 1;
             top = top.max(level + 1);
+            // A cluster-wide event spans all lanes, so every later row goes below it.
             if matches!(row.cause, Cause::World(_)) {
                 floor = top;
             }
@@ -123,35 +151,38 @@ impl Layout {
         levels
     }
 
-    /// For each row: its text, whether the role or round changed, and whether the log changed.
-    fn news(diagram: &Diagram) -> Vec<(Vec<String>, bool, bool)> {
+    /// The content of each row. A node's state is shown only where it changes.
+    fn contents(diagram: &Diagram) -> Vec<RowContent> {
         let mut states = diagram.begins.clone();
-        let news = diagram.rows.iter().map(|row| {
-            let (mut words, mut stands, mut has_log) = (
-                said(row)
-                    .iter()
-                    .flat_map(|words| wrap(words, LINE_CHARS))
-                    .collect::<Vec<_>>(),
-                false,
-                false,
-            );
+        let contents = diagram.rows.iter().map(|row| {
+            let mut words: Vec<String> = said(row)
+                .iter()
+                .flat_map(|words| wrap(words, LINE_CHARS))
+                .collect();
+            let mut has_role = false;
+            let mut has_log = false;
             if let Some(after) = &row.state {
                 let before = std::mem::replace(&mut states[row.lane], after.clone());
                 // Show the state after a restart even if it is unchanged.
-                let came_back = row.cause == Cause::Restart;
+                let is_restart = row.cause == Cause::Restart;
                 let is_same = (before.role, before.round) == (after.role, after.round);
-                stands = !after.role.is_empty() && (came_back || !is_same);
-                has_log = after.log.is_some() && (came_back || before.log != after.log);
+                has_role = !after.role.is_empty() && (is_restart || !is_same);
+                has_log = after.log.is_some() && (is_restart || before.log != after.log);
             }
             if row.cause == Cause::Disk && has_log {
                 // The log's boxes already show the write.
                 words.remove(0);
             }
-            (words, stands, has_log)
+            RowContent {
+                words,
+                has_role,
+                has_log,
+            }
         });
-        news.collect()
+        contents.collect()
     }
 
+    /// Places the initial states, and then each row with its time and its content.
     fn place_rows(&mut self, diagram: &Diagram) {
         let mut y = self.top + 8;
         for (lane, state) in diagram.begins.iter().enumerate() {
@@ -163,43 +194,55 @@ impl Layout {
         }
         let is_blank = diagram.begins.iter().all(State::is_blank);
         y += if is_blank { 12 } else { 46 };
+
+        // A level is as high as its highest row.
         let levels = Layout::levels(diagram);
-        let news = Layout::news(diagram);
+        let contents = Layout::contents(diagram);
         let count = levels.iter().max().map_or(0, |level| level + 1);
         let mut heights = vec![ROW; count];
-        let rooms = diagram.rows.iter().zip(&news);
-        let rooms: Vec<i32> = rooms.map(|(row, news)| Layout::room(row, news)).collect();
-        for (level, room) in levels.iter().zip(&rooms) {
-            heights[*level] = heights[*level].max(ROW + room);
+        let content_heights = diagram.rows.iter().zip(&contents);
+        let content_heights: Vec<i32> = content_heights
+            .map(|(row, content)| Layout::content_height(row, content))
+            .collect();
+        for (level, height) in levels.iter().zip(&content_heights) {
+            heights[*level] = heights[*level].max(ROW + height);
         }
-        for message in diagram.messages.iter().filter(|m| m.arrivals.is_empty()) {
+        // The arrow of a lost packet needs extra space below its row.
+        for message in diagram
+            .messages
+            .iter()
+            .filter(|message| message.arrivals.is_empty())
+        {
             let level = levels[message.row];
-            heights[level] = heights[level].max(ROW + rooms[message.row] + 18);
+            heights[level] = heights[level].max(ROW + content_heights[message.row] + 18);
         }
+
         let mut tops = Vec::new();
         for height in heights {
             tops.push(y);
             y += height;
         }
         self.rows = levels.iter().map(|level| tops[*level]).collect();
-        let outs = self.rows.iter().zip(&rooms);
-        self.outs = outs.map(|(y, room)| y + room).collect();
+        let outs = self.rows.iter().zip(&content_heights);
+        self.outs = outs.map(|(y, height)| y + height).collect();
         self.bottom = y + 6;
+
+        // The time, in milliseconds, is shown only where it changes.
         let mut micros = None;
-        for (place, (row, news)) in diagram.rows.iter().zip(news).enumerate() {
+        for (index, (row, content)) in diagram.rows.iter().zip(contents).enumerate() {
             if micros != Some(row.micros) {
                 micros = Some(row.micros);
                 let time = format!("{}.{}", row.micros / 1000, row.micros % 1000 / 100);
-                self.put(16, self.rows[place] + 4, time, "#666666", false);
+                self.put(16, self.rows[index] + 4, time, "#666666", false);
             }
-            self.place_row(row, news, self.rows[place]);
+            self.place_row(row, content, self.rows[index]);
         }
     }
 
-    /// Pixels between where arrows arrive and where they leave.
-    fn room(row: &Row, (words, stands, has_log): &(Vec<String>, bool, bool)) -> i32 {
-        let lines = words.len() as i32 + i32::from(*stands);
-        let height = lines * LINE + i32::from(*has_log) * (LINE + 4);
+    /// The height of a row's content: the pixels between where arrows arrive and where they leave.
+    fn content_height(row: &Row, content: &RowContent) -> i32 {
+        let lines = content.words.len() as i32 + i32::from(content.has_role);
+        let height = lines * LINE + i32::from(content.has_log) * (LINE + 4);
         match row.cause {
             _ if height == 0 => 0,
             // The first line goes beside the mark, unless an arrow arrives there.
@@ -209,15 +252,21 @@ impl Layout {
         }
     }
 
-    fn place_row(&mut self, row: &Row, news: (Vec<String>, bool, bool), y: i32) {
+    /// Places a row's text, role and log one below the other, to the right of its lane.
+    fn place_row(&mut self, row: &Row, content: RowContent, y: i32) {
         let x = self.lanes[row.lane] + 12;
         if let Cause::World(what) = &row.cause {
             self.put(LEFT + 14, y - 5, what.clone(), "#a00000", true);
         }
-        let (words, stands, has_log) = news;
+
+        let RowContent {
+            words,
+            has_role,
+            has_log,
+        } = content;
         let mut line = match row.cause {
             Cause::Receives(_) => y + 14,
-            _ if words.is_empty() && !stands => y + 9,
+            _ if words.is_empty() && !has_role => y + 9,
             _ => y + 4,
         };
         for words in words {
@@ -226,8 +275,9 @@ impl Layout {
             self.put(x, line, words, colour, is_crash);
             line += LINE;
         }
+
         let Some(after) = &row.state else { return };
-        if stands {
+        if has_role {
             let colour = colours(after.round.1).0;
             self.put(x, line, role_text(after), colour, after.rank == Rank::Leads);
             line += LINE;
@@ -237,9 +287,10 @@ impl Layout {
         }
     }
 
+    /// Adds a line of text, and marks its area as occupied.
     fn put(&mut self, x: i32, y: i32, words: String, colour: &'static str, is_bold: bool) {
-        let ch = if is_bold { CHAR_WIDTH + 1 } else { CHAR_WIDTH };
-        let width = words.chars().count() as i32 * ch;
+        let char_width = if is_bold { CHAR_WIDTH + 1 } else { CHAR_WIDTH };
+        let width = words.chars().count() as i32 * char_width;
         self.taken.push([x, y - 10, width, 13]);
         self.lines.push(Line {
             x,
@@ -251,6 +302,7 @@ impl Layout {
         });
     }
 
+    /// Adds the state's log, if it has one, and marks its area as occupied.
     fn put_log(&mut self, x: i32, y: i32, state: &State) {
         if let Some(log) = &state.log {
             let count = log.rounds.len().min(LOG_MAX) as i32;
@@ -261,7 +313,11 @@ impl Layout {
 
     /// Lays out lost packets, with one arrow for all receivers on one side.
     fn place_lost(&mut self, diagram: &Diagram) {
-        for message in diagram.messages.iter().filter(|m| m.arrivals.is_empty()) {
+        for message in diagram
+            .messages
+            .iter()
+            .filter(|message| message.arrivals.is_empty())
+        {
             let lane = diagram.rows[message.row].lane;
             let to = message.to.min(self.lanes.len() - 1);
             let side = if to < lane { -1 } else { 1 };
@@ -284,13 +340,16 @@ impl Layout {
                 }),
             }
         }
+
+        // Label each arrow beyond its tip, or else below or above the tip.
         for lost in self.lost.clone() {
             let words = format!("{} to {}", lost.label, lost.receivers.join(" "));
             let width = label_width(&words);
             let (x, y) = lost.end;
-            let beyond = match x > lost.start.0 {
-                true => x + 9,
-                false => x - 9 - width,
+            let beyond = if x > lost.start.0 {
+                x + 9
+            } else {
+                x - 9 - width
             };
             let middle = x - width / 2;
             self.put_label(words, &[(beyond, y + 4), (middle, y + 17), (middle, y - 8)]);
@@ -298,12 +357,16 @@ impl Layout {
     }
 
     /// Puts a label at the candidate position with the least overlap.
-    fn put_label(&mut self, words: String, places: &[(i32, i32)]) {
-        let (width, lines) = (label_width(&words), wrap(&words, LINE_CHARS));
+    fn put_label(&mut self, words: String, candidates: &[(i32, i32)]) {
+        let width = label_width(&words);
+        let lines = wrap(&words, LINE_CHARS);
         let height = 13 * lines.len() as i32;
-        let areas = places
+        let areas = candidates
             .iter()
             .map(|(x, y)| [*x, y + 3 - height, width, height]);
+
+        // Covering a lane or other text costs its area. Each pixel beyond the edge of the picture
+        // costs 99.
         let cost = |area: &Area| -> i32 {
             let [x, y, width, height] = *area;
             let lanes = self.lanes.iter().map(|lane| [lane - 6, y, 12, height]);
@@ -314,6 +377,7 @@ impl Layout {
         let Some(area) = areas.min_by_key(cost) else {
             return;
         };
+
         self.taken.push(area);
         self.lines
             .extend((0..).zip(lines).map(|(line, words)| Line {
@@ -333,6 +397,7 @@ impl Layout {
         let marks = marks.map(|(row, y)| [self.lanes[row.lane] - 8, y - 7, 16, 14]);
         self.taken.extend(marks);
         self.place_lost(diagram);
+
         // Prefer the gap beside the receiver, where a broadcast's arrows are apart, then the gap
         // beside the sender, where the responses are.
         let gap = self.lanes.get(1).map_or(1, |second| second - self.lanes[0]);
@@ -340,10 +405,8 @@ impl Layout {
             let Some(arrival) = message.arrivals.first() else {
                 continue;
             };
-            let (x, y) = (
-                self.lanes[diagram.rows[message.row].lane],
-                self.outs[message.row],
-            );
+            let x = self.lanes[diagram.rows[message.row].lane];
+            let y = self.outs[message.row];
             let across = self.lanes[message.to.min(self.lanes.len() - 1)] - x;
             let down = self.rows[*arrival] - y;
             // The label of a packet to the sender itself goes beside the lane.
@@ -351,29 +414,46 @@ impl Layout {
                 0 => (50, -12),
                 across => (50 * gap / across, label_width(&message.label) / 2),
             };
-            let (here, there) = (100 - half, half);
-            let near = [here, there, here - 5, here + 5, there - 5, there + 5];
-            let parts = near.into_iter().chain([50, 42, 58, 34, 66, 26, 74, 20, 80]);
+
+            // Positions are percentages of the way from the sender to the receiver. `half` is half
+            // a gap between lanes, in the same unit.
+            let near_receiver = 100 - half;
+            let near_sender = half;
+            let near = [
+                near_receiver,
+                near_sender,
+                near_receiver - 5,
+                near_receiver + 5,
+                near_sender - 5,
+                near_sender + 5,
+            ];
+            let percentages = near.into_iter().chain([50, 42, 58, 34, 66, 26, 74, 20, 80]);
             let left = x - aside;
-            let places = parts.map(|part| (left + across * part / 100, y + down * part / 100 - 4));
-            self.put_label(message.label.clone(), &places.collect::<Vec<_>>());
+            let candidates = percentages
+                .map(|percent| (left + across * percent / 100, y + down * percent / 100 - 4));
+            self.put_label(message.label.clone(), &candidates.collect::<Vec<_>>());
         }
     }
 
+    /// Sizes the box of the violation and the legend, which gives the height of the picture.
     fn place_end(&mut self, diagram: &Diagram) {
         let mut height = self.bottom + 14;
         if let Some(ending) = &diagram.ending {
             let room = ((self.width - 80) / CHAR_WIDTH) as usize;
             self.ending = wrap(&ending.what, room);
             let has_log = |lane: &usize| diagram.begins[*lane].log.is_some();
-            let facts = match () {
-                () if ending.lanes.is_empty() => 0,
-                () if ending.lanes.iter().any(has_log) => 44,
-                () => 24,
+            // Below its text, the box shows the final state of each node involved.
+            let states_height = if ending.lanes.is_empty() {
+                0
+            } else if ending.lanes.iter().any(has_log) {
+                44
+            } else {
+                24
             };
-            self.ending_height = 34 + self.ending.len() as i32 * 16 + facts;
+            self.ending_height = 34 + self.ending.len() as i32 * 16 + states_height;
             height += self.ending_height;
         }
+
         let columns = ((self.width - 28) / LEGEND_WIDTH).max(1);
         let rows = (diagram.legend.len() as i32 + columns - 1) / columns;
         self.height = height + 24 + rows * 22;

@@ -37,14 +37,14 @@ pub enum Rank {
 /// The state of a node, as a diagram shows it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
-    /// Its leadership status.
+    /// The node's leadership status.
     pub rank: Rank,
-    /// Its role, in one word. If this is empty, no role is shown.
+    /// The node's role, in one word. If this is empty, no role is shown.
     pub role: &'static str,
     /// The protocol's name for a round (`term`, `ballot`) and the current number. Each round has a
     /// colour.
     pub round: (&'static str, u64),
-    /// Its log, if it has one.
+    /// The node's log, if it has one.
     pub log: Option<Log>,
 }
 
@@ -93,7 +93,7 @@ pub struct Pen {
     pub name: &'static str,
     /// A colour, as SVG writes it.
     pub colour: &'static str,
-    /// In tenths of a pixel.
+    /// The width of the line, in tenths of a pixel.
     pub width: u32,
     /// Lengths of dashes and gaps, as SVG writes them.
     pub dashes: &'static str,
@@ -124,7 +124,7 @@ impl Pen {
     }
 }
 
-/// Something that the legend explains.
+/// A symbol that the legend explains.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Sign {
     /// A kind of packet.
@@ -144,7 +144,7 @@ pub enum Sign {
 pub enum Cause {
     /// A packet arrives. The id comes from [`Diagram::send`].
     Receives(usize),
-    /// A timer.
+    /// A timer fires.
     Timeout,
     /// A write completes.
     Disk,
@@ -156,14 +156,14 @@ pub enum Cause {
     Restart,
     /// A cluster-wide event, such as a partition or its healing.
     World(String),
-    /// Anything else.
+    /// Any other event, with its description.
     Other(String),
 }
 
 /// An event at a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Row {
-    /// The member.
+    /// The lane of the node at which the event happens.
     pub lane: usize,
     /// Microseconds since the beginning.
     pub micros: u64,
@@ -175,18 +175,18 @@ pub struct Row {
     pub notes: Vec<String>,
 }
 
-/// A packet.
+/// A packet, which is drawn as an arrow.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
-    /// The row in which it was sent.
+    /// The row in which the packet was sent.
     pub row: usize,
-    /// The receiver.
+    /// The receiver's lane.
     pub to: usize,
-    /// How it is drawn.
+    /// The style of the arrow.
     pub pen: Pen,
     /// A short description.
     pub label: String,
-    /// The rows in which it arrived.
+    /// The rows in which the packet arrived: none if it was lost, and several if it was duplicated.
     pub arrivals: Vec<usize>,
 }
 
@@ -205,7 +205,9 @@ pub struct Ending {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Diagram {
     title: String,
+    /// The name of each node.
     lanes: Vec<String>,
+    /// The initial state of each node.
     begins: Vec<State>,
     rows: Vec<Row>,
     messages: Vec<Message>,
@@ -214,7 +216,7 @@ pub struct Diagram {
 }
 
 impl Diagram {
-    /// An empty diagram of these members.
+    /// An empty diagram, with a lane for each of these node names.
     pub fn new<'n>(title: &str, lanes: impl IntoIterator<Item = &'n str>) -> Self {
         let lanes: Vec<String> = lanes.into_iter().map(str::to_owned).collect();
         Diagram {
@@ -238,6 +240,7 @@ impl Diagram {
     /// Adds an event at the node of `lane`.
     pub fn step(&mut self, lane: usize, micros: u64, cause: Cause) {
         let row = self.rows.len();
+        // A packet that was never sent has no arrow, so its arrival is shown as text.
         let cause = match cause {
             Cause::Receives(message) if message >= self.messages.len() => {
                 Cause::Other("receives".into())
@@ -316,8 +319,9 @@ fn wrap(words: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest: &[char] = &words.replace('\n', " ").chars().collect::<Vec<_>>();
     while rest.len() > room.max(1) {
-        let blank = rest[..=room].iter().rposition(|ch| *ch == ' ');
-        let (line, after) = rest.split_at(blank.filter(|at| *at > 0).unwrap_or(room.max(1)));
+        // Break at the last space that fits, or else in the middle of the word.
+        let space = rest[..=room].iter().rposition(|ch| *ch == ' ');
+        let (line, after) = rest.split_at(space.filter(|at| *at > 0).unwrap_or(room.max(1)));
         lines.push(line.iter().collect());
         rest = after.strip_prefix(&[' ']).unwrap_or(after);
     }

@@ -11,17 +11,20 @@ impl Diagram {
     pub fn shiviz(&self) -> String {
         let mut out = String::new();
         let lanes = self.lanes.len();
+        // Each node's vector clock, and the sender's clock at the time of each message.
         let mut clocks = vec![vec![0_u64; lanes]; lanes];
         let mut stamps = vec![Vec::new(); self.messages.len()];
-        let mut put = |clock: &[u64], lane: usize, words: &str| {
+        let mut write_entry = |clock: &[u64], lane: usize, words: &str| {
             let lanes = self.lanes.iter().map(String::as_str);
             let known = lanes.zip(clock.iter().copied());
             let known = known.filter(|(_, count)| *count > 0);
             out.push_str(&shiviz_entry(words, &self.lanes[lane], known).to_string());
         };
-        for (place, row) in self.rows.iter().enumerate() {
+
+        for (index, row) in self.rows.iter().enumerate() {
             let mut words = said(row);
             if let Cause::Receives(message) = row.cause {
+                // Receiving merges the sender's clock into the receiver's.
                 let stamp: &Vec<u64> = &stamps[message];
                 for (mine, theirs) in clocks[row.lane].iter_mut().zip(stamp) {
                     *mine = (*mine).max(*theirs);
@@ -33,19 +36,22 @@ impl Diagram {
             if let Some(state) = &row.state {
                 words.extend([role_text(state), log(state)]);
             }
+
             clocks[row.lane][row.lane] += 1;
             words.retain(|words| !words.is_empty());
             if words.is_empty() {
                 words.push("goes on".to_owned());
             }
-            put(&clocks[row.lane], row.lane, &words.join("; "));
+            write_entry(&clocks[row.lane], row.lane, &words.join("; "));
+
+            // Each packet sent in this row is an event of its own.
             let sent = self.messages.iter().zip(&mut stamps);
-            for (message, stamp) in sent.filter(|(message, _)| message.row == place) {
+            for (message, stamp) in sent.filter(|(message, _)| message.row == index) {
                 clocks[row.lane][row.lane] += 1;
                 stamp.clone_from(&clocks[row.lane]);
                 let to = self.lanes.get(message.to).map_or("?", String::as_str);
                 let words = format!("sends {} to {to}", message.label);
-                put(&clocks[row.lane], row.lane, &words);
+                write_entry(&clocks[row.lane], row.lane, &words);
             }
         }
         out

@@ -1,4 +1,7 @@
 //! Turns a trace into a diagram, with a row for each event that has an effect.
+//!
+//! The trace is replayed with a row for every event. The rows that neither have an effect nor lead
+//! to one are then removed.
 
 use core::mem::{replace, take};
 use std::collections::BTreeSet;
@@ -27,23 +30,27 @@ impl<W: Clone> Story<W> {
         title: &str,
         group: (usize, P::Plan),
     ) -> Result<Diagram, String> {
+        // A first run finds the violation, which may come only after the last line of the trace.
         let breach = self.play::<P, J>(group.clone())?;
         let mut replay = Replay::new(title, self.begin::<P, (J, Recorder)>(group)?);
         for (at, decision) in &self.lines {
             replay.world.pass(*at);
-            if replay.world.court.breach.is_some() || !replay.take(decision) {
+            if replay.world.court.breach.is_some() || !replay.perform(decision) {
                 break;
             }
         }
+
         let is_later = replay.world.is_calm && replay.world.court.breach.is_none();
         if is_later && breach.is_some() {
             let words = "the run continues without faults, and then:";
             replay.step(0, Cause::World(words.into()), true);
         }
+
         let mut diagram = replay.diagram;
-        let lanes = diagram.keep(replay.matters, &replay.lost);
+        let lanes = diagram.prune(replay.matters, &replay.lost);
         diagram.explain_all();
         if let Some(breach) = breach {
+            // The violation is shown with the final state of the nodes that lead.
             let leads = replay.states.iter().map(|state| state.rank == Rank::Leads);
             let lanes = lanes.into_iter().zip(leads);
             let leaders: Vec<usize> = lanes
@@ -89,9 +96,11 @@ struct Replay<P: Process, J> {
     lost: BTreeSet<usize>,
     /// The diagram's message for each packet slot of the network.
     places: Vec<usize>,
+    /// The kinds of packet seen so far. The index of a kind selects its pen.
     kinds: Vec<String>,
-    /// What was last shown of each member.
+    /// The state that was last shown for each node.
     states: Vec<State>,
+    /// The drift of each node's clock, in ppm.
     rates: Vec<i64>,
     /// The number of writes that completed in the latest disk row.
     writes: usize,
@@ -113,6 +122,8 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
             rates: vec![0; members],
             writes: 0,
         };
+
+        // Each node gets a first row, from which the packets that it sent at startup leave.
         for me in 0..members {
             replay.step(me, Cause::Other(String::new()), false);
             let own = sent.iter().filter(|(from, ..)| *from == me);
@@ -123,6 +134,7 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
         replay
     }
 
+    /// Adds a row at the current time. `matters` says whether it has a visible effect of its own.
     fn step(&mut self, me: usize, cause: Cause, matters: bool) {
         let now = self.world.now.as_micros();
         self.diagram.step(me, now, cause);
@@ -156,10 +168,12 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
                 self.kinds.push(kind.into());
                 self.kinds.len() - 1
             });
+
             let message = self.diagram.send(to, PENS[pen % PENS.len()], &words);
             if self.world.cut[from].contains(to) {
                 self.lost.insert(message);
             } else {
+                // `fresh` lists the slots of the new packets in the order in which they were sent.
                 let place = self.world.packets.fresh.remove(0) as usize;
                 self.places.resize(self.places.len().max(place + 1), 0);
                 self.places[place] = message;
@@ -167,14 +181,15 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
         }
     }
 
+    /// The state that a node shows now, or `None` if it is down.
     fn state(&self, me: usize) -> Option<State> {
         let group = self.world.group();
         let (_, member, now) = group.members().find(|(other, ..)| *other == me)?;
         Some(member.show(now).unwrap_or_default())
     }
 
-    /// The fingerprint of a host.
-    fn print(&self, me: usize) -> u64 {
+    /// A hash of a host's state, which tells whether an event changed anything.
+    fn fingerprint(&self, me: usize) -> u64 {
         let host = &self.world.hosts[me];
         let mut print = Print::new(host.watch.show(self.world.now), &[]);
         host.print(&mut print);
@@ -182,59 +197,67 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
     }
 
     /// Performs an event and records its effects. Returns false after a panic.
-    fn take(&mut self, decision: &Decision<P::Wish>) -> bool {
+    fn perform(&mut self, decision: &Decision<P::Wish>) -> bool {
         let Some((me, cause)) = self.cause(decision) else {
             return true;
         };
+
         self.world.packets.fresh.clear();
-        let (before, writes) = (self.print(me), self.world.hosts[me].writing.len());
-        let Ok(did) = panics::catch(|| self.world.perform(decision.clone())) else {
+        let fingerprint_before = self.fingerprint(me);
+        let writes_before = self.world.hosts[me].writing.len();
+        let Ok(was_performed) = panics::catch(|| self.world.perform(decision.clone())) else {
             self.step(me, cause, true);
             self.diagram.note("PANIC");
             return false;
         };
         if let Cause::Receives(message) = cause
-            && (!did || matches!(decision, Decision::Lose(_)))
+            && (!was_performed || matches!(decision, Decision::Lose(_)))
         {
             // A node that is down receives nothing.
             self.lost.insert(message);
             return true;
         }
-        let follows = match &cause {
+
+        // A routine event is shown only if the node reports a fact or changes its state. Faults and
+        // requests are shown whenever they take place.
+        let is_routine = match &cause {
             Cause::Receives(_) | Cause::Timeout | Cause::Disk => true,
             cause => *cause == Cause::Other(String::new()),
         };
-        let came_back = cause == Cause::Restart;
+        let is_restart = cause == Cause::Restart;
         let Recorder { facts, sent } = take(&mut self.world.judge.1);
-        let matters = !follows || !facts.is_empty() || before != self.print(me);
-        if cause == Cause::Disk && did {
+        let matters =
+            !is_routine || !facts.is_empty() || fingerprint_before != self.fingerprint(me);
+        if cause == Cause::Disk && was_performed {
             self.end_write(me, matters);
         } else {
-            self.step(me, cause, did && matters);
+            self.step(me, cause, was_performed && matters);
         }
-        if self.world.hosts[me].writing.len() > writes {
+
+        if self.world.hosts[me].writing.len() > writes_before {
             self.diagram.note("writes");
         }
         for fact in facts {
-            // A bare number needs a word.
-            match fact.contains(char::is_alphabetic) {
-                true => self.diagram.note(&fact),
-                false => self.diagram.note(&format!("reports {fact}")),
+            if fact.contains(char::is_alphabetic) {
+                self.diagram.note(&fact);
+            } else {
+                // A bare number would mean nothing to the reader.
+                self.diagram.note(&format!("reports {fact}"));
             }
         }
         self.send(sent);
-        self.see(me, came_back);
+        self.record_states(me, is_restart);
         true
     }
 
     /// Records state changes: at the node of the latest event, and at others as time passes.
-    fn see(&mut self, me: usize, came_back: bool) {
+    fn record_states(&mut self, me: usize, is_restart: bool) {
         let others = (0..self.states.len()).filter(|other| *other != me);
         for lane in core::iter::once(me).chain(others) {
             let Some(state) = self.state(lane) else {
                 continue;
             };
-            if state == self.states[lane] && !(came_back && lane == me) {
+            if state == self.states[lane] && !(is_restart && lane == me) {
                 continue;
             }
             if lane != me {
@@ -242,12 +265,14 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
             }
             self.diagram.state(state.clone());
             self.states[lane] = state;
+            // A row that changes the shown state is always kept.
             self.matters.pop();
             self.matters.push(true);
         }
     }
 
-    /// The node at which an event happens, and how it is drawn.
+    /// The node at which an event happens, and how it is drawn. Returns `None` for an event that is
+    /// skipped, such as one that names an unknown packet or node.
     fn cause(&mut self, decision: &Decision<P::Wish>) -> Option<(usize, Cause)> {
         let other = |words: &str| Cause::Other(words.into());
         if let Some((me, injection)) = decision.injection() {
@@ -305,24 +330,28 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
 impl Diagram {
     /// Keeps the rows that have an effect, the rows that caused them, the packets between them and
     /// their lanes. Returns each lane's new index.
-    fn keep(&mut self, mut matters: Vec<bool>, lost: &BTreeSet<usize>) -> Vec<usize> {
+    fn prune(&mut self, mut matters: Vec<bool>, lost: &BTreeSet<usize>) -> Vec<usize> {
         let mut kept = vec![false; self.messages.len()];
-        for (place, row) in self.rows.iter().enumerate().rev() {
-            let until = |place| self.messages.partition_point(|it| it.row < place);
-            let own = until(place)..until(place + 1);
+        // Go backwards, so that it is known whether an arrival is kept before its packet is looked
+        // at. Messages are sorted by the row that sent them.
+        for (index, row) in self.rows.iter().enumerate().rev() {
+            let until = |index| self.messages.partition_point(|message| message.row < index);
+            let own = until(index)..until(index + 1);
             for message in own.clone() {
                 let mut arrivals = self.messages[message].arrivals.iter();
                 kept[message] = lost.contains(&message) || arrivals.any(|row| matters[*row]);
-                matters[place] |= kept[message];
+                matters[index] |= kept[message];
             }
             // Keep the packets of a timeout that would otherwise show no effect.
             let is_bare = row.notes.is_empty() && row.state.is_none();
             let is_bare =
                 row.cause == Cause::Timeout && is_bare && !kept[own.clone()].contains(&true);
-            if matters[place] && is_bare {
+            if matters[index] && is_bare {
                 kept[own].fill(true);
             }
         }
+
+        // Remove the other rows and messages, and update the indices that refer to the rest.
         let rows = renumber(&mut self.rows, &matters);
         let messages = renumber(&mut self.messages, &kept);
         for row in &mut self.rows {
@@ -338,7 +367,8 @@ impl Diagram {
                 .iter_mut()
                 .for_each(|row| *row = rows[*row]);
         }
-        // A cluster-wide event keeps every lane.
+
+        // Remove the unused lanes. A cluster-wide event keeps every lane.
         let is_world = |row: &Row| matches!(row.cause, Cause::World(_));
         let mut used =
             vec![self.rows.is_empty() || self.rows.iter().any(is_world); self.lanes.len()];
@@ -360,9 +390,14 @@ impl Diagram {
     /// Fills the legend with the signs that the diagram uses.
     fn explain_all(&mut self) {
         let arrows = self.messages.iter();
-        let arrows = arrows.map(|it| (Sign::Arrow(it.pen), kind(&it.label).to_owned()));
+        let arrows =
+            arrows.map(|message| (Sign::Arrow(message.pen), kind(&message.label).to_owned()));
         let mut signs: Vec<(Sign, String)> = arrows.collect();
-        if self.messages.iter().any(|it| it.arrivals.is_empty()) {
+        if self
+            .messages
+            .iter()
+            .any(|message| message.arrivals.is_empty())
+        {
             signs.push((Sign::Lost, "lost".into()));
         }
         for row in &self.rows {
@@ -374,6 +409,8 @@ impl Diagram {
                         "" => state.role.into(),
                         name => format!("{} (colour: {name})", state.role),
                     };
+                    // Collapse the rounds, so that the legend does not repeat a role for each
+                    // round.
                     let round = (state.round.0, state.round.1.min(1));
                     signs.push((
                         Sign::State(State {
@@ -397,11 +434,11 @@ impl Diagram {
 fn renumber<T>(all: &mut Vec<T>, kept: &[bool]) -> Vec<usize> {
     let mut flags = kept.iter();
     all.retain(|_| flags.next() == Some(&true));
-    let places = kept.iter().scan(0, |count, kept| {
+    let indices = kept.iter().scan(0, |count, kept| {
         *count += usize::from(*kept);
         Some(*count - usize::from(*kept))
     });
-    places.collect()
+    indices.collect()
 }
 
 /// Shortens `Debug` output: drops field names, abbreviates long numbers and limits the length.
@@ -409,6 +446,9 @@ fn short(words: &str) -> String {
     let words = words.replace(" }", "").replace("{ ", "");
     let words = words.split(' ').filter(|word| !word.ends_with(':'));
     let words: Vec<&str> = words.collect();
+
+    // Each part is a run of digits and the character after it. A number of more than six digits is
+    // cut to its last three.
     let mut out = String::new();
     for part in words
         .join(" ")
