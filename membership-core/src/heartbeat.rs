@@ -24,11 +24,11 @@
 use crate::{Duration, Instant};
 
 /// Each heartbeat moves the estimate by 1/2^3 of its error.
-const SHARE: u32 = 3;
-/// The interval is a multiple of the detection time divided by this.
+const GAIN_SHIFT: u32 = 3;
+/// The detection time is divided into this many parts, and the interval is a whole number of them.
 const PARTS: u64 = 64;
 /// The cap on the time between false positives: 2^47 microseconds, about four years.
-const RARE_MAX: u64 = 1 << 47;
+const RECURRENCE_MAX: u64 = 1 << 47;
 
 /// The required quality of service of a failure detector.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -86,22 +86,25 @@ impl Schedule {
     /// time, or more false positives.
     #[must_use]
     pub const fn new(quality: Quality, network: Network) -> Option<Self> {
-        let within = quality.detection_max.as_micros();
-        let between = quality.between_mistakes.as_micros();
+        let detection = quality.detection_max.as_micros();
+        let required = quality.between_mistakes.as_micros();
+
         // The variance is in units of 2^-32 of the squared detection time, rounded up to be safe.
         let deviation = network.deviation.as_micros();
-        let Some(ratio) = deviation.saturating_mul(1 << 16).checked_div(within) else {
+        let Some(ratio) = deviation.saturating_mul(1 << 16).checked_div(detection) else {
             return None;
         };
         let variance = ratio.saturating_add(1);
         let variance = variance.saturating_mul(variance);
+
+        // Try the longest interval first, because it needs the fewest heartbeats.
         let mut parts = PARTS - 1;
         while parts > 0 {
-            let interval = within / PARTS * parts;
-            if recurrence(parts, interval, variance, network.lost_ppm) >= between {
+            let interval = detection / PARTS * parts;
+            if recurrence(parts, interval, variance, network.lost_ppm) >= required {
                 return Some(Self {
                     interval: Duration::from_micros(interval),
-                    allowance: Duration::from_micros(within - interval),
+                    allowance: Duration::from_micros(detection - interval),
                 });
             }
             parts -= 1;
@@ -113,20 +116,25 @@ impl Schedule {
 /// A lower bound on the mean time between false positives, for an interval of `parts` / `PARTS` of
 /// the detection time.
 ///
-/// A false positive requires every heartbeat that could prevent it to be lost or late. The
-/// probability of being more than `left` late is at most V / (V + left²).
+/// A false positive requires every heartbeat that could prevent it to be lost or late. With a
+/// variance of V, the probability of being more than `slack` late is at most V / (V + slack²).
 const fn recurrence(parts: u64, interval: u64, variance: u64, lost_ppm: u32) -> u64 {
     let mut between = interval;
-    let mut left = PARTS - parts;
-    while left > 0 && between < RARE_MAX {
-        let square = (left * left) << 20;
+    // Each iteration accounts for one heartbeat, which is expected `slack` parts before the
+    // deadline.
+    let mut slack = PARTS - parts;
+    while slack > 0 && between < RECURRENCE_MAX {
+        // The shift converts squared parts to the units of the variance.
+        let square = (slack * slack) << 20;
+        // The heartbeat is lost or late with a probability of at most `fails / all`.
         let lost = square.saturating_mul(lost_ppm as u64) / 1_000_000 + 1;
         let fails = variance.saturating_add(lost);
         let all = variance.saturating_add(square);
-        // Both have at most 33 bits where it matters.
-        let times = all.saturating_mul(1 << 16) / if fails == 0 { 1 } else { fails };
-        between = between.saturating_mul(times) >> 16;
-        left = left.saturating_sub(parts);
+        // Divide by that probability, with 16 fractional bits. `all` and `fails` have at most 33
+        // bits where it matters.
+        let factor = all.saturating_mul(1 << 16) / if fails == 0 { 1 } else { fails };
+        between = between.saturating_mul(factor) >> 16;
+        slack = slack.saturating_sub(parts);
     }
     between
 }
@@ -182,10 +190,12 @@ impl Monitor {
             interval,
             allowance,
         } = self.schedule;
-        let before = self.number.unwrap_or(number);
-        let missing = number.wrapping_sub(before).wrapping_sub(1);
+
+        // For a first, repeated or older number, `missing` wraps into the upper half of the range.
+        let previous = self.number.unwrap_or(number);
+        let missing = number.wrapping_sub(previous).wrapping_sub(1);
         let is_newer = missing < u32::MAX / 2;
-        let is_ignored = if number == before {
+        let is_ignored = if number == previous {
             self.number.is_some() && now < self.deadline()
         } else {
             // Reserve a quarter of the allowance for the next heartbeat's delay.
@@ -196,19 +206,24 @@ impl Monitor {
             return;
         }
         self.number = Some(number);
+
+        // Compare the arrival with the time at which this particular heartbeat was expected.
         let skipped = interval.saturating_mul(missing.into());
         let expected = self.expected.saturating_add(skipped);
         let late = now.saturating_since(expected);
         let early = expected.saturating_since(now);
         let is_on_schedule = is_newer && late.max(early) <= allowance;
-        let share = |off: Duration| Duration::from_micros(off.as_micros() >> SHARE);
-        let came = match is_on_schedule {
-            true => expected
-                .saturating_add(share(late))
-                .saturating_sub(share(early)),
-            false => now,
+
+        // A heartbeat on schedule only adjusts the estimate. Any other resets it.
+        let correction = |error: Duration| Duration::from_micros(error.as_micros() >> GAIN_SHIFT);
+        let arrival = if is_on_schedule {
+            expected
+                .saturating_add(correction(late))
+                .saturating_sub(correction(early))
+        } else {
+            now
         };
-        self.expected = came.saturating_add(interval);
+        self.expected = arrival.saturating_add(interval);
     }
 
     /// The time from which the sender counts as failed, until another heartbeat arrives.

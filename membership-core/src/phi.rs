@@ -35,7 +35,7 @@ use clocks::{Latest, Reading};
 use crate::{Duration, Instant};
 
 /// The inverse weight of a new interval in the moving averages.
-const SHARE: u32 = 32;
+const INVERSE_WEIGHT: u32 = 32;
 /// Intervals are clamped to this many mean absolute deviations from the mean.
 const OUTLIER: u32 = 8;
 
@@ -48,9 +48,9 @@ const CURVE: [u16; 61] = [
     47218, 48813, 50435,
 ];
 /// Log2 of the number of interpolation steps between two entries of `CURVE`.
-const STEPS: u32 = 8;
+const ENTRY_STEP_BITS: u32 = 8;
 /// Log2 of the number of steps per standard deviation.
-const FINENESS: u32 = STEPS + 2;
+const DEVIATION_STEP_BITS: u32 = ENTRY_STEP_BITS + 2;
 /// The number of standard deviations that `CURVE` covers.
 const CURVE_END: u32 = 15;
 /// The bits of the standard deviation that are kept for division, so that 32-bit arithmetic
@@ -95,32 +95,35 @@ impl Phi {
         self.0
     }
 
-    /// The level at `steps` steps above the mean.
+    /// The level at `steps` interpolation steps above the mean.
     fn at(steps: u32) -> Self {
-        let (step, part) = (steps >> STEPS, steps & ((1 << STEPS) - 1));
-        let mut curve = CURVE.iter().skip(step as usize);
+        let index = steps >> ENTRY_STEP_BITS;
+        let fraction = steps & ((1 << ENTRY_STEP_BITS) - 1);
+        let mut curve = CURVE.iter().skip(index as usize);
         match (curve.next(), curve.next()) {
             (Some(low), Some(high)) => {
-                let more = (u32::from(high.saturating_sub(*low)) * part) >> STEPS;
-                Self(low.saturating_add(u16::try_from(more).unwrap_or(u16::MAX)))
+                let rise = (u32::from(high.saturating_sub(*low)) * fraction) >> ENTRY_STEP_BITS;
+                Self(low.saturating_add(u16::try_from(rise).unwrap_or(u16::MAX)))
             }
             _ => Self::MAX,
         }
     }
 
-    /// The fewest steps above the mean with at least this Φ.
+    /// The inverse of `at`: the fewest steps above the mean with at least this Φ.
     fn steps(self) -> u32 {
         let above = CURVE.partition_point(|phi| *phi < self.0);
         let Some(below) = above.checked_sub(1) else {
             return 0;
         };
+
+        // Interpolate between the two entries, and round up so that the level is reached.
         let mut curve = CURVE.iter().skip(below);
         let low = curve.next().copied().unwrap_or(0);
         let high = curve.next().copied().unwrap_or(u16::MAX);
         let slope = u32::from(high.saturating_sub(low)).max(1);
-        let rest = u32::from(self.0.saturating_sub(low)) << STEPS;
+        let rest = u32::from(self.0.saturating_sub(low)) << ENTRY_STEP_BITS;
         let below = u32::try_from(below).unwrap_or(CURVE_END << 2);
-        (below << STEPS) + rest.div_ceil(slope)
+        (below << ENTRY_STEP_BITS) + rest.div_ceil(slope)
     }
 }
 
@@ -179,9 +182,9 @@ impl Config {
 pub struct Monitor {
     /// The time of the latest heartbeat, or of the monitor's creation.
     heard: Latest,
-    /// The mean interval. This and the following durations are in microseconds; `distance` is the
-    /// mean absolute deviation.
+    /// The mean interval. This and the following durations are in microseconds.
     mean: u32,
+    /// The mean absolute deviation of the intervals.
     distance: u32,
     deviation_min: u32,
     pause: u32,
@@ -208,21 +211,26 @@ impl Monitor {
     pub fn handle_heartbeat(&mut self, now: Instant) {
         let interval = micros(now.saturating_since(self.heard.now()));
         let is_current = self.heard.observe(now) == Reading::Current;
+        // The first heartbeat ends no interval, and a reading that went back measures none.
         if !(core::mem::replace(&mut self.has_heard, true) && is_current) {
             return;
         }
+
+        // Clamp an outlier, so that one outage does not desensitise the monitor.
         let usual = self.distance.max(self.deviation_min).max(1);
         let distance = interval.abs_diff(self.mean);
         let distance = distance.min(usual.saturating_mul(OUTLIER));
+
+        // Move both averages towards the new sample.
         self.mean = if interval < self.mean {
-            self.mean - distance / SHARE
+            self.mean - distance / INVERSE_WEIGHT
         } else {
-            self.mean.saturating_add(distance / SHARE)
+            self.mean.saturating_add(distance / INVERSE_WEIGHT)
         };
         self.distance = if distance < self.distance {
-            self.distance - (self.distance - distance) / SHARE
+            self.distance - (self.distance - distance) / INVERSE_WEIGHT
         } else {
-            self.distance + (distance - self.distance) / SHARE
+            self.distance + (distance - self.distance) / INVERSE_WEIGHT
         };
     }
 
@@ -235,10 +243,12 @@ impl Monitor {
         let Some(late) = silence.checked_sub(self.expected()) else {
             return Phi::default();
         };
+
         let (deviation, shift) = self.deviation();
         let late = late >> shift;
+        // Within the curve, `late` is small enough for the shift below not to overflow.
         if late < deviation * CURVE_END {
-            Phi::at((late << FINENESS) / deviation)
+            Phi::at((late << DEVIATION_STEP_BITS) / deviation)
         } else {
             Phi::MAX
         }
@@ -250,10 +260,13 @@ impl Monitor {
         if threshold == Phi::default() {
             return self.heard.now();
         }
+
+        // This inverts `phi`, and rounds up.
         let (deviation, shift) = self.deviation();
         let steps = u64::from(threshold.steps()) * u64::from(deviation);
-        let late = (steps + ((1 << FINENESS) - 1)) >> FINENESS << shift;
+        let late = (steps + ((1 << DEVIATION_STEP_BITS) - 1)) >> DEVIATION_STEP_BITS << shift;
         let silence = late + u64::from(self.expected());
+        // Φ is at its maximum once the silence no longer fits in 32 bits.
         let silence = Duration::from_micros(silence.min(1 << u32::BITS));
         self.heard.now().saturating_add(silence)
     }
@@ -263,7 +276,7 @@ impl Monitor {
         self.mean.saturating_add(self.pause)
     }
 
-    /// The standard deviation as `(mantissa, shift)`.
+    /// The standard deviation as `(mantissa, shift)`. The mantissa has at most `PRECISION` bits.
     ///
     /// For a normal distribution it is 1.2533 times the mean absolute deviation. Using 3/2 adds a
     /// margin for the error of that estimate.

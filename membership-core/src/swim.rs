@@ -4,10 +4,11 @@
 //! monitor is cheaper, but is not monitored itself.
 //!
 //! In each interval a member pings one other, and covers all of them in random order within a round
-//! `[Das02]`. If there is no ack, it asks three others to ping indirectly, because the link may be
-//! at fault. A member that answers none of them becomes a suspect, which is gossiped to all. It can
-//! refute the suspicion, and otherwise is declared failed. Gossip is piggybacked on the protocol's
-//! own frames.
+//! `[Das02]`. If there is no ack, it asks three others, the *helpers*, to ping indirectly, because
+//! the link may be at fault. A member that answers none of them becomes a suspect, which is
+//! gossiped to all. It can refute the suspicion, and otherwise is declared failed. Gossip is
+//! piggybacked on the protocol's own frames. Occasionally a member also pulls the whole member
+//! table of another one (a *table sync*), to catch up on gossip that it has missed.
 //!
 //! A slow member would suspect healthy ones. With Lifeguard `[Dadgar18]`, a member that gets no
 //! acks, or has to refute suspicions, lengthens its own timeouts. The suspicion timeout also

@@ -11,8 +11,8 @@ use super::standing::Standing;
 
 const VERSION: u8 = 1;
 
-/// The number of a [`Kind::Table`] frame whose other member is the next one that is present. A
-/// sender without room for a record names it, so that the receiver can ping it.
+/// The `number` of a [`Kind::Table`] frame whose `other` is the next live member of the table. A
+/// sender without room for a record names that member instead, so that the receiver can ping it.
 pub(super) const NAMES_NEXT: u16 = 2;
 
 /// The message type, which determines the meaning of the header's `number` and `other`.
@@ -35,6 +35,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
+    /// All kinds, indexed by their code.
     const ALL: [Self; 6] = [
         Self::Ping,
         Self::Pong,
@@ -61,18 +62,24 @@ impl Kind {
 pub(super) struct Head<I, T> {
     pub(super) kind: Kind,
     pub(super) group: u16,
+    /// The probe's sequence number. In a table sync its meaning depends on the kind.
     pub(super) number: u16,
     pub(super) from: I,
+    /// The sender's own status.
     pub(super) standing: Standing,
     /// The sender's view of the receiver's status.
     pub(super) yours: Standing,
+    /// One more member, whose role depends on the kind.
     pub(super) other: I,
+    /// The sender's note.
     pub(super) note: T,
 }
 
 impl<I: Canonical, T: Canonical> Head<I, T> {
+    /// The encoded length. Version and kind, group, number and the two statuses take 13 bytes.
     pub(super) const LEN: usize = 13 + 2 * I::LEN_MAX + T::LEN_MAX;
 
+    /// Writes the header to the front of `buffer`, and returns the unused rest.
     #[inline]
     pub(super) fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let buffer = (VERSION << 4 | self.kind.code()).put(buffer)?;
@@ -91,13 +98,15 @@ impl<I: Canonical, T: Canonical> Head<I, T> {
         if first >> 4 != VERSION {
             return Err(Refused::OtherVersion);
         }
+
         let kind = Kind::ALL.get(usize::from(first & 0xf));
         let kind = *kind.ok_or(Refused::NotAFrame)?;
-        Self::fields(kind, frame).map_err(|_| Refused::NotAFrame)
+        Self::take_fields(kind, frame).map_err(|_| Refused::NotAFrame)
     }
 
+    /// Decodes the fields that follow the version and the kind.
     #[inline]
-    fn fields(kind: Kind, frame: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
+    fn take_fields(kind: Kind, frame: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
         let (_, rest) = u8::take(frame)?;
         let (group, rest) = u16::take(rest)?;
         let (number, rest) = u16::take(rest)?;
@@ -129,6 +138,7 @@ pub(super) struct Record<I, T> {
 }
 
 impl<I: Canonical, T: Canonical> Record<I, T> {
+    /// Decodes one record, and returns it with the remaining bytes.
     pub(super) fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
         let (name, rest) = I::take(bytes)?;
         let (standing, rest) = u32::take(rest)?;
@@ -144,7 +154,7 @@ impl<I: Canonical, T: Canonical> Record<I, T> {
 
     /// Whether `bytes` consists entirely of valid records.
     #[inline]
-    pub(super) fn are(mut bytes: &[u8]) -> bool {
+    pub(super) fn are_valid(mut bytes: &[u8]) -> bool {
         while !bytes.is_empty() {
             match Self::take(bytes) {
                 // An empty record would loop forever.
@@ -156,7 +166,7 @@ impl<I: Canonical, T: Canonical> Record<I, T> {
     }
 }
 
-/// Writes a record to the front of `buffer`.
+/// Writes a record to the front of `buffer`, and returns the unused rest.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 pub(super) fn put_record<'a, I: Canonical, T: Canonical>(
     (name, standing, note): (&I, Standing, &T),

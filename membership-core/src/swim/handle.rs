@@ -15,6 +15,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     ///
     /// [`Refused`] gives the reason. No state has changed.
     pub fn handle_frame(&mut self, now: Instant, frame: &[u8]) -> Result<(), Refused> {
+        // All checks come first, so that a refused frame changes nothing.
         let (head, records) = Head::<I, T>::take(frame)?;
         if head.group != self.config.group {
             return Err(Refused::OtherGroup);
@@ -22,51 +23,56 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if head.from == self.me {
             return Err(Refused::Namesake);
         }
-        if !Record::<I, T>::are(records) {
+        if !Record::<I, T>::are_valid(records) {
             return Err(Refused::NotAFrame);
         }
-        let place = self.table.find(head.from);
-        if place.is_err() && head.standing.is_here() && !self.table.has_room() {
+        let index = self.table.find(head.from);
+        if index.is_err() && head.standing.is_live() && !self.table.has_room() {
             return Err(Refused::Full);
         }
-        let now = self.awake.pass(now, self.due());
-        match place {
-            Ok(place) => self.merge_sender(now, place, &head),
+
+        let now = self.awake.pass(now, self.next_deadline());
+        match index {
+            Ok(index) => self.merge_sender(now, index, &head),
             Err(_) => self.add_if_live(now, head.from, head.standing, head.note),
         }
         self.merge_own_status(head.yours);
         let last = self.merge_gossip(now, records);
-        self.answer(&head, last);
+        self.respond(&head, last);
         Ok(())
     }
 
     /// Merges the status that the sender reports for itself.
     #[inline]
-    fn merge_sender(&mut self, now: Instant, place: usize, head: &Head<I, T>) {
-        let Some(known) = self.table.members.get(place) else {
+    fn merge_sender(&mut self, now: Instant, index: usize, head: &Head<I, T>) {
+        let Some(known) = self.table.members.get(index) else {
             return;
         };
         if head.standing.beats(known.standing) {
-            self.learn(now, place, head.standing, head.note);
+            self.learn(now, index, head.standing, head.note);
         } else if head.standing == known.standing && head.note != known.note {
-            // It restarted and forgot its previous note. Suspecting it makes it refute with the new
-            // one.
-            self.learn(now, place, known.standing.suspected(), known.note);
+            // The sender restarted and forgot its previous note. A note changes only with the
+            // incarnation, so suspect the sender, which makes it refute with the new note.
+            self.learn(now, index, known.standing.suspected(), known.note);
         }
     }
 
     /// Handles another member's view of this one, and refutes it if it is newer than this member's
     /// own status.
     #[inline]
-    fn merge_own_status(&mut self, heard: Standing) {
-        if heard == self.standing || self.standing.beats(heard) {
+    fn merge_own_status(&mut self, reported: Standing) {
+        if reported == self.standing || self.standing.beats(reported) {
             return;
         }
-        if heard.is_same_incarnation(self.standing) {
+
+        // Lifeguard: a member that has to refute a suspicion may be slow itself.
+        if reported.is_same_incarnation(self.standing) {
             self.slow_down();
         }
+
+        // A member that has left moves to the next incarnation too, but does not rejoin.
         let has_left = self.standing.has_left();
-        self.standing = heard.renewed();
+        self.standing = reported.renewed();
         if has_left {
             self.standing = self.standing.left();
         }
@@ -85,18 +91,20 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                 standing,
                 note,
             } = record;
+
             if name == self.me {
                 self.merge_own_status(standing);
                 continue;
             }
-            let Ok(place) = self.table.find(name) else {
+            let Ok(index) = self.table.find(name) else {
                 self.add_if_live(now, name, standing, note);
                 continue;
             };
-            let heard = standing.as_gossip();
-            let known = self.table.members.get(place);
-            if known.is_some_and(|known| heard.beats(known.standing)) {
-                self.learn(now, place, heard, note);
+            // A gossiped failure counts only as a suspicion, so the member can still refute it.
+            let reported = standing.as_gossip();
+            let known = self.table.members.get(index);
+            if known.is_some_and(|known| reported.beats(known.standing)) {
+                self.learn(now, index, reported, note);
             }
         }
         last
@@ -104,57 +112,63 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// Adds an unknown member if it is alive and there is room.
     fn add_if_live(&mut self, now: Instant, name: I, standing: Standing, note: T) {
-        if !standing.is_here() {
+        if !standing.is_live() {
             return;
         }
-        if let Some(place) = self.add(name, note) {
-            self.learn(now, place, standing, note);
+        if let Some(index) = self.add(name, note) {
+            self.learn(now, index, standing, note);
         }
     }
 
     /// Records a newer status for a member, and schedules it for gossip.
-    pub(super) fn learn(&mut self, now: Instant, place: usize, standing: Standing, note: T) {
+    pub(super) fn learn(&mut self, now: Instant, index: usize, standing: Standing, note: T) {
         // A member sends about two frames per interval, and an update needs log2(members) intervals
         // to spread.
         let bits = usize::BITS - self.table.members.len().leading_zeros();
-        let tell = u8::try_from(bits + 3).unwrap_or(u8::MAX);
-        let Some(member) = self.table.members.get_mut(place) else {
+        let transmissions = u8::try_from(bits + 3).unwrap_or(u8::MAX);
+        let Some(member) = self.table.members.get_mut(index) else {
             return;
         };
-        let has_refuted = !standing.is_same_incarnation(member.standing);
-        if has_refuted {
+
+        // A new incarnation ends all earlier suspicions, and may bring a new note.
+        let is_new_incarnation = !standing.is_same_incarnation(member.standing);
+        if is_new_incarnation {
             member.is_accused = false;
             member.has_news |= member.note != note;
             member.note = note;
         }
+        // Confirming a suspicion must not restart its timeout.
         let is_suspected = standing.suspects() > 0;
-        if has_refuted || !is_suspected || member.standing.suspects() == 0 {
+        if is_new_incarnation || !is_suspected || member.standing.suspects() == 0 {
             member.since = now;
         }
-        if !member.standing.is_here() {
+        // A new or returning member is first probed in the next round.
+        if !member.standing.is_live() {
             member.round = self.round;
         }
-        self.table.present -= usize::from(member.standing.is_here());
-        self.table.present += usize::from(standing.is_here());
+
+        self.table.present -= usize::from(member.standing.is_live());
+        self.table.present += usize::from(standing.is_live());
         self.table.to_tell += usize::from(member.tell == 0);
-        member.tell = tell;
+        member.tell = transmissions;
         member.standing = standing;
-        self.has_events |= member.has_news || member.is_told != standing.is_here();
+        self.has_events |= member.has_news || member.is_told != standing.is_live();
         let since = member.since;
+
         // Probing has stopped if all others had left.
-        if standing.is_here() {
-            self.begin(now);
+        if standing.is_live() {
+            self.start_probing(now);
         }
         if is_suspected {
-            let wait = self.wait(standing.suspects(), self.table.present);
-            let end = since.saturating_add(wait);
+            let timeout = self.suspicion_timeout(standing.suspects(), self.table.present);
+            let end = since.saturating_add(timeout);
             self.verdict = self.verdict.min(self.final_pings_start(end));
         }
     }
 
-    /// Responds to the frame according to its kind.
+    /// Responds to the frame according to its kind. `last` is the name in its last record.
     #[inline]
-    fn answer(&mut self, head: &Head<I, T>, mut last: Option<I>) {
+    fn respond(&mut self, head: &Head<I, T>, mut last: Option<I>) {
         let Head {
             kind,
             number,
@@ -162,6 +176,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             other,
             ..
         } = *head;
+
         if kind == Kind::Table && number == NAMES_NEXT && last.is_none() {
             // The ping and its answer carry what the records would have said.
             if other != self.me && self.member(other).is_none() {
@@ -169,12 +184,15 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             }
             last = Some(other);
         }
+
         // Relay only to members, whatever the sender asks for.
         let knows_other = || self.table.find(other).is_ok();
         match kind {
             Kind::Ping => self.queue_frame(Kind::Pong, from, number, other),
             Kind::Pong if other == self.me => self.on_ack(from, number),
+            // As a helper, relay the ack to the member that probes.
             Kind::Pong if knows_other() => self.queue_frame(Kind::Passed, other, number, from),
+            // As a helper, ping the target and confirm the request at once.
             Kind::Ask if knows_other() => {
                 self.queue_frame(Kind::Ping, other, number, from);
                 self.queue_frame(Kind::Passed, from, number, self.me);

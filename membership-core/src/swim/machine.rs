@@ -34,7 +34,7 @@ impl Default for Config {
     }
 }
 
-/// A queued frame. Its contents are filled in when the driver takes it.
+/// A queued frame. The statuses and the gossip are filled in when the driver takes it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Errand<I> {
@@ -49,10 +49,13 @@ pub(super) struct Errand<I> {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Looked<I> {
+    /// No part of the table has arrived yet.
     Nothing,
+    /// The table has arrived up to and including this name.
     Until(I),
     /// One member's table ended at this name. A longer table may still continue.
     Ended(I),
+    /// The sync ended without a record, or none has started.
     All,
 }
 
@@ -68,6 +71,7 @@ impl<I> Looked<I> {
 pub(super) struct Probe<I> {
     /// The member being probed, or `None` once it has answered.
     pub(super) target: Option<I>,
+    /// The sequence number, which the ack must repeat.
     pub(super) number: u16,
     /// Whether a helper has confirmed the ping-req.
     pub(super) is_heard: bool,
@@ -114,16 +118,21 @@ pub(super) struct Probe<I> {
 pub struct Swim<I, const N: usize, T = [u8; 0]> {
     pub(super) config: Config,
     pub(super) me: I,
+    /// This member's own status.
     pub(super) standing: Standing,
     pub(super) note: T,
     pub(super) table: Table<I, N, T>,
+    /// The frames that wait for `poll_transmit`.
     pub(super) errands: Vec<Errand<I>, QUEUED_FRAMES_MAX>,
     pub(super) probe: Probe<I>,
-    /// The deadlines, in pause-free time, of the next probe, the current probe's direct ack, and
-    /// the next suspicion check.
+    /// When the next probe begins. This and the next two deadlines are in pause-free time, and are
+    /// `Instant::MAX` while they are not set.
     pub(super) turn: Instant,
+    /// The deadline for the current probe's direct ack, after which helpers are asked.
     pub(super) patience: Instant,
+    /// When the suspects are checked next.
     pub(super) verdict: Instant,
+    /// The source of pause-free time.
     pub(super) awake: Awake,
     pub(super) jitter: Jitter,
     /// Flips once all members have been probed.
@@ -138,6 +147,7 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
     pub(super) slowness: u8,
     /// The table index at which gossip continues.
     pub(super) cursor: usize,
+    /// Whether `poll_event` may find a change. It saves a scan of the table.
     pub(super) has_events: bool,
 }
 
@@ -201,15 +211,19 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if contact == self.me {
             return Err(Refused::Namesake);
         }
-        let place = self.table.find(contact).ok();
-        let place = place.or_else(|| self.add(contact, self.note));
-        let seed = place.and_then(|place| self.table.members.get_mut(place));
+
+        // A new entry needs some note until the contact's own arrives, so it gets this member's.
+        let index = self.table.find(contact).ok();
+        let index = index.or_else(|| self.add(contact, self.note));
+        let seed = index.and_then(|index| self.table.members.get_mut(index));
         seed.ok_or(Refused::Full)?.is_seed = true;
-        let now = self.awake.pass(now, self.due());
+
+        let now = self.awake.pass(now, self.next_deadline());
+        // Only a new incarnation overrides the departure that the others know of.
         if self.standing.has_left() {
             self.standing = self.standing.renewed();
         }
-        self.begin(now);
+        self.start_probing(now);
         self.looked = Looked::Nothing;
         self.pull_table(contact);
         Ok(())
@@ -218,10 +232,12 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Publishes a new note for this member. It reaches all others within a few intervals.
     pub fn publish(&mut self, note: T) {
         self.note = note;
+        // The others accept a new note only with a new incarnation.
         let renewed = self.standing.renewed();
-        self.standing = match self.standing.has_left() {
-            true => renewed.left(),
-            false => renewed,
+        self.standing = if self.standing.has_left() {
+            renewed.left()
+        } else {
+            renewed
         };
         self.announce();
     }
@@ -230,21 +246,25 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// only the members that named this one in [`join`](Self::join) look for it.
     pub fn leave(&mut self) {
         self.standing = self.standing.left();
-        (self.turn, self.patience) = (Instant::MAX, Instant::MAX);
-        (self.verdict, self.probe.target) = (Instant::MAX, None);
+        self.turn = Instant::MAX;
+        self.patience = Instant::MAX;
+        self.verdict = Instant::MAX;
+        self.probe.target = None;
         self.announce();
     }
 
     /// The other live members, including suspects, sorted by name.
     pub fn members(&self) -> impl Iterator<Item = &Member<I, T>> {
         let members = self.table.members.iter();
-        members.filter(|it| it.standing.is_here())
+        members.filter(|member| member.standing.is_live())
     }
 
     /// Looks up a live member by name.
     #[must_use]
     pub fn member(&self, name: I) -> Option<&Member<I, T>> {
-        self.table.get(name).filter(|it| it.standing.is_here())
+        self.table
+            .get(name)
+            .filter(|member| member.standing.is_live())
     }
 
     /// Lifeguard's local health multiplier, from 0 to 8: the number of extra intervals for which
@@ -275,11 +295,12 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Starts probing after a random fraction of an interval, so that members that start together
-    /// do not send together.
-    pub(super) fn begin(&mut self, now: Instant) {
+    /// do not send together. Does nothing if this member already probes, or has left.
+    pub(super) fn start_probing(&mut self, now: Instant) {
         if self.turn == Instant::MAX && !self.standing.has_left() {
-            let part = (self.jitter.next_u64() >> 56) + 1;
-            let wait = self.config.interval.saturating_mul(part);
+            // From 1/256 to 256/256 of the interval.
+            let fraction = (self.jitter.next_u64() >> 56) + 1;
+            let wait = self.config.interval.saturating_mul(fraction);
             self.turn = now.saturating_add(wait.saturating_div(256));
         }
     }
@@ -288,12 +309,12 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// loss.
     #[inline]
     pub(super) fn queue_frame(&mut self, kind: Kind, to: I, number: u16, other: I) {
-        let errand = Errand {
+        let frame = Errand {
             kind,
             to,
             number,
             other,
         };
-        let _ = self.errands.push(errand);
+        let _ = self.errands.push(frame);
     }
 }

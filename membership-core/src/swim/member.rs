@@ -18,7 +18,7 @@ pub struct Member<I, T> {
     pub(super) since: Instant,
     /// How many more frames must gossip its status.
     pub(super) tell: u8,
-    /// The round in which it was last probed.
+    /// The value of `Swim::round` when it was last probed.
     pub(super) round: bool,
     /// Whether this member's own probe has suspected it in its current incarnation.
     pub(super) is_accused: bool,
@@ -46,11 +46,11 @@ impl<I: Copy, T> Member<I, T> {
     }
 
     #[inline]
-    fn is(&self, wanted: Wanted) -> bool {
+    fn matches(&self, wanted: Wanted) -> bool {
         match wanted {
-            Wanted::Present => self.standing.is_here(),
-            Wanted::Unasked(round) => self.round != round && self.standing.is_here(),
-            Wanted::Gone => !self.standing.is_here() && (self.is_seed || !self.standing.has_left()),
+            Wanted::Live => self.standing.is_live(),
+            Wanted::Unprobed(round) => self.round != round && self.standing.is_live(),
+            Wanted::Gone => !self.standing.is_live() && (self.is_seed || !self.standing.has_left()),
         }
     }
 
@@ -63,13 +63,14 @@ impl<I: Copy, T> Member<I, T> {
     }
 }
 
-/// The other members.
+/// The other members, both live and gone (failed or left), sorted by name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Table<I, const N: usize, T> {
     pub(super) members: Vec<Member<I, T>, N>,
     /// The number of members with an update to gossip.
     pub(super) to_tell: usize,
+    /// The number of live members, including suspects.
     pub(super) present: usize,
 }
 
@@ -100,9 +101,10 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     fn eviction_candidate(&self) -> Option<I> {
         let mut longest: Option<&Member<I, T>> = None;
         for member in &self.members {
-            let is_gone = !member.standing.is_here() && !member.is_told;
+            let is_gone = !member.standing.is_live() && !member.is_told;
             if is_gone
-                && longest.is_none_or(|it| (member.is_seed, member.since) < (it.is_seed, it.since))
+                && longest
+                    .is_none_or(|best| (member.is_seed, member.since) < (best.is_seed, best.since))
             {
                 longest = Some(member);
             }
@@ -119,44 +121,49 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         if self.members.is_full() {
             self.remove(self.eviction_candidate()?);
         }
-        let (Ok(place) | Err(place)) = self.find(newcomer.name);
-        // `Vec::insert` could panic on a bad index.
+
+        let (Ok(index) | Err(index)) = self.find(newcomer.name);
+        // `Vec::insert` could panic on a bad index, so push the member and rotate it into position.
         self.members.push(newcomer).ok()?;
-        let behind = self.members.get_mut(place..);
-        if let Some((last, after)) = behind.and_then(<[_]>::split_last_mut) {
+        let tail = self.members.get_mut(index..);
+        if let Some((last, after)) = tail.and_then(<[_]>::split_last_mut) {
             after.iter_mut().for_each(|other| mem::swap(other, last));
         }
-        Some(place)
+        Some(index)
     }
 
+    /// Removes a member, which must be in the table.
     fn remove(&mut self, name: I) {
+        // `Vec::remove` could panic too, so pop the last member and shift the others down.
         let Some(mut moved) = self.members.pop() else {
             return;
         };
-        for place in self.members.iter_mut().rev() {
+        for slot in self.members.iter_mut().rev() {
             if moved.name == name {
                 break;
             }
-            mem::swap(place, &mut moved);
+            mem::swap(slot, &mut moved);
         }
         self.to_tell = self.to_tell.saturating_sub(usize::from(moved.tell > 0));
     }
 
     /// The next index, wrapping around.
     #[inline]
-    pub(super) fn after(&self, place: usize) -> usize {
-        let next = place.saturating_add(1);
+    pub(super) fn after(&self, index: usize) -> usize {
+        let next = index.saturating_add(1);
         if next < self.members.len() { next } else { 0 }
     }
 
-    /// The index of the first matching member from this index on, wrapping around.
-    pub(super) fn next(&self, mut place: usize, wanted: Wanted, except: &[I]) -> Option<usize> {
+    /// The index of the first wanted member that is not in `except`, searching from `index` on and
+    /// wrapping around.
+    pub(super) fn next(&self, mut index: usize, wanted: Wanted, except: &[I]) -> Option<usize> {
         for _ in &self.members {
-            let member = self.members.get(place);
-            if member.is_some_and(|it| it.is(wanted) && !except.contains(&it.name)) {
-                return Some(place);
+            let member = self.members.get(index);
+            if member.is_some_and(|member| member.matches(wanted) && !except.contains(&member.name))
+            {
+                return Some(index);
             }
-            place = self.after(place);
+            index = self.after(index);
         }
         None
     }
@@ -165,10 +172,10 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
 /// A filter for `Table::next`.
 #[derive(Clone, Copy)]
 pub(super) enum Wanted {
-    /// Live.
-    Present,
+    /// Alive or suspected.
+    Live,
     /// Live, and not yet probed in this round.
-    Unasked(bool),
+    Unprobed(bool),
     /// Failed, or a seed node that has left.
     Gone,
 }

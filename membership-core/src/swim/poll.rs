@@ -28,7 +28,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let yours = self
             .table
             .get(to)
-            .map_or(Standing::UNKNOWN, |it| it.standing);
+            .map_or(Standing::UNKNOWN, |member| member.standing);
         let mut head = Head {
             kind,
             group: self.config.group,
@@ -39,6 +39,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             other,
             note: self.note,
         };
+
+        // Without room for a record, a table frame names the next live member in its header.
         let len = buffer.len();
         let mut part: &[Member<I, T>] = &[];
         if kind == Kind::Table {
@@ -46,11 +48,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             if len < Self::GOSSIP_FRAME_MIN
                 && let Some(next) = part
                     .iter()
-                    .find(|it| it.name != to && it.standing.is_here())
+                    .find(|member| member.name != to && member.standing.is_live())
             {
-                (head.number, head.other) = (NAMES_NEXT, next.name);
+                head.number = NAMES_NEXT;
+                head.other = next.name;
             }
         }
+
         let rest = head.put(buffer).ok()?;
         let left = if kind == Kind::Table {
             Self::put_table(part, to, rest)
@@ -62,21 +66,21 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         Some((to, buffer.get(..len.saturating_sub(left))?))
     }
 
-    /// The members after the one that is named, or all of them.
-    fn table_part(&self, behind: Option<I>) -> &[Member<I, T>] {
-        let start = match behind.map(|behind| self.table.find(behind)) {
+    /// The members whose names follow `after`, or all of them if it is `None`.
+    fn table_part(&self, after: Option<I>) -> &[Member<I, T>] {
+        let start = match after.map(|after| self.table.find(after)) {
             None => 0,
-            Some(Ok(place)) => place.saturating_add(1),
-            Some(Err(place)) => place,
+            Some(Ok(index)) => index.saturating_add(1),
+            Some(Err(index)) => index,
         };
         self.table.members.get(start..).unwrap_or_default()
     }
 
-    /// Writes what fits of a part of the table, and returns how many bytes are left.
+    /// Writes as many members of `part` as fit, and returns the number of unused bytes.
     fn put_table(part: &[Member<I, T>], to: I, mut rest: &mut [u8]) -> usize {
         let mut left = rest.len();
         for member in part {
-            // Skip seed nodes that have never been heard from.
+            // Skip the recipient, and seed nodes that have never been heard from.
             if member.name == to || member.standing == Standing::CONTACT {
                 continue;
             }
@@ -93,14 +97,16 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Writes as many updates as fit, round-robin, and returns the number of unused bytes.
     fn put_gossip(&mut self, to: I, mut rest: &mut [u8]) -> usize {
         let mut left = rest.len();
-        let mut to_tell = self.table.to_tell;
+        let mut remaining = self.table.to_tell;
         for _ in 0..self.table.members.len() {
-            if to_tell == 0 {
+            if remaining == 0 {
                 break;
             }
             if let Some(member) = self.table.members.get_mut(self.cursor)
                 && member.tell > 0
             {
+                // The header already carries the recipient's status, which counts as a
+                // transmission.
                 if member.name != to {
                     let record = (&member.name, member.standing, &member.note);
                     let Ok(unused) = put_record(record, rest) else {
@@ -109,7 +115,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                     rest = unused;
                     left = rest.len();
                 }
-                to_tell -= 1;
+                remaining -= 1;
                 member.tell -= 1;
                 self.table.to_tell -= usize::from(member.tell == 0);
             }
@@ -123,19 +129,22 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if !self.has_events {
             return None;
         }
+
         for member in &mut self.table.members {
-            let is_here = member.standing.is_here();
+            let is_live = member.standing.is_live();
             let has_news = mem::take(&mut member.has_news);
-            if member.is_told != is_here {
-                member.is_told = is_here;
-                let event = match is_here {
-                    true => Event::Joined,
-                    false if member.standing.has_left() => Event::Left,
-                    false => Event::Failed,
+            if member.is_told != is_live {
+                member.is_told = is_live;
+                let event = if is_live {
+                    Event::Joined
+                } else if member.standing.has_left() {
+                    Event::Left
+                } else {
+                    Event::Failed
                 };
                 return Some(event(member.name));
             }
-            if is_here && has_news {
+            if is_live && has_news {
                 return Some(Event::Changed(member.name));
             }
         }
@@ -147,7 +156,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// known.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let due = self.due();
+        let due = self.next_deadline();
         let alarm = self.awake.alarm(due);
         (due < Instant::MAX && alarm < Instant::MAX).then_some(alarm)
     }

@@ -10,6 +10,7 @@ use crate::{Duration, Instant};
 
 /// The number of helpers for an indirect probe.
 const HELPERS: usize = 3;
+/// The cap on the local health multiplier.
 const SLOWNESS_MAX: u8 = 8;
 /// In this many final intervals of a suspicion, every member pings the suspect directly.
 const FINAL_PING_INTERVALS: u64 = 3;
@@ -27,11 +28,12 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// A reading far in the future counts as a pause of this process, and accuses no member. The
     /// timers run again after two readings of the corrected clock; see [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
-        let due = self.due();
+        let due = self.next_deadline();
         let now = self.awake.pass(now, due);
         if now < due || due == Instant::MAX {
             return;
         }
+
         if now >= self.patience {
             self.patience = Instant::MAX;
             self.send_ping_requests();
@@ -47,7 +49,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// The next deadline, in pause-free time.
     #[inline]
-    pub(super) fn due(&self) -> Instant {
+    pub(super) fn next_deadline(&self) -> Instant {
         self.turn.min(self.patience).min(self.verdict)
     }
 
@@ -60,26 +62,31 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if !self.probe.is_heard {
             self.slow_down();
         }
-        let Ok(place) = self.table.find(target) else {
+
+        // Suspect a member only once per incarnation, so that confirmations are independent.
+        let Ok(index) = self.table.find(target) else {
             return;
         };
-        if let Some(member) = self.table.members.get_mut(place)
-            && member.standing.is_here()
+        if let Some(member) = self.table.members.get_mut(index)
+            && member.standing.is_live()
             && !member.is_accused
         {
-            let (standing, note) = (member.standing.suspected(), member.note);
+            let standing = member.standing.suspected();
+            let note = member.note;
             member.is_accused = true;
             if standing != member.standing {
-                self.learn(now, place, standing, note);
+                self.learn(now, index, standing, note);
             }
         }
     }
 
+    /// Starts the next interval: pings the next target, and syncs the table if that is due.
     fn begin_probe(&mut self, now: Instant) {
-        let times = u64::from(self.slowness) + 1;
-        let interval = self.config.interval.saturating_mul(times);
+        let multiplier = u64::from(self.slowness) + 1;
+        let interval = self.config.interval.saturating_mul(multiplier);
         self.turn = now.saturating_add(interval);
         self.patience = Instant::MAX;
+
         let target = self.next_target();
         if let Some(target) = target {
             self.probe.target = Some(target);
@@ -88,6 +95,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             self.patience = now.saturating_add(interval.saturating_div(2));
             self.queue_frame(Kind::Ping, target, self.probe.number, self.me);
         }
+
         self.turns = self.turns.saturating_add(1);
         let is_due = self.turns > SYNC_INTERVALS + self.table.members.len() / 8;
         // If part of a table was lost, continue the sync with another member.
@@ -99,10 +107,12 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Picks a member not yet probed in this round. The search starts at a random index, so that
     /// members rarely probe in the same order.
     fn next_target(&mut self) -> Option<I> {
+        // If all members have been probed, the second pass starts the next round.
         for _ in 0..2 {
-            let (start, round) = (self.draw(), self.round);
-            let place = self.table.next(start, Wanted::Unasked(round), &[]);
-            if let Some(member) = place.and_then(|place| self.table.members.get_mut(place)) {
+            let start = self.random_index();
+            let round = self.round;
+            let index = self.table.next(start, Wanted::Unprobed(round), &[]);
+            if let Some(member) = index.and_then(|index| self.table.members.get_mut(index)) {
                 member.round = round;
                 return Some(member.name);
             }
@@ -112,10 +122,11 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// A random table index.
-    fn draw(&mut self) -> usize {
+    fn random_index(&mut self) -> usize {
+        // Scale 32 random bits to the table's length, which needs no division.
         let drawn = self.jitter.next_u64() >> 32;
-        let places = self.table.members.len() as u64;
-        usize::try_from(drawn.wrapping_mul(places) >> 32).unwrap_or(0)
+        let len = self.table.members.len() as u64;
+        usize::try_from(drawn.wrapping_mul(len) >> 32).unwrap_or(0)
     }
 
     /// Syncs the table, alternately with a live member and with one that is gone.
@@ -129,25 +140,28 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             self.turns = 0;
             self.wants_gone = !self.wants_gone;
         }
+
         self.wants_gone |= is_alone;
-        let start = self.draw();
-        let place = match self.wants_gone {
-            true => self.table.next(start, Wanted::Gone, &[]),
-            false => None,
+        let start = self.random_index();
+        let index = if self.wants_gone {
+            self.table.next(start, Wanted::Gone, &[])
+        } else {
+            None
         };
-        let place = place.or_else(|| self.table.next(start, Wanted::Present, &[]));
-        if let Some(member) = place.and_then(|place| self.table.members.get(place)) {
+        let index = index.or_else(|| self.table.next(start, Wanted::Live, &[]));
+        if let Some(member) = index.and_then(|index| self.table.members.get(index)) {
             let name = member.name;
             self.wants_gone = false;
             self.pull_table(name);
         } else if is_alone {
-            // All have left.
+            // All others have left, so stop probing until a member appears.
             self.turn = Instant::MAX;
         }
     }
 
     /// Requests the next part of a member's table.
     pub(super) fn pull_table(&mut self, name: I) {
+        // The number is 1 to continue after `last`, and 0 to start from the beginning.
         match self.looked {
             Looked::Until(last) => self.queue_frame(Kind::Pull, name, 1, last),
             Looked::Nothing | Looked::Ended(_) | Looked::All => {
@@ -157,34 +171,37 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Returns `first`, followed by a few live members spread over the table.
-    fn some(&mut self, first: I) -> Vec<I, { HELPERS + 1 }> {
-        let mut some = Vec::new();
-        let _ = some.push(first);
-        let mut start = self.draw();
+    fn pick_members(&mut self, first: I) -> Vec<I, { HELPERS + 1 }> {
+        let mut picked = Vec::new();
+        let _ = picked.push(first);
+        let mut start = self.random_index();
         let len = self.table.members.len();
         for _ in 0..HELPERS {
-            let place = self.table.next(start, Wanted::Present, &some);
-            if let Some(member) = place.and_then(|place| self.table.members.get(place)) {
-                let _ = some.push(member.name);
+            let index = self.table.next(start, Wanted::Live, &picked);
+            if let Some(member) = index.and_then(|index| self.table.members.get(index)) {
+                let _ = picked.push(member.name);
             }
+            // Move on by a quarter of the table, wrapping around.
             start += len / 4;
             start -= if start < len { 0 } else { len };
         }
-        some
+        picked
     }
 
+    /// Asks a few helpers to ping the target, which has not answered the direct ping.
     fn send_ping_requests(&mut self) {
         let Some(target) = self.probe.target else {
             return;
         };
-        for helper in self.some(target).iter().skip(1) {
+        for helper in self.pick_members(target).iter().skip(1) {
             self.queue_frame(Kind::Ask, *helper, self.probe.number, target);
         }
     }
 
     /// Sends this member's status, which every header carries, to a few others.
     pub(super) fn announce(&mut self) {
-        for other in self.some(self.me).iter().skip(1) {
+        // The frame is an unsolicited ack, because that causes no reply.
+        for other in self.pick_members(self.me).iter().skip(1) {
             self.queue_frame(Kind::Pong, *other, 0, *other);
         }
     }
@@ -204,22 +221,24 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.probe.is_heard |= self.probe.number == number;
     }
 
+    /// Raises the local health multiplier, after a sign that this member is slow.
     pub(super) fn slow_down(&mut self) {
         self.slowness = self.slowness.saturating_add(1).min(SLOWNESS_MAX);
     }
 
     /// The suspicion timeout with `suspects` suspecting members, in a group with `others` other
     /// members.
-    pub(super) fn wait(&self, suspects: u32, others: usize) -> Duration {
+    pub(super) fn suspicion_timeout(&self, suspects: u32, others: usize) -> Duration {
         // Long enough for the suspicion to reach all members and the refutation to come back.
         let bits = usize::BITS - others.leading_zeros();
         let shortest = self.config.interval.saturating_mul(u64::from(bits) + 3);
+
         // A small group has too few members to provide all confirmations.
         let missing = 3_usize.saturating_sub(others.saturating_sub(1));
-        let sure = (suspects as usize)
+        let confirmations = (suspects as usize)
             .saturating_sub(1)
             .saturating_add(missing);
-        shortest.saturating_mul(SUSPICION_FACTORS.get(sure).copied().unwrap_or(1))
+        shortest.saturating_mul(SUSPICION_FACTORS.get(confirmations).copied().unwrap_or(1))
     }
 
     /// When to start pinging a suspect whose timeout expires at `end`, in case its refutation was
@@ -232,22 +251,26 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     fn expire_suspects(&mut self, now: Instant) {
         let present = self.table.present;
         let mut next = Instant::MAX;
-        for place in 0..self.table.members.len() {
-            let Some(member) = self.table.members.get(place) else {
+        for index in 0..self.table.members.len() {
+            let Some(member) = self.table.members.get(index) else {
                 break;
             };
-            let (name, standing, note) = (member.name, member.standing, member.note);
+            let name = member.name;
+            let standing = member.standing;
+            let note = member.note;
             if standing.suspects() == 0 {
                 continue;
             }
-            let wait = self.wait(standing.suspects(), present);
-            let end = member.since.saturating_add(wait);
+
+            let timeout = self.suspicion_timeout(standing.suspects(), present);
+            let end = member.since.saturating_add(timeout);
             let final_pings_start = self.final_pings_start(end);
             if now >= end {
-                self.learn(now, place, standing.failed(), note);
+                self.learn(now, index, standing.failed(), note);
             } else if now < final_pings_start {
                 next = next.min(final_pings_start);
             } else {
+                // The ping's header tells the suspect of the suspicion, and its ack refutes it.
                 self.queue_frame(Kind::Ping, name, 0, self.me);
                 next = next.min(end).min(now.saturating_add(self.config.interval));
             }

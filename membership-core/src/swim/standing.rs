@@ -9,6 +9,7 @@
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Standing(pub(super) u32);
 
+/// The number of states per incarnation. State 0 is alive and not suspected.
 const STATES: u32 = 8;
 /// States 1 to 4 count the suspecting members, saturating at 4. State 5 is unused and counts as 4.
 const SUSPECTS_MAX: u32 = 4;
@@ -27,21 +28,23 @@ impl Standing {
         self.0 % STATES
     }
 
-    const fn with(self, state: u32) -> Self {
+    /// The same incarnation in another state.
+    const fn with_state(self, state: u32) -> Self {
         Self(self.0 & !(STATES - 1) | state)
     }
 
+    /// Whether this status is newer than `other`, in wrapping order.
     pub(super) const fn beats(self, other: Self) -> bool {
         let ahead = self.0.wrapping_sub(other.0);
         ahead != 0 && ahead < 1 << 31
     }
 
-    /// Whether both have the same incarnation.
     pub(super) const fn is_same_incarnation(self, other: Self) -> bool {
         self.0 / STATES == other.0 / STATES
     }
 
-    pub(super) const fn is_here(self) -> bool {
+    /// Whether the member has neither failed nor left. A suspect is still live.
+    pub(super) const fn is_live(self) -> bool {
         self.state() < FAILED
     }
 
@@ -49,7 +52,7 @@ impl Standing {
         self.state() == LEFT
     }
 
-    /// The number of members that suspect it.
+    /// The number of members that suspect this one, or 0 if it is gone.
     pub(super) const fn suspects(self) -> u32 {
         match self.state() {
             state @ 0..=SUSPECTS_MAX => state,
@@ -61,7 +64,7 @@ impl Standing {
     /// Adds one suspecting member.
     pub(super) const fn suspected(self) -> Self {
         let suspects = self.suspects() + 1;
-        self.with(if suspects > SUSPECTS_MAX {
+        self.with_state(if suspects > SUSPECTS_MAX {
             SUSPECTS_MAX
         } else {
             suspects
@@ -69,23 +72,23 @@ impl Standing {
     }
 
     pub(super) const fn failed(self) -> Self {
-        self.with(FAILED)
+        self.with_state(FAILED)
     }
 
     pub(super) const fn left(self) -> Self {
-        self.with(LEFT)
+        self.with_state(LEFT)
     }
 
     /// The status to adopt from gossip: a reported failure counts only as a suspicion.
     pub(super) const fn as_gossip(self) -> Self {
         match self.state() {
-            FAILED => self.with(SUSPECTS_MAX),
+            FAILED => self.with_state(SUSPECTS_MAX),
             _ => self,
         }
     }
 
     /// Alive in the next incarnation, which overrides all states of this one.
     pub(super) const fn renewed(self) -> Self {
-        Self(self.with(0).0.wrapping_add(STATES))
+        Self(self.with_state(0).0.wrapping_add(STATES))
     }
 }
