@@ -88,12 +88,15 @@ pub struct AtomicSteadyClock<S = Native> {
 }
 
 /// Updates the word atomically and returns its new value. Skips the write if it is unchanged.
+///
+/// `crowded` makes the error for a storage that too many threads are using at once.
 #[inline]
 fn replace<S: Storage, E>(
     storage: &S,
     crowded: impl FnOnce() -> E,
     next: impl Fn(u64) -> Result<u64, E>,
 ) -> Result<u64, E> {
+    // `advance` writes nothing after an error, so an unchanged word is passed out as one.
     let advanced = storage.advance(|number| match next(number) {
         Ok(new) if new == number => Err(Ok(new)),
         Ok(new) => Ok(new),
@@ -133,7 +136,7 @@ impl<S: Storage> AtomicBucket<S> {
     }
 
     /// As [`Bucket::change_rate`](crate::Bucket::change_rate). One thread calls it, once for each
-    /// change. What another thread still takes at the old rate is refilled at the old rate.
+    /// change. Tokens that another thread still takes at the old rate are refilled at the old rate.
     ///
     /// # Errors
     ///
@@ -195,6 +198,7 @@ impl<S: Storage> AtomicBreaker<S> {
         word.is_some_and(|word| breaker::admit(word, now, rules).is_err())
     }
 
+    /// Applies `next` and returns the new word, or `None` if too many threads are inside a call.
     #[inline]
     fn change(&self, next: impl Fn(u64) -> u64) -> Option<u64> {
         replace(&self.0, || (), |word| Ok(next(word))).ok()
@@ -230,6 +234,8 @@ impl<S: Storage> AtomicSteadyClock<S> {
         Instant::from_micros(self.try_observe(reading).unwrap_or(0))
     }
 
+    /// Rebuilds a `SteadyClock` from the three words, passes it the reading, and writes it back.
+    /// Fails if too many threads are inside a call.
     fn try_observe(&self, reading: Instant) -> Result<u64, ()> {
         let load = |storage: &S| storage.load().map_err(|_| ());
         // The time is read before the offset and written after it. So a time is never combined with
@@ -240,17 +246,22 @@ impl<S: Storage> AtomicSteadyClock<S> {
             latest: Latest::new(Instant::from_micros(now.wrapping_sub(offset))),
             now: Instant::from_micros(now),
         };
+
+        // A correction takes two readings that are far behind, so replay the previous one.
         let behind = load(&self.behind)?.checked_sub(1).map(Instant::from_micros);
         if let Some(behind) = behind.filter(|behind| *behind < clock.latest.now()) {
             clock.observe(behind);
         }
         let next = clock.observe(reading).as_micros();
-        let moved = next.wrapping_sub(clock.latest.now().as_micros());
+        let new_offset = next.wrapping_sub(clock.latest.now().as_micros());
+
         // Of the threads that see the same jump, only one applies it.
-        let apply = |known| (known == offset).then_some(moved).ok_or(());
+        let apply = |known| (known == offset).then_some(new_offset).ok_or(());
         if replace(&self.offset, || (), apply).is_err() {
             return load(&self.now);
         }
+
+        // `Latest` has a timeout only while it waits for a second reading that is far behind.
         let behind = clock.latest.poll_timeout();
         let behind = behind.map_or(0, |_| reading.as_micros().saturating_add(1));
         replace(&self.behind, || (), |_| Ok(behind))?;

@@ -22,7 +22,7 @@ use core::fmt;
 
 use clocks::{Duration, Instant};
 
-use crate::word::{REST_BITS, after, begin, doubled, tick};
+use crate::word::{REST_BITS, after, doubled, start_of, tick};
 
 /// When a breaker opens, and when it closes. All values are safe; 0 counts as 1.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -151,10 +151,10 @@ impl Breaker {
     /// Returns a permit without an outcome. If it was the probe's, the next call becomes the probe.
     pub(crate) fn release(&mut self, now: Instant, permit: &Permit, rules: &Rules) {
         let word = self.0;
-        let now = reported(word, now, rules);
-        if *permit == Permit::of(word) && kind(word) == PROBING && now < time(word) {
+        let now = report_tick(word, now, rules);
+        if *permit == Permit::of(word) && state(word) == PROBING && now < time(word) {
             // Use a later tick, or the next probe would get the same permit as this one.
-            self.0 = join(after(now, Duration::ZERO), OPEN | within(word));
+            self.0 = pack(after(now, Duration::ZERO), OPEN | counters(word));
         }
     }
 
@@ -173,43 +173,50 @@ impl Breaker {
 }
 
 // A word holds a time in its upper bits, and the state and counters in its lower bits. Time and
-// state together identify a period uniquely.
+// state together identify a period uniquely. The transitions below are pure functions of the word,
+// so that `AtomicBreaker` can share them. In their matches, state 0 is `CLOSED`.
 
 /// Closed since the word's time. The counter is the debt, in units of successes.
 pub(crate) const CLOSED: u64 = 0;
 /// Open until the word's time, after which the next call is a probe. The counters track probes.
-const OPEN: u32 = 1 << WITHIN_BITS;
+const OPEN: u32 = 1 << COUNTER_BITS;
 /// Half-open: a probe is in flight, and times out at the word's time. The counters track probes.
-const PROBING: u32 = 2 << WITHIN_BITS;
+const PROBING: u32 = 2 << COUNTER_BITS;
 
 /// The mask of the counters. For probes, the low eight bits count successes and the next eight
 /// count earlier failures.
-const WITHIN: u32 = (1 << WITHIN_BITS) - 1;
-const WITHIN_BITS: u32 = 20;
-const FAILED_BITS: u32 = 8;
+const COUNTER_MASK: u32 = (1 << COUNTER_BITS) - 1;
+const COUNTER_BITS: u32 = 20;
+/// The position of the count of failed probes among the counters.
+const FAILED_SHIFT: u32 = 8;
+
+/// The word's time, in ticks.
 #[inline]
 const fn time(word: u64) -> u64 {
     word >> REST_BITS
 }
 
+/// The word's state: 0 if it is closed, `OPEN` or `PROBING`.
 #[inline]
-const fn kind(word: u64) -> u32 {
+const fn state(word: u64) -> u32 {
     low(word) & (OPEN | PROBING)
 }
 
 #[inline]
-const fn within(word: u64) -> u32 {
-    low(word) & WITHIN
+const fn counters(word: u64) -> u32 {
+    low(word) & COUNTER_MASK
 }
 
+/// The low 32 bits.
 #[inline]
 const fn low(word: u64) -> u32 {
     let [.., a, b, c, d] = word.to_be_bytes();
     u32::from_be_bytes([a, b, c, d])
 }
 
+/// Makes a word from a time in ticks, and the state and counters in `rest`.
 #[inline]
-fn join(time: u64, rest: u32) -> u64 {
+fn pack(time: u64, rest: u32) -> u64 {
     time << REST_BITS | u64::from(rest)
 }
 
@@ -217,14 +224,14 @@ impl Permit {
     /// The permit for this word's period.
     #[inline]
     pub(crate) fn of(word: u64) -> Self {
-        Self(join(time(word), kind(word)))
+        Self(pack(time(word), state(word)))
     }
 }
 
 /// The word after admitting a call.
 #[inline]
 pub(crate) fn admit(word: u64, now: Instant, rules: &Rules) -> Result<u64, Open> {
-    match kind(word) {
+    match state(word) {
         0 => Ok(word),
         _ => probe(word, tick(now), rules),
     }
@@ -233,13 +240,13 @@ pub(crate) fn admit(word: u64, now: Instant, rules: &Rules) -> Result<u64, Open>
 /// Admits a probe if the open period has ended.
 fn probe(mut word: u64, now: u64, rules: &Rules) -> Result<u64, Open> {
     while now >= time(word) {
-        if kind(word) == OPEN {
-            return Ok(join(after(now, rules.probe_time), PROBING | within(word)));
+        if state(word) == OPEN {
+            return Ok(pack(after(now, rules.probe_time), PROBING | counters(word)));
         }
         // The probe never reported, so it failed at its timeout.
-        word = opened_again(word, time(word), rules);
+        word = probe_failed(word, time(word), rules);
     }
-    let until = begin(time(word));
+    let until = start_of(time(word));
     Err(Open { until })
 }
 
@@ -249,10 +256,12 @@ pub(crate) fn succeed(word: u64, now: Instant, permit: &Permit, rules: &Rules) -
     if *permit != Permit::of(word) {
         return word;
     }
-    match kind(word) {
-        0 => word - u64::from(within(word) > 0),
-        _ => match reported(word, now, rules) {
-            now if now < time(word) => answered(word, now, rules),
+    match state(word) {
+        // The debt is in the lowest bits, and a success repays one unit of it.
+        0 => word - u64::from(counters(word) > 0),
+        // A probe that reports after its timeout has already failed.
+        _ => match report_tick(word, now, rules) {
+            now if now < time(word) => probe_succeeded(word, now, rules),
             _ => word,
         },
     }
@@ -264,16 +273,19 @@ pub(crate) fn fail(word: u64, now: Instant, permit: &Permit, rules: &Rules) -> u
     if *permit != Permit::of(word) {
         return word;
     }
-    match kind(word) {
+    match state(word) {
         0 => {
+            // The debt is in units of successes, so a failure adds `successes` of them.
             let successes = u32::from(rules.successes.max(1));
-            match within(word) + successes < u32::from(rules.failures) * successes {
-                true => word + u64::from(successes),
-                false => trip(word, now, rules),
+            if counters(word) + successes < u32::from(rules.failures) * successes {
+                word + u64::from(successes)
+            } else {
+                trip(word, now, rules)
             }
         }
-        _ => match reported(word, now, rules) {
-            now if now < time(word) => opened_again(word, now, rules),
+        // A probe that has timed out is counted as failed by the next `admit`.
+        _ => match report_tick(word, now, rules) {
+            now if now < time(word) => probe_failed(word, now, rules),
             _ => word,
         },
     }
@@ -281,7 +293,8 @@ pub(crate) fn fail(word: u64, now: Instant, permit: &Permit, rules: &Rules) -> u
 
 /// The word after opening the breaker.
 pub(crate) fn trip(word: u64, now: Instant, rules: &Rules) -> u64 {
-    match kind(word) {
+    match state(word) {
+        // A stale `now` must not move the word's time back, or an old permit could match again.
         0 => opened(tick(now).max(time(word)), 0, rules),
         _ => word,
     }
@@ -289,24 +302,26 @@ pub(crate) fn trip(word: u64, now: Instant, rules: &Rules) -> u64 {
 
 /// The tick of a probe's report, clamped so that it is not before the probe's start.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
-fn reported(word: u64, now: Instant, rules: &Rules) -> u64 {
+fn report_tick(word: u64, now: Instant, rules: &Rules) -> u64 {
     let began = time(word).saturating_sub(after(0, rules.probe_time));
     tick(now).max(began)
 }
 
 /// The word after a successful probe.
-fn answered(word: u64, now: u64, rules: &Rules) -> u64 {
-    let series = within(word) + 1;
-    match series & ((1 << FAILED_BITS) - 1) {
-        good if good >= u32::from(rules.probes) => join(now, 0),
+fn probe_succeeded(word: u64, now: u64, rules: &Rules) -> u64 {
+    let counts = counters(word) + 1;
+    match counts & ((1 << FAILED_SHIFT) - 1) {
+        // Close the breaker, with no debt.
+        successes if successes >= u32::from(rules.probes) => pack(now, 0),
         // Use a later tick, or the next probe would get the same permit as this one.
-        _ => join(after(now, Duration::ZERO), OPEN | series),
+        _ => pack(after(now, Duration::ZERO), OPEN | counts),
     }
 }
 
 /// The word after a failed probe.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
-fn opened_again(word: u64, now: u64, rules: &Rules) -> u64 {
+fn probe_failed(word: u64, now: u64, rules: &Rules) -> u64 {
+    // The second-lowest byte counts the failed probes.
     let [.., failed, _] = word.to_be_bytes();
     opened(now, failed.saturating_add(1), rules)
 }
@@ -315,18 +330,18 @@ fn opened_again(word: u64, now: u64, rules: &Rules) -> u64 {
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn opened(from: u64, failed: u8, rules: &Rules) -> u64 {
     let pause = doubled(rules.open_min, failed, rules.open_max);
-    join(after(from, pause), OPEN | u32::from(failed) << FAILED_BITS)
+    pack(after(from, pause), OPEN | u32::from(failed) << FAILED_SHIFT)
 }
 
 impl fmt::Debug for Breaker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(word) = *self;
-        let (kind, time) = match kind(word) {
-            0 => return write!(f, "Closed {{ debt: {} }}", within(word)),
-            OPEN => ("Open", begin(time(word))),
-            _ => ("Probing", begin(time(word))),
+        let (name, time) = match state(word) {
+            0 => return write!(f, "Closed {{ debt: {} }}", counters(word)),
+            OPEN => ("Open", start_of(time(word))),
+            _ => ("Probing", start_of(time(word))),
         };
-        f.debug_struct(kind).field("until", &time).finish()
+        f.debug_struct(name).field("until", &time).finish()
     }
 }
 

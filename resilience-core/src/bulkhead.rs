@@ -15,11 +15,11 @@ use core::fmt;
 
 use clocks::Instant;
 
-use crate::word::{REST_BITS, after, begin, tick};
+use crate::word::{REST_BITS, after, start_of, tick};
 use crate::{Deadline, Duration};
 
 /// The mask of a slot's generation counter.
-const TURN: u64 = (1 << REST_BITS) - 1;
+const GENERATION_MASK: u64 = (1 << REST_BITS) - 1;
 
 /// A concurrency limit of `PLACES` calls in flight.
 ///
@@ -42,7 +42,7 @@ const TURN: u64 = (1 << REST_BITS) - 1;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bulkhead<const PLACES: usize> {
-    /// For each slot, the tick at which its lease expires and its generation.
+    /// For each slot, the tick at which its lease expires, with its generation in the low bits.
     places: [u64; PLACES],
 }
 
@@ -53,6 +53,7 @@ pub struct Bulkhead<const PLACES: usize> {
 #[must_use = "leave when the call has ended"]
 pub struct Place {
     index: usize,
+    /// The slot's word when it was acquired.
     lease: u64,
 }
 
@@ -89,21 +90,24 @@ impl<const PLACES: usize> Bulkhead<PLACES> {
     /// [`Full`]; nothing changed.
     pub fn enter(&mut self, now: Instant, deadline: Deadline) -> Result<Place, Full> {
         let now = tick(now);
-        let mut first = u64::MAX;
+        let mut earliest = u64::MAX;
         for (index, place) in self.places.iter_mut().enumerate() {
             let until = *place >> REST_BITS;
             if until <= now {
-                let turn = place.wrapping_add(1) & TURN;
+                // The new generation keeps the previous holder from releasing this lease.
+                let generation = place.wrapping_add(1) & GENERATION_MASK;
                 let until = after(tick(deadline.at()), Duration::ZERO);
-                *place = until << REST_BITS | turn;
+                *place = until << REST_BITS | generation;
                 let lease = *place;
                 return Ok(Place { index, lease });
             }
-            first = first.min(until);
+            earliest = earliest.min(until);
         }
-        let until = match first {
+
+        // Only a bulkhead without slots has no expiry.
+        let until = match earliest {
             u64::MAX => Instant::MAX,
-            first => begin(first),
+            earliest => start_of(earliest),
         };
         Err(Full { until })
     }
@@ -113,7 +117,8 @@ impl<const PLACES: usize> Bulkhead<PLACES> {
         if let Some(lease) = self.places.get_mut(place.index)
             && *lease == place.lease
         {
-            *lease &= TURN;
+            // Clear the expiry, and keep the generation.
+            *lease &= GENERATION_MASK;
         }
     }
 

@@ -34,8 +34,9 @@
 
 mod latency;
 mod now;
+mod stages;
 
-use core::{fmt, mem};
+use core::fmt;
 
 use clocks::{Duration, Instant};
 
@@ -46,9 +47,6 @@ use crate::bulkhead::{Bulkhead, Full, Place};
 use crate::rate::{Bucket, Rate};
 use crate::retry::{self, Retries};
 use crate::{Deadline, SteadyClock};
-
-/// A call that is not polled for this long after its timeout counts as dropped.
-const GRACE: Duration = Duration::from_secs(10);
 
 /// The policy for calls to a service.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -122,7 +120,7 @@ impl Default for Rules {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<const CALLS: usize> {
     rules: Rules,
-    /// The parts below run on its time.
+    /// The source of steady time, on which all the parts below run.
     clock: SteadyClock,
     latency: Latency,
     /// The number of calls waiting for the rate limit.
@@ -138,13 +136,17 @@ pub struct Client<const CALLS: usize> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "ask the client what to do for it"]
 pub struct Call {
-    /// The deadline and the end of the stage, by the caller's clock.
+    /// The call's deadline, by the caller's clock.
     deadline: Deadline,
+    /// The end of the current stage, by the caller's clock.
     timeout: Instant,
-    /// The same two in steady time.
+    /// `deadline` in steady time.
     ends: Deadline,
+    /// `timeout` in steady time.
     until: Instant,
+    /// The call's slot in the bulkhead.
     place: Place,
+    /// The number of retries so far, which is also the number of the current attempt.
     retries: u8,
     retries_max: u8,
     stage: Stage,
@@ -159,6 +161,7 @@ enum Stage {
     Queued,
     /// An attempt has been in flight since the given time.
     Trying(Permit, Instant, Wait),
+    /// The call has ended, for this reason.
     Over(NoAnswer),
 }
 
@@ -274,20 +277,26 @@ impl<const CALLS: usize> Client<CALLS> {
         call: &mut Call,
     ) -> Result<Option<Attempt>, NoAnswer> {
         let now = &Now::observe(&mut self.clock, now);
+
         // A call that began at a wrong low reading must not outlast its deadline.
         call.ends = call
             .ends
             .min(Deadline::new(now.to_steady(call.deadline.at())));
+        // If the stage that has ended is an attempt, it has timed out.
         if now.steady >= call.until {
             self.fail(now, call, Duration::ZERO);
         }
+
+        // `fail` may have scheduled a retry, so `call.until` is compared again.
         let is_due =
             now.steady >= call.until && matches!(call.stage, Stage::Waiting | Stage::Queued);
         if is_due && let Err(why) = self.begin_attempt(now, call) {
-            self.enter(now, call, Stage::Over(why));
+            self.set_stage(now, call, Stage::Over(why));
         }
+
         call.timeout = now.to_reading(call.until);
         match call.stage {
+            // Only an attempt that has just begun is returned, so each is sent once.
             Stage::Trying(..) if is_due => Ok(Some(Attempt {
                 until: Deadline::new(call.timeout),
                 number: call.retries,
@@ -302,19 +311,20 @@ impl<const CALLS: usize> Client<CALLS> {
         let now = &Now::observe(&mut self.clock, now);
         if let Stage::Trying(permit, began, _) = &call.stage {
             let took = now.steady.min(call.until).saturating_since(*began);
-            self.latency.note_answer(took);
+            self.latency.record_answer(took);
             self.breaker
                 .handle_success(now.steady, permit.clone(), &self.rules.breaker);
         }
-        self.enter(now, &mut call, Stage::Over(NoAnswer::Failed));
+        // This frees the slot. The call is consumed, so the reason is never seen.
+        self.set_stage(now, &mut call, Stage::Over(NoAnswer::Failed));
     }
 
-    /// The caller no longer wants an answer. The call's slot is free at once, and if it was the
-    /// breaker's probe, a later call takes its place. It counts neither for nor against the
+    /// Abandons a call whose answer is no longer wanted. Its slot is free at once, and if it was
+    /// the breaker's probe, a later call takes its place. It counts neither for nor against the
     /// service, so report a timeout with [`handle_failure`](Self::handle_failure) first.
     pub fn cancel(&mut self, now: Instant, mut call: Call) {
         let now = &Now::observe(&mut self.clock, now);
-        self.enter(now, &mut call, Stage::Over(NoAnswer::Failed));
+        self.set_stage(now, &mut call, Stage::Over(NoAnswer::Failed));
     }
 
     /// Reports a failed attempt. `least` is the minimum backoff, such as the service's
@@ -347,17 +357,21 @@ impl<const CALLS: usize> Client<CALLS> {
         deadline: Deadline,
         retries_max: u8,
     ) -> Result<Call, NoAnswer> {
+        // Work on a copy of the clock, so that a refused call changes nothing.
         let mut clock = self.clock.clone();
         let now = &Now::observe(&mut clock, now);
-        // Otherwise a client that refuses every call would never see that the clock was corrected.
+        // A reading that is behind is recorded even so. Otherwise a client that refuses every call
+        // would never see that the clock was corrected.
         if now.reading < self.clock.latest.now() {
             self.clock = clock.clone();
         }
+
         if deadline.is_over(now.reading) {
             return Err(NoAnswer::Late);
         }
         let ends = Deadline::new(now.to_steady(deadline.at()));
-        let place = self.lease(now, ends, now.steady)?;
+        let place = self.lease_slot(now, ends, now.steady)?;
+
         self.clock = clock;
         self.retries.handle_call();
         Ok(Call {
@@ -369,124 +383,6 @@ impl<const CALLS: usize> Client<CALLS> {
             retries: 0,
             retries_max,
             stage: Stage::Waiting,
-        })
-    }
-
-    /// Checks all parts, and consumes the permit and the token only if all of them allow the
-    /// attempt.
-    fn begin_attempt(&mut self, now: &Now, call: &mut Call) -> Result<(), NoAnswer> {
-        if call.ends.is_over(now.steady) {
-            return Err(NoAnswer::Late);
-        }
-        let (breaker, permit) = self.admit(now, now.steady)?;
-        let (wait, ahead) = match call.stage {
-            Stage::Queued => (Wait::Queued, 0),
-            // Calls dropped without `cancel` count as queued until fewer than that hold a slot.
-            Stage::Waiting | Stage::Trying(..) | Stage::Over(_) => {
-                let others = self.bulkhead.calls(now.steady).saturating_sub(1);
-                self.queued = self.queued.min(others);
-                (Wait::None, self.queued)
-            }
-        };
-        let turn = self.bucket.turn(now.steady, ahead, &self.rules.rate);
-        if turn > now.steady {
-            if call.ends.is_over(turn.saturating_add(self.latency.reserve)) {
-                return Err(NoAnswer::Late);
-            }
-            call.until = turn;
-            self.enter(now, call, Stage::Queued);
-            return Ok(());
-        }
-        let time = self.rules.attempt_time.max(Duration::from_micros(1));
-        call.until = call.ends.within(now.steady, time).at();
-        self.enter(now, call, Stage::Trying(permit, now.steady, wait));
-        if matches!(call.stage, Stage::Trying(..)) {
-            self.bucket.spend(now.steady, &self.rules.rate);
-            self.breaker = breaker;
-        }
-        Ok(())
-    }
-
-    /// Admits a call at `at` on a copy of the breaker, and returns the copy with the permit.
-    fn admit(&self, now: &Now, at: Instant) -> Result<(Breaker, Permit), NoAnswer> {
-        let mut breaker = self.breaker.clone();
-        match breaker.admit(at, &self.rules.breaker) {
-            Ok(permit) => Ok((breaker, permit)),
-            Err(Open { until }) => Err(NoAnswer::Open(Open {
-                until: now.to_reading(until),
-            })),
-        }
-    }
-
-    /// Fails the attempt in flight, if there is one.
-    fn fail(&mut self, now: &Now, call: &mut Call, least: Duration) {
-        let Stage::Trying(permit, began, wait) = &call.stage else {
-            return;
-        };
-        let had = call.until.saturating_since(*began);
-        let time = self.rules.attempt_time;
-        let is_cut_short = now.steady >= call.until && had < time;
-        if !(is_cut_short && self.latency.note_cut(had, time, *wait)) {
-            self.breaker
-                .handle_failure(now.steady, permit.clone(), &self.rules.breaker);
-        }
-        let stage = match self.retry(now, call, least) {
-            Ok(at) => {
-                call.retries += 1;
-                call.until = at;
-                Stage::Waiting
-            }
-            Err(why) => Stage::Over(why),
-        };
-        self.enter(now, call, stage);
-    }
-
-    /// When the next attempt of a call begins, if there is one.
-    fn retry(&mut self, now: &Now, call: &Call, least: Duration) -> Result<Instant, NoAnswer> {
-        if call.retries >= call.retries_max {
-            return Err(NoAnswer::Failed);
-        }
-        let pause = self.retries.pause(call.retries, least, &self.rules.retry);
-        let at = now.steady.saturating_add(pause);
-        if call.ends.is_over(at) {
-            return Err(NoAnswer::Late);
-        }
-        // Do not wait for a retry that the breaker will reject.
-        let _ = self.admit(now, at)?;
-        let spent = self.retries.spend(&self.rules.retry);
-        spent.map_err(|_| NoAnswer::Failed)?;
-        Ok(at)
-    }
-
-    /// Moves a call to a stage that lasts until `call.until`, and renews or ends its lease.
-    fn enter(&mut self, now: &Now, call: &mut Call, mut stage: Stage) {
-        self.bulkhead.leave(call.place.clone());
-        if !matches!(stage, Stage::Over(_)) {
-            match self.lease(now, call.ends, call.until) {
-                Ok(place) => call.place = place,
-                // `Full` would say that the call did not begin.
-                Err(_) => stage = Stage::Over(NoAnswer::Late),
-            }
-        }
-        self.queued += usize::from(matches!(stage, Stage::Queued));
-        call.timeout = now.to_reading(call.until);
-        match mem::replace(&mut call.stage, stage) {
-            Stage::Queued => self.queued = self.queued.saturating_sub(1),
-            // This has no effect if the permit's outcome was already reported.
-            Stage::Trying(permit, ..) => {
-                self.breaker
-                    .release(now.steady, &permit, &self.rules.breaker);
-            }
-            Stage::Waiting | Stage::Over(_) => {}
-        }
-    }
-
-    /// A slot for a call that has to be polled at `until`.
-    fn lease(&mut self, now: &Now, ends: Deadline, until: Instant) -> Result<Place, NoAnswer> {
-        let place = self.bulkhead.enter(now.steady, ends.within(until, GRACE));
-        place.map_err(|Full { until }| {
-            let until = now.to_reading(until);
-            NoAnswer::Full(Full { until })
         })
     }
 }

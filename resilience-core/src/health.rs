@@ -85,14 +85,17 @@ impl Check {
         self.is_good
     }
 
+    /// Records a result, and changes the state after `threshold` contrary ones in a row.
     #[inline]
-    fn handle(&mut self, result: bool, enough: u8) {
-        self.contrary = match result == self.is_good {
-            true => 0,
-            false => self.contrary.saturating_add(1),
+    fn handle(&mut self, is_success: bool, threshold: u8) {
+        self.contrary = if is_success == self.is_good {
+            0
+        } else {
+            self.contrary.saturating_add(1)
         };
-        if self.contrary >= enough.max(1) {
-            (self.is_good, self.contrary) = (result, 0);
+        if self.contrary >= threshold.max(1) {
+            self.is_good = is_success;
+            self.contrary = 0;
         }
     }
 }
@@ -131,6 +134,7 @@ impl Check {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Liveness<K: TimerKey, const COUNT: usize> {
+    /// The deadline of each task's next heartbeat.
     signs: TimerTable<K, COUNT>,
 }
 

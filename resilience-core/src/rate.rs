@@ -19,8 +19,9 @@ use core::fmt;
 
 use clocks::{Duration, Instant};
 
-/// The fractional bits of a microsecond.
+/// Times in this module are fixed-point microseconds, with this many fractional bits.
 const FINE_BITS: u32 = 10;
+/// One microsecond in those units.
 const FINE: u64 = 1 << FINE_BITS;
 
 /// A rate limit: a sustained rate and a burst size.
@@ -69,7 +70,7 @@ impl Rate {
     }
 
     /// At most `count` in any `window`, the burst included. `count` is at least 1, and `burst` from
-    /// 1 to `count`. The larger the burst, the less is left for the long run.
+    /// 1 to `count`. The larger the burst, the lower the sustained rate.
     ///
     /// ```
     /// use resilience_core::{Duration, Rate};
@@ -82,7 +83,7 @@ impl Rate {
     pub const fn within(window: Duration, count: u32, burst: u32) -> Self {
         let burst = if burst < count { burst } else { count };
         let burst = if burst > 1 { burst } else { 1 };
-        // One token more than the rest of the count must take longer than the window.
+        // After the burst, gaining one token too many must take longer than the window.
         let too_many = count.saturating_sub(burst) as u64 + 1;
         let interval = window.as_micros().saturating_mul(FINE) / too_many;
         Self::new(interval.saturating_add(1), burst as u64)
@@ -192,10 +193,10 @@ impl Bucket {
         rate: &Rate,
     ) -> Result<Instant, Refused> {
         self.0 = book(self.0, now, latest, count, rate)?;
-        Ok(usable(self.0, rate).max(now))
+        Ok(available_at(self.0, rate).max(now))
     }
 
-    /// From `now` on, the tokens that are missing are refilled at the `new` rate. If more are
+    /// Changes the rate: from `now` on, missing tokens are refilled at the `new` one. If more are
     /// missing than its burst, the bucket is empty. Reserved tokens stay reserved.
     ///
     /// ```
@@ -213,14 +214,14 @@ impl Bucket {
         self.0 = convert(self.0, now, old, new);
     }
 
-    /// When there is a token for a caller that lets `ahead` others take theirs first.
+    /// The time at which a token is available to a caller that lets `ahead` others go first.
     pub(crate) fn turn(&self, now: Instant, ahead: usize, rate: &Rate) -> Instant {
         let mut bucket = self.clone();
         // A saturating multiplication would take more flash on small targets.
         for _ in 0..ahead.saturating_add(1) {
             bucket.spend(now, rate);
         }
-        usable(bucket.0, rate)
+        available_at(bucket.0, rate)
     }
 
     /// Takes one token for a caller whose [`turn`](Self::turn) has come.
@@ -230,15 +231,17 @@ impl Bucket {
     }
 }
 
-/// When the bucket is full again after a change of its rate.
+/// The time at which the bucket is full again after a change of its rate.
 pub(crate) fn convert(full_at: u64, now: Instant, old: &Rate, new: &Rate) -> u64 {
     if old == new {
         return full_at;
     }
+
     let missing = match old.interval {
         0 => 0,
         interval => full_at.saturating_sub(fine(now)).div_ceil(interval),
     };
+    // More tokens than the burst can be missing only through reservations, which are kept.
     let reserved = missing.saturating_sub(old.burst);
     let missing = missing.min(new.burst.saturating_add(reserved));
     fine(now).saturating_add(missing.saturating_mul(new.interval))
@@ -261,13 +264,16 @@ pub(crate) fn book(
     if count > rate.burst {
         return Err(Refused::Never);
     }
+    // This cannot wrap, because `interval * burst` does not.
     let cost = rate.interval.wrapping_mul(count);
     if cost == 0 {
         return Ok(full_at);
     }
+
+    // A bucket that is already full gains nothing more, so the cost counts from now.
     let booked = full_at.max(fine(now)).checked_add(cost);
     let booked = booked.ok_or(Refused::Never)?;
-    match usable(booked, rate) {
+    match available_at(booked, rate) {
         at if at <= latest || at <= now => Ok(booked),
         at => Err(Refused::Until(at)),
     }
@@ -275,12 +281,13 @@ pub(crate) fn book(
 
 /// The time at which the tokens booked last become available.
 #[inline]
-fn usable(full_at: u64, rate: &Rate) -> Instant {
-    let fills_in = rate.interval.wrapping_mul(rate.burst);
-    let at = full_at.saturating_sub(fills_in);
+fn available_at(full_at: u64, rate: &Rate) -> Instant {
+    let fill_time = rate.interval.wrapping_mul(rate.burst);
+    let at = full_at.saturating_sub(fill_time);
     Instant::from_micros(at.div_ceil(FINE))
 }
 
+/// Converts an instant to fixed-point microseconds, saturating.
 #[inline]
 const fn fine(at: Instant) -> u64 {
     let micros = at.as_micros();

@@ -118,9 +118,11 @@ impl Retries {
     /// [`Spent`]; nothing changed.
     #[inline]
     pub fn spend(&mut self, rules: &Rules) -> Result<(), Spent> {
-        let (price, saved) = (u32::from(rules.calls_per_retry), u32::from(rules.saved_max));
+        let price = u32::from(rules.calls_per_retry);
+        let capacity = u32::from(rules.saved_max);
         let debt = self.debt.saturating_add(price);
-        if price > 0 && debt > price * saved {
+        // A price of zero disables the budget.
+        if price > 0 && debt > price * capacity {
             return Err(Spent);
         }
         self.debt = debt;
@@ -133,6 +135,7 @@ impl Retries {
     /// service's `Retry-After` as `least`.
     pub fn pause(&mut self, retries: u8, least: Duration, rules: &Rules) -> Duration {
         let limit = doubled(rules.wait_first, retries, rules.wait_max);
+        // `between` excludes its upper bound.
         let beyond = limit.saturating_add(Duration::from_micros(1));
         least.saturating_add(self.jitter.between(Duration::ZERO, beyond))
     }

@@ -15,6 +15,7 @@
 
 use clocks::{Duration, Instant, Latest, Reading};
 
+/// The most by which one reading advances steady time.
 const STEP_MAX: Duration = Duration::from_micros(1 << 45);
 
 /// Turns clock readings into a time that never runs back and does not stop after a wrong reading.

@@ -5,12 +5,14 @@
 
 use clocks::{Duration, Instant};
 
+/// Log2 of a tick's length in microseconds.
 const TICK_BITS: u32 = 10;
 
 /// The number of low bits that are left for counters.
 pub(crate) const REST_BITS: u32 = 22;
 
-const LAST: u64 = u64::MAX >> REST_BITS;
+/// The last tick that a word can hold.
+const LAST_TICK: u64 = u64::MAX >> REST_BITS;
 
 /// The tick that contains `at`. It may exceed the last tick that a word can hold.
 #[inline]
@@ -22,13 +24,14 @@ pub(crate) const fn tick(at: Instant) -> u64 {
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(crate) const fn after(from: u64, time: Duration) -> u64 {
+    // One extra tick covers the rest of `from`, and one the rounding of `time`.
     let tick = from + (time.as_micros() >> TICK_BITS) + 2;
-    if tick < LAST { tick } else { LAST }
+    if tick < LAST_TICK { tick } else { LAST_TICK }
 }
 
 /// The start of a tick.
 #[inline]
-pub(crate) const fn begin(tick: u64) -> Instant {
+pub(crate) const fn start_of(tick: u64) -> Instant {
     Instant::from_micros(tick << TICK_BITS)
 }
 

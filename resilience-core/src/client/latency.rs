@@ -21,23 +21,30 @@ impl Latency {
         reserve: Duration::ZERO,
     };
 
-    pub(super) fn note_answer(&mut self, took: Duration) {
-        self.longest = faded(self.longest).max(took);
-        self.reserve = faded(self.reserve).max(took);
+    /// Records a response that took this long.
+    pub(super) fn record_answer(&mut self, took: Duration) {
+        self.longest = decayed(self.longest).max(took);
+        self.reserve = decayed(self.reserve).max(took);
     }
 
-    /// Records that a deadline cut an attempt short after `had`. Returns whether a healthy service
-    /// might have needed longer.
-    pub(super) fn note_cut(&mut self, had: Duration, attempt_time: Duration, wait: Wait) -> bool {
+    /// Records that a deadline cut an attempt short after `allowed`. Returns whether a healthy
+    /// service might have needed longer.
+    pub(super) fn record_cut_short(
+        &mut self,
+        allowed: Duration,
+        attempt_time: Duration,
+        wait: Wait,
+    ) -> bool {
         let brief = sixteenth(attempt_time).min(BRIEF_MAX);
         let enough = doubled(self.longest).max(brief);
         match wait {
-            // Slow answers are not seen while the queue leaves no time for them.
-            Wait::Queued => self.reserve = self.reserve.max(doubled(had.min(enough))),
-            // After one slow answer, a service that hangs must not be excused for good.
-            Wait::None => self.longest = faded(self.longest),
+            // Slow answers are not seen while the queue leaves no time for them, so reserve more.
+            Wait::Queued => self.reserve = self.reserve.max(doubled(allowed.min(enough))),
+            // A hung service sends no responses that would decay the peak. Decay it here, or one
+            // slow answer would excuse the service for good.
+            Wait::None => self.longest = decayed(self.longest),
         }
-        had < enough
+        allowed < enough
     }
 }
 
@@ -53,8 +60,9 @@ const fn sixteenth(time: Duration) -> Duration {
     Duration::from_micros(time.as_micros() / 16)
 }
 
+/// A peak estimate after one step of decay.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
-const fn faded(time: Duration) -> Duration {
+const fn decayed(time: Duration) -> Duration {
     time.saturating_sub(sixteenth(time))
 }
 

@@ -7,6 +7,7 @@ use crate::SteadyClock;
 /// The current time on both clocks, for converting future times between them.
 pub(super) struct Now {
     pub(super) steady: Instant,
+    /// The time by the caller's clock.
     pub(super) reading: Instant,
 }
 
@@ -14,7 +15,8 @@ impl Now {
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn observe(clock: &mut SteadyClock, reading: Instant) -> Self {
         let steady = clock.observe(reading);
-        // A caller whose clock is far behind has made its deadline from that clock.
+        // A reading that is slightly behind is only stale, so the latest one replaces it. One that
+        // is far behind is kept, because the caller has made its deadline from that clock.
         let reading = match clock.latest.poll_timeout() {
             Some(_) => reading,
             None => clock.latest.now(),
@@ -30,12 +32,14 @@ impl Now {
         self.convert(at, false)
     }
 
-    /// One function serves both directions, which saves flash.
+    /// Converts `at` to the other clock; a past time becomes the present. One function serves both
+    /// directions, which saves flash.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn convert(&self, at: Instant, is_reading: bool) -> Instant {
-        let (from, to) = match is_reading {
-            true => (&self.reading, &self.steady),
-            false => (&self.steady, &self.reading),
+        let (from, to) = if is_reading {
+            (&self.reading, &self.steady)
+        } else {
+            (&self.steady, &self.reading)
         };
         to.saturating_add(at.saturating_since(*from))
     }
