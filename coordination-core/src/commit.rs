@@ -94,9 +94,9 @@ pub struct Transaction(pub u64);
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Decision {
-    /// Its changes become permanent.
+    /// The transaction's changes become permanent.
     Commit,
-    /// Its changes are rolled back.
+    /// The transaction's changes are rolled back.
     Abort,
 }
 
@@ -105,11 +105,11 @@ pub enum Decision {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Vote {
-    /// It is prepared: it can commit or roll back, even after a crash.
+    /// The participant is prepared: it can commit or roll back, even after a crash.
     Yes,
-    /// It has rolled back its work.
+    /// The participant has rolled back its work.
     No,
-    /// It has changed nothing, and does not care about the outcome.
+    /// The participant has changed nothing, and does not care about the outcome.
     ReadOnly,
 }
 
@@ -188,9 +188,9 @@ impl Message {
 pub struct Transmit<M = Message> {
     /// The receiver.
     pub to: Member,
-    /// The transaction that it concerns.
+    /// The transaction that the message concerns.
     pub transaction: Transaction,
-    /// What to send.
+    /// The message to send.
     pub message: M,
 }
 

@@ -1,7 +1,7 @@
-//! The one timeout of an election, a saga or a deadlock detector.
+//! A single timeout, as an election, a saga or a deadlock detector needs it.
 //!
-//! A wait that starts at a reading far in the future would last until that time has come. So a
-//! reading more than [`Latest::FAR`] before its start ends it.
+//! A wait that starts at a wrong clock reading, far in the future, would last until that time has
+//! come. So a reading more than [`Latest::FAR`] before the start of a wait ends the wait.
 //!
 //! A [`Latest`] waits for a second such reading, because it guards promises that must not end
 //! early. These timeouts guard none: if the low reading was the wrong one, one timeout expires
@@ -47,7 +47,8 @@ impl Countdown {
     /// Expires one period after `now`.
     #[inline(never)]
     pub(crate) fn restart(&mut self, now: Instant) {
-        (self.started, self.due) = (now, now);
+        self.started = now;
+        self.due = now;
         self.extend();
     }
 
@@ -61,6 +62,7 @@ impl Countdown {
         self.due
     }
 
+    /// Whether the wait started so far after `now` that one of the two readings must be wrong.
     fn is_ahead(&self, now: Instant) -> bool {
         let ahead = self.started.as_micros().checked_sub(now.as_micros());
         ahead.is_some_and(|ahead| ahead > Latest::FAR.as_micros())

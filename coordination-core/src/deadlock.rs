@@ -69,8 +69,8 @@ pub enum WoundWait {
 /// smaller one is older.
 #[inline]
 #[must_use]
-pub fn wait_die<A: Ord>(asks: &A, holds: &A) -> WaitDie {
-    if asks < holds {
+pub fn wait_die<A: Ord>(requester: &A, holder: &A) -> WaitDie {
+    if requester < holder {
         WaitDie::Wait
     } else {
         WaitDie::Die
@@ -81,8 +81,8 @@ pub fn wait_die<A: Ord>(asks: &A, holds: &A) -> WaitDie {
 /// processes than [`wait_die`], but interrupts them in the middle of their work.
 #[inline]
 #[must_use]
-pub fn wound_wait<A: Ord>(asks: &A, holds: &A) -> WoundWait {
-    if asks < holds {
+pub fn wound_wait<A: Ord>(requester: &A, holder: &A) -> WoundWait {
+    if requester < holder {
         WoundWait::Wound
     } else {
         WoundWait::Wait

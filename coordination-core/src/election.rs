@@ -13,9 +13,10 @@
 //!
 //! # Deviations
 //!
-//! The leader repeats its announcement as a heartbeat. A bid is stored before it is sent, so that
-//! no token is used twice. The ring compares bids instead of member numbers, so after a change that
-//! not all members have seen, the better informed one wins.
+//! The leader repeats its announcement as a heartbeat. A *bid*, the token with which a member wants
+//! to lead, is stored before it is sent, so that no token is used twice. The ring compares bids
+//! instead of member numbers, so after a change that not all members have seen, the better informed
+//! one wins.
 //!
 //! A member whose bid is not stored within one timeout stands aside until it is, so that a hung
 //! disk does not keep the others from electing a leader.
@@ -50,11 +51,14 @@ pub struct Leader {
     pub token: Token,
 }
 
-/// The low bits of a grant number, which hold the leader's member number.
+/// The low bits of a token's grant number, which hold the leader's member number. The bits above
+/// them hold the epoch.
 const MEMBER_BITS: u32 = 6;
 
 impl Leader {
+    /// The leader that owns this token.
     fn of(token: Token) -> Self {
+        // The lowest bit of a token is its shared flag, and the grant number follows.
         let bits = (token.value() >> 1) % (1 << MEMBER_BITS);
         // Every value of `MEMBER_BITS` bits is a valid member.
         let member = usize::try_from(bits).ok().and_then(Member::new);

@@ -51,7 +51,7 @@ pub struct Token(NonZeroU64);
 const SHARED: u64 = 1;
 
 impl Token {
-    /// The token with this value, as it was sent. There is none of value 0.
+    /// The token with this [`value`](Self::value), or `None` if the value is 0.
     #[inline]
     #[must_use]
     pub const fn new(value: u64) -> Option<Self> {
@@ -92,13 +92,13 @@ impl fmt::Debug for Token {
     }
 }
 
-/// What a resource stores: the greatest tokens that it has seen.
+/// The high-water mark that a resource stores: the greatest tokens that it has seen.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Mark {
     latest: Option<Token>,
-    /// The latest one that was not shared.
+    /// The greatest token that was not shared.
     exclusive: Option<Token>,
 }
 
@@ -123,7 +123,7 @@ impl Mark {
     #[must_use]
     pub fn to_bytes(self) -> [u8; 16] {
         let [latest, exclusive] =
-            [self.latest, self.exclusive].map(|it| it.map_or(0, Token::value));
+            [self.latest, self.exclusive].map(|token| token.map_or(0, Token::value));
         (u128::from(exclusive) << 64 | u128::from(latest)).to_le_bytes()
     }
 
@@ -135,6 +135,7 @@ impl Mark {
     pub fn from_bytes(bytes: [u8; 16]) -> Option<Self> {
         let latest = Token::new(u64::from_le_bytes(*bytes.first_chunk()?));
         let exclusive = Token::new(u64::from_le_bytes(*bytes.last_chunk()?));
+        // A fence records an exclusive token in both fields, and a shared one only in `latest`.
         let is_possible = match latest {
             Some(token) if token.is_shared() => {
                 exclusive.is_none_or(|earlier| !earlier.is_shared() && earlier < token)
@@ -145,7 +146,7 @@ impl Mark {
     }
 
     /// The field-wise maximum of two marks.
-    fn with(self, other: Self) -> Self {
+    fn merged(self, other: Self) -> Self {
         Self {
             latest: self.latest.max(other.latest),
             exclusive: self.exclusive.max(other.exclusive),
@@ -173,7 +174,9 @@ impl Mark {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Fence {
+    /// The greatest tokens that have arrived, including those that are not stored yet.
     seen: Mark,
+    /// The mark in storage.
     stored: Mark,
 }
 
@@ -221,6 +224,8 @@ impl Fence {
     /// changed.
     #[inline]
     pub fn admit(&mut self, token: Token) -> Result<(), Refused> {
+        // An exclusive token must not be below any other, and a shared one not below an exclusive
+        // one.
         let exclusive = (!token.is_shared()).then_some(token);
         let rival = exclusive.map_or(self.seen.exclusive, |_| self.seen.latest);
         if let Some(latest) = self.seen.latest
@@ -228,12 +233,14 @@ impl Fence {
         {
             return Err(Refused::Stale { latest });
         }
-        let mine = Mark {
+
+        let required = Mark {
             latest: Some(token),
             exclusive,
         };
-        self.seen = self.seen.with(mine);
-        if self.stored.with(mine) == self.stored {
+        self.seen = self.seen.merged(required);
+        // The stored mark must cover this token, or earlier holders could pass after a restart.
+        if self.stored.merged(required) == self.stored {
             Ok(())
         } else {
             Err(Refused::Unstored(self.seen))
@@ -244,7 +251,7 @@ impl Fence {
     /// order.
     #[inline]
     pub fn handle_persisted(&mut self, mark: Mark) {
-        self.stored = self.stored.with(mark);
-        self.seen = self.seen.with(mark);
+        self.stored = self.stored.merged(mark);
+        self.seen = self.seen.merged(mark);
     }
 }

@@ -1,7 +1,11 @@
 //! The two-phase commit coordinator.
+//!
+//! It keeps a table with one entry for each transaction. Inputs update the entries, and the
+//! `poll_` methods derive the records to store and the messages to send from them.
 
 #[cfg(feature = "paxos")]
 mod for_paxos;
+mod handlers;
 mod operator;
 
 use core::fmt;
@@ -11,11 +15,11 @@ use heapless::Vec;
 use quorum::{Member, MemberSet};
 
 use super::state::{Phase, Rules, TransactionState};
-use super::{Decision, Full, Message, Presumption, Transaction, Transmit, Vote};
+use super::{Decision, Full, Message, Presumption, Transaction, Transmit};
 
 pub use operator::{ForgetError, Pending};
 
-/// What a coordinator has to store.
+/// A record that a coordinator has to store.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -38,7 +42,7 @@ pub enum BeginError {
     Full,
     /// The transaction id is already in use.
     Known,
-    /// It has no participants.
+    /// The transaction has no participants.
     Nobody,
 }
 
@@ -126,6 +130,7 @@ pub struct Coordinator<const TRANSACTIONS: usize> {
     latest: Latest,
     /// The participants that get no presumed answers.
     retired: MemberSet,
+    /// The transactions, oldest first. A finished one stays until its slot is needed.
     table: Vec<TransactionState, TRANSACTIONS>,
     /// The pending reply to an inquiry. If it is lost, the participant asks again.
     answer: Option<Transmit>,
@@ -156,6 +161,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// [`Full`] if the table has no room. The coordinator must not run without this record.
     pub fn recover(&mut self, now: Instant, stored: Record) -> Result<(), Full> {
         let (transaction, participants, decision) = match stored {
+            // The votes were lost in the crash, and no commit was stored, so abort.
             Record::Began(transaction, participants) => {
                 (transaction, participants, Decision::Abort)
             }
@@ -163,10 +169,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 (transaction, participants, decision)
             }
             Record::Over(transaction) => {
-                self.table.retain(|it| it.transaction != transaction);
+                self.table.retain(|entry| entry.transaction != transaction);
                 return Ok(());
             }
         };
+
         let mut entry = TransactionState::new(transaction, participants, now);
         // A record without participants may stem from an inquiry alone.
         entry.is_own = !participants.is_empty();
@@ -202,8 +209,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if self.table.is_full() && self.oldest_over().is_none() {
             return Err(BeginError::Full);
         }
+
         let now = self.observe(now);
         let mut entry = TransactionState::new(transaction, participants, until);
+        // Presumed commit must store `Began` first, or a crash would make the transaction look
+        // committed.
         if self.rules.presumption != Presumption::Commit {
             entry.become_asking(now, self.rules.patience);
         }
@@ -254,7 +264,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let (now, rules) = (self.observe(now), self.rules);
+        let now = self.observe(now);
+        let rules = self.rules;
         for entry in &mut self.table {
             if entry.timeout(&rules).is_none_or(|timeout| now < timeout) {
                 continue;
@@ -263,7 +274,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 Phase::Beginning | Phase::Asking if now >= entry.until => {
                     entry.become_deciding(now, &rules, Decision::Abort);
                 }
-                _ => entry.mark_missing(now, rules.patience),
+                // Otherwise the retransmission timer has expired.
+                _ => entry.queue_for_missing(now, rules.patience),
             }
         }
     }
@@ -286,11 +298,13 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         let Some(entry) = self.find(transaction) else {
             return;
         };
+
         match (entry.phase, stored) {
             (Phase::Beginning, Record::Began(..)) => entry.become_asking(now, rules.patience),
             (Phase::Deciding(_), Record::Decided(.., decision)) => {
                 entry.become_telling(now, &rules, decision);
             }
+            // Under presumed commit, deleting `Began` is what makes a commit durable.
             (Phase::Deciding(decision), Record::Over(_))
                 if !rules.presumption.remembers(decision) =>
             {
@@ -305,7 +319,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// confirms it or a later record supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record> {
-        self.table.iter().find_map(|it| it.record(&self.rules))
+        self.table
+            .iter()
+            .find_map(|entry| entry.record(&self.rules))
     }
 
     /// The next message.
@@ -313,6 +329,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if let Some(answer) = self.answer.take() {
             return Some(answer);
         }
+
         let rules = self.rules;
         self.table.iter_mut().find_map(|entry| {
             let message = match entry.phase {
@@ -326,6 +343,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             };
             let to = entry.unsent.iter().next()?;
             entry.unsent.remove(to);
+            // A decision that needs no acknowledgements is finished once it was sent to all.
             entry.maybe_over(&rules);
             Some(Transmit {
                 to,
@@ -353,8 +371,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// reused.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
-        let mut table = self.table.iter().filter(|it| it.is_own);
-        table.find(|it| it.transaction == transaction)?.decision()
+        let mut table = self.table.iter().filter(|entry| entry.is_own);
+        let entry = table.find(|entry| entry.transaction == transaction)?;
+        entry.decision()
     }
 
     /// Takes a clock reading and returns the current time. A clock correction moves all timers
@@ -373,102 +392,26 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     #[inline(never)]
     fn find(&mut self, transaction: Transaction) -> Option<&mut TransactionState> {
         let mut table = self.table.iter_mut();
-        table.find(|it| it.transaction == transaction)
+        table.find(|entry| entry.transaction == transaction)
     }
 
     /// Inserts a transaction, replacing its earlier entry or, in a full table, the oldest finished
     /// one.
     fn insert(&mut self, entry: TransactionState) -> Result<(), Full> {
-        let leaves = match self.find(entry.transaction) {
+        let displaced = match self.find(entry.transaction) {
             Some(_) => Some(entry.transaction),
             None => self.oldest_over().filter(|_| self.table.is_full()),
         };
-        if let Some(leaves) = leaves {
-            self.table.retain(|it| it.transaction != leaves);
+        if let Some(displaced) = displaced {
+            self.table.retain(|other| other.transaction != displaced);
         }
         self.table.push(entry).map_err(|_| Full)
     }
 
+    /// The oldest finished transaction, whose slot can be reused.
     #[inline(never)]
     fn oldest_over(&self) -> Option<Transaction> {
-        let oldest = self.table.iter().find(|it| it.is_over());
-        oldest.map(|it| it.transaction)
-    }
-
-    fn on_voted(&mut self, now: Instant, from: Member, transaction: Transaction, vote: Vote) {
-        let rules = self.rules;
-        let Some(entry) = self.find(transaction) else {
-            return;
-        };
-        if entry.phase != Phase::Asking || !entry.participants.contains(from) {
-            return;
-        }
-        entry.missing.remove(from);
-        entry.unsent.remove(from);
-        // Where a commit is presumed, a no-voter acknowledges the abort too. Its vote may be older
-        // than a promise that it has stored.
-        let is_done = match vote {
-            Vote::Yes => false,
-            Vote::No => rules.presumption != Presumption::Commit,
-            Vote::ReadOnly => true,
-        };
-        if is_done {
-            entry.participants.remove(from);
-        }
-        if vote == Vote::No {
-            entry.become_deciding(now, &rules, Decision::Abort);
-        } else if entry.missing.is_empty() {
-            // A read-only transaction needs no record, except that a stored `Began` means an abort
-            // until it is deleted.
-            if entry.participants.is_empty() && rules.presumption != Presumption::Commit {
-                entry.phase = Phase::Over(Decision::Commit);
-            } else {
-                entry.become_deciding(now, &rules, Decision::Commit);
-            }
-        }
-    }
-
-    /// Handles an inquiry from a participant in doubt.
-    fn on_inquire(&mut self, now: Instant, from: Member, transaction: Transaction) {
-        let rules = self.rules;
-        let is_retired = self.retired.contains(from);
-        let decision = match self.find(transaction) {
-            Some(entry) if entry.is_own || !is_retired => {
-                if entry.phase == Phase::Asking && entry.participants.contains(from) {
-                    // Another `Prepare` shows that this coordinator still collects votes.
-                    entry.unsent.insert(from);
-                }
-                // If there is no decision yet, the participant gets it later.
-                let Some(decision) = entry.decision() else {
-                    return;
-                };
-                decision
-            }
-            // An operator may have made the coordinator forget the real outcome.
-            Some(_) => return,
-            None if is_retired => return,
-            None => match rules.presumption {
-                Presumption::Nothing => {
-                    // Reply once and expect no acknowledgement, because the inquiry may be a late
-                    // duplicate.
-                    let mut entry = TransactionState::new(transaction, MemberSet::EMPTY, now);
-                    entry.become_deciding(now, &rules, Decision::Abort);
-                    (entry.unsent, entry.is_own) = (MemberSet::single(from), false);
-                    // If the table is full, the participant asks again.
-                    return self.insert(entry).unwrap_or(());
-                }
-                Presumption::Abort => Decision::Abort,
-                Presumption::Commit => Decision::Commit,
-            },
-        };
-        let message = Message::Decided {
-            decision,
-            wants_answer: false,
-        };
-        self.answer = Some(Transmit {
-            to: from,
-            transaction,
-            message,
-        });
+        let oldest = self.table.iter().find(|entry| entry.is_over());
+        oldest.map(|entry| entry.transaction)
     }
 }

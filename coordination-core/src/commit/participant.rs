@@ -1,5 +1,9 @@
 //! The two-phase commit participant.
+//!
+//! It keeps a table with one `Part` for each transaction. A yes vote and an acknowledgement are
+//! sent only once the promise behind them is stored.
 
+mod handlers;
 pub(super) mod manager;
 mod values;
 
@@ -11,14 +15,17 @@ use super::{Contradiction, Decision, Full, Message, Parties, Transaction, Transm
 
 pub use values::{JoinError, Promise, Standing, VoteError};
 
+/// The progress of a transaction at this participant.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase {
+    /// The application has joined, and has not voted yet.
     Working,
     /// The work is done, but `Prepare` has not arrived yet.
     Ready,
-    /// It votes yes once `Prepared` is stored.
+    /// `Prepared` is being stored, after which the yes vote is sent.
     Voting,
+    /// `Prepared` is stored, and the participant is in doubt.
     Prepared,
     /// The decision is being stored.
     Deciding(Decision),
@@ -26,14 +33,15 @@ enum Phase {
     Over(Option<Decision>),
 }
 
+/// This participant's state for one transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Part {
     transaction: Transaction,
     parties: Parties,
     phase: Phase,
-    /// It may have stored `Prepared`, which the storage still says while a decision is being
-    /// stored.
+    /// Whether `Prepared` may have been stored. If so, a crash before the decision is stored leaves
+    /// the participant in doubt again.
     may_be_prepared: bool,
     /// The coordinator that waits for the vote or the acknowledgement.
     asked: Option<Member>,
@@ -41,30 +49,35 @@ struct Part {
     collector: Option<Member>,
     /// The nodes to which an inquiry is due.
     unsent: Parties,
+    /// The peers that have replied that they are in doubt too.
     uncertain: MemberSet,
     /// The deadline of the work or, in doubt, the time of the next inquiry.
     timer: Instant,
 }
 
-const NOBODY: Parties = Parties {
+const NO_PARTIES: Parties = Parties {
     coordinators: MemberSet::EMPTY,
     participants: MemberSet::EMPTY,
 };
 
 impl Part {
+    /// Starts to store the decision. `asked` is the coordinator that wants an acknowledgement.
     fn become_deciding(&mut self, decision: Decision, asked: Option<Member>) {
         self.may_be_prepared = matches!(self.phase, Phase::Voting | Phase::Prepared);
-        (self.phase, self.asked) = (Phase::Deciding(decision), asked);
-        (self.unsent, self.collector) = (NOBODY, None);
+        self.phase = Phase::Deciding(decision);
+        self.asked = asked;
+        self.unsent = NO_PARTIES;
+        self.collector = None;
     }
 
-    /// In doubt: asks for the outcome. A question to a peer or to another coordinator can abort the
-    /// transaction, so they are asked only when the coordinator that collects the votes is silent.
-    fn mark_inquiries(&mut self, now: Instant, patience: Duration) {
+    /// Queues inquiries about the outcome. An inquiry at a peer or at another coordinator can abort
+    /// the transaction, so those are asked only when the coordinator that collects the votes is
+    /// silent.
+    fn queue_inquiries(&mut self, now: Instant, patience: Duration) {
         self.unsent = match self.collector.take() {
             Some(collector) => Parties {
                 coordinators: MemberSet::single(collector),
-                ..NOBODY
+                ..NO_PARTIES
             },
             None => self.parties,
         };
@@ -86,7 +99,7 @@ impl Part {
         matches!(self.phase, Phase::Over(_))
     }
 
-    const fn waits_for_time(&self) -> bool {
+    const fn has_timer(&self) -> bool {
         matches!(self.phase, Phase::Working | Phase::Ready | Phase::Prepared)
     }
 }
@@ -116,6 +129,7 @@ impl Part {
 pub struct Participant<const TRANSACTIONS: usize> {
     patience: Duration,
     latest: Latest,
+    /// The transactions, oldest first. A finished one stays until its slot is needed.
     parts: Vec<Part, TRANSACTIONS>,
     /// The pending reply. If it is lost, the other node asks again.
     answer: Option<Transmit>,
@@ -148,9 +162,11 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         let (transaction, parties, phase) = match stored {
             Promise::Prepared(transaction, parties) => (transaction, parties, Phase::Prepared),
             Promise::Decided(transaction, decision) => {
-                (transaction, NOBODY, Phase::Over(Some(decision)))
+                (transaction, NO_PARTIES, Phase::Over(Some(decision)))
             }
         };
+
+        // A prepared transaction asks all parties for its outcome at once.
         self.insert(Part {
             transaction,
             parties,
@@ -196,7 +212,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             may_be_prepared: false,
             asked: None,
             collector: None,
-            unsent: NOBODY,
+            unsent: NO_PARTIES,
             uncertain: MemberSet::EMPTY,
             timer: until,
         };
@@ -214,6 +230,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         if part.phase != Phase::Working {
             return Err(VoteError::Over);
         }
+
         let asked = part.asked;
         match vote {
             // Do not prepare before `Prepare` arrives. Under presumed commit, only that shows that
@@ -221,8 +238,13 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             Vote::Yes if asked.is_none() => part.phase = Phase::Ready,
             Vote::Yes => part.phase = Phase::Voting,
             Vote::No => part.become_deciding(Decision::Abort, None),
-            Vote::ReadOnly => (part.phase, part.asked) = (Phase::Over(None), None),
+            Vote::ReadOnly => {
+                part.phase = Phase::Over(None);
+                part.asked = None;
+            }
         }
+
+        // Only a yes vote has to wait for a write.
         if let Some(to) = asked.filter(|_| vote != Vote::Yes) {
             self.answer(to, transaction, Message::Voted(vote));
         }
@@ -271,8 +293,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         let patience = self.patience.max(Duration::from_micros(1));
         for part in self.parts.iter_mut().filter(|part| now >= part.timer) {
             match part.phase {
+                // Without a yes vote, the participant may abort on its own.
                 Phase::Working | Phase::Ready => part.become_deciding(Decision::Abort, None),
-                Phase::Prepared => part.mark_inquiries(now, patience),
+                Phase::Prepared => part.queue_inquiries(now, patience),
                 Phase::Voting | Phase::Deciding(_) | Phase::Over(_) => {}
             }
         }
@@ -281,11 +304,13 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// Reports that a promise and its effects on the data are durable. Store the promises of one
     /// transaction in the order given.
     pub fn handle_persisted(&mut self, now: Instant, stored: Promise) {
-        let (now, patience) = (self.observe(now), self.patience);
+        let now = self.observe(now);
+        let patience = self.patience;
         let (Promise::Prepared(transaction, _) | Promise::Decided(transaction, _)) = stored;
         let Some(part) = self.find(transaction) else {
             return;
         };
+
         match (part.phase, stored) {
             (Phase::Voting, Promise::Prepared(..)) => {
                 part.phase = Phase::Prepared;
@@ -314,6 +339,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         if let Some(answer) = self.answer.take() {
             return Some(answer);
         }
+
         self.parts.iter_mut().find_map(|part| {
             // Both replies depend on a completed write.
             let answer = match part.phase {
@@ -324,6 +350,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             let answer = answer.and_then(|message| Some((part.asked.take()?, message)));
             let (to, message) = match answer {
                 Some(answer) => answer,
+                // With no reply due, send the inquiries, to the coordinators first.
                 None => {
                     let unsent = &mut part.unsent;
                     if let Some(to) = unsent.coordinators.iter().next() {
@@ -348,7 +375,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.latest.poll_timeout();
-        for part in self.parts.iter().filter(|part| part.waits_for_time()) {
+        for part in self.parts.iter().filter(|part| part.has_timer()) {
             next = Some(next.map_or(part.timer, |next| next.min(part.timer)));
         }
         next
@@ -392,13 +419,13 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// one.
     // The coordinator has the same code. Sharing it costs each 600 bytes of flash on a Cortex-M0.
     fn insert(&mut self, part: Part) -> Result<(), Full> {
-        if let Some(leaves) = self.displaced(part.transaction) {
-            self.parts.retain(|it| it.transaction != leaves);
+        if let Some(displaced) = self.displaced(part.transaction) {
+            self.parts.retain(|other| other.transaction != displaced);
         }
         self.parts.push(part).map_err(|_| Full)
     }
 
-    /// The transaction whose slot this one would take.
+    /// The transaction whose slot `transaction` would take. That is itself if it is in the table.
     fn displaced(&mut self, transaction: Transaction) -> Option<Transaction> {
         if self.find(transaction).is_some() {
             return Some(transaction);
@@ -407,91 +434,12 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         self.parts.is_full().then_some(oldest.transaction)
     }
 
+    /// Sets the pending reply, and replaces one that was not polled.
     fn answer(&mut self, to: Member, transaction: Transaction, message: Message) {
         self.answer = Some(Transmit {
             to,
             transaction,
             message,
         });
-    }
-
-    fn on_prepare(&mut self, from: Member, transaction: Transaction) -> Option<Message> {
-        // An unknown transaction is not prepared here: its work was lost, or it has finished.
-        let Some(part) = self.find(transaction) else {
-            return Some(Message::Voted(Vote::No));
-        };
-        if part.phase == Phase::Ready {
-            part.phase = Phase::Voting;
-        }
-        match part.phase {
-            Phase::Working | Phase::Ready | Phase::Voting | Phase::Prepared => {
-                (part.asked, part.collector) = (Some(from), Some(from));
-            }
-            Phase::Over(None) => return Some(Message::Voted(Vote::ReadOnly)),
-            // After a "no" the coordinator may forget the transaction. A crash would then leave
-            // this participant in doubt, and a presumed commit would be wrong. The coordinator asks
-            // again.
-            Phase::Deciding(Decision::Abort) if part.may_be_prepared => {}
-            Phase::Deciding(Decision::Abort) | Phase::Over(Some(Decision::Abort)) => {
-                return Some(Message::Voted(Vote::No));
-            }
-            // A late duplicate.
-            Phase::Deciding(Decision::Commit) | Phase::Over(Some(Decision::Commit)) => {}
-        }
-        None
-    }
-
-    fn on_decided(
-        &mut self,
-        from: Member,
-        transaction: Transaction,
-        decision: Decision,
-        asked: Option<Member>,
-    ) -> Result<Option<Message>, Contradiction> {
-        let Some(part) = self.find(transaction) else {
-            // Nothing is left to store for an unknown transaction.
-            return Ok(asked.map(|_| Message::Acknowledged));
-        };
-        match part.phase {
-            Phase::Prepared => part.become_deciding(decision, asked),
-            Phase::Working | Phase::Ready | Phase::Voting => {
-                // It has not sent a yes vote, so a commit is impossible.
-                if decision == Decision::Commit {
-                    return Err(Contradiction);
-                }
-                part.become_deciding(decision, asked);
-            }
-            Phase::Deciding(known) | Phase::Over(Some(known)) if known != decision => {
-                // A presumed answer follows an inquiry, comes from a coordinator, and wants no
-                // acknowledgement.
-                let peers = part
-                    .parties
-                    .participants
-                    .difference(part.parties.coordinators);
-                if !part.may_be_prepared || peers.contains(from) || asked.is_some() {
-                    return Err(Contradiction);
-                }
-            }
-            Phase::Deciding(_) | Phase::Over(_) => part.asked = asked.or(part.asked),
-        }
-        Ok(None)
-    }
-
-    /// Answers a peer that is in doubt.
-    fn on_ask(&mut self, transaction: Transaction) -> Message {
-        let Some(part) = self.find(transaction) else {
-            return Message::InDoubt;
-        };
-        if matches!(part.phase, Phase::Working | Phase::Ready) {
-            // It has not voted yet, so it may abort, which unblocks the peer.
-            part.become_deciding(Decision::Abort, None);
-        }
-        match part.phase {
-            Phase::Deciding(decision) | Phase::Over(Some(decision)) => Message::Decided {
-                decision,
-                wants_answer: false,
-            },
-            _ => Message::InDoubt,
-        }
     }
 }

@@ -45,7 +45,7 @@ use choice::Choice;
 
 pub use paxos_core::ConfigError;
 
-/// What a coordinator has promised and accepted for one transaction.
+/// A coordinator's durable Paxos state for one transaction: its promise and its accepted value.
 pub type Memory = synod::Memory<Decision>;
 
 /// A Paxos Commit message about one transaction.
@@ -61,7 +61,7 @@ pub enum Message {
     Over(Decision),
 }
 
-/// What a coordinator has to store.
+/// A change that a coordinator has to make in its storage.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -150,9 +150,10 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         patience: Duration,
         seed: u64,
     ) -> Result<Self, ConfigError> {
-        let most = coordinators.len() / 2 + 1;
+        let majority = coordinators.len() / 2 + 1;
         // Majorities always intersect, so this fails only for an empty set.
-        let rule = read_write(coordinators, most, most).map_err(|_| ConfigError::Stranger)?;
+        let rule =
+            read_write(coordinators, majority, majority).map_err(|_| ConfigError::Stranger)?;
         Ok(Self {
             config: Config::new(me, Epoch::FIRST, rule, MemberSet::EMPTY, patience)?,
             seed,
@@ -190,7 +191,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         let before = self.two_phase.now();
         self.two_phase.abort(now, transaction)?;
         let now = self.follow_clock(before);
-        self.settle(now);
+        self.drive_paxos(now);
         Ok(())
     }
 
@@ -206,7 +207,10 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if !matches!(message, Message::Commit(_)) && !self.others().contains(from) {
             return;
         }
-        let (reading, now) = (now, self.observe(now));
+
+        // `two_phase` takes the clock reading, and the Paxos instances take the corrected time.
+        let reading = now;
+        let now = self.observe(reading);
         match message {
             Message::Commit(message) => {
                 self.two_phase
@@ -224,20 +228,23 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 }
             }
         }
-        self.settle(now);
+        self.drive_paxos(now);
     }
 
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let (reading, now) = (now, self.observe(now));
+        let reading = now;
+        let now = self.observe(reading);
         self.two_phase.handle_timeout(reading);
         self.two_phase.maybe_give_up(now);
+
+        // As in `poll_timeout`, only the instances whose outcome is awaited here run timers.
         for choice in self.choices.as_flattened_mut().iter_mut().flatten() {
             if self.two_phase.is_deciding(choice.transaction) {
                 choice.handle_timeout(now);
             }
         }
-        self.settle(now);
+        self.drive_paxos(now);
     }
 
     /// Supplies the stored record of the transaction that [`poll_fetch`](Self::poll_fetch) named.
@@ -251,11 +258,12 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         stored: Option<Memory>,
     ) {
         let now = self.observe(now);
-        let (config, seed) = (self.config, self.seed ^ transaction.0);
+        let config = self.config;
+        let seed = self.seed ^ transaction.0;
         if let Some(choice) = self.find(transaction) {
             choice.handle_fetched(now, config, stored.unwrap_or(Memory::BLANK), seed);
         }
-        self.settle(now);
+        self.drive_paxos(now);
     }
 
     /// Reports that this record is durable.
@@ -265,7 +273,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if let Some(choice) = self.find(transaction) {
             choice.handle_persisted(now, stored);
         }
-        self.settle(now);
+        self.drive_paxos(now);
     }
 
     /// The transaction whose record must be read next. It is repeated until
@@ -284,18 +292,18 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// The next message.
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
-        let Some(it) = self.two_phase.poll_transmit() else {
+        let Some(transmit) = self.two_phase.poll_transmit() else {
             return self.choices_mut().find_map(Choice::poll_transmit);
         };
-        if self.decision(it.transaction).is_none() {
+        if self.decision(transmit.transaction).is_none() {
             // This may only answer an inquiry. Other participants may still be in doubt, so the
             // record stays.
-            self.two_phase.mark_forgotten(it.transaction);
+            self.two_phase.mark_forgotten(transmit.transaction);
         }
         Some(Transmit {
-            to: it.to,
-            transaction: it.transaction,
-            message: Message::Commit(it.message),
+            to: transmit.to,
+            transaction: transmit.transaction,
+            message: Message::Commit(transmit.message),
         })
     }
 
@@ -306,7 +314,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         // never keep each other awake.
         let awaited = self
             .choices()
-            .filter(|it| self.two_phase.is_deciding(it.transaction));
+            .filter(|choice| self.two_phase.is_deciding(choice.transaction));
         let own = [
             self.two_phase.poll_timeout(),
             self.two_phase.give_up_timeout(),
@@ -351,24 +359,28 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     fn follow_clock(&mut self, before: Instant) -> Instant {
         let now = self.two_phase.now();
         if now < before {
-            self.choices_mut().for_each(|it| it.mark_stale(now));
+            self.choices_mut().for_each(|choice| choice.mark_stale(now));
         }
         now
     }
 
-    /// Proposes what two-phase commit wants to store, and tells it what was chosen.
-    fn settle(&mut self, now: Instant) {
+    /// Acts as the storage of `two_phase`: proposes each decision that it wants stored, and reports
+    /// the chosen one as durable.
+    fn drive_paxos(&mut self, now: Instant) {
         let others = self.others();
-        for place in 0..TRANSACTIONS {
+        for slot in 0..TRANSACTIONS {
+            // Paxos may choose the opposite of `wanted`, and `two_phase` then adopts that.
             if let Some(super::Record::Decided(transaction, participants, wanted)) =
-                self.two_phase.record(place)
+                self.two_phase.record(slot)
                 && let Some(choice) = self.open(now, transaction)
                 && let Some(chosen) = choice.propose(now, wanted)
             {
                 let stored = super::Record::Decided(transaction, participants, chosen);
                 self.two_phase.on_persisted(now, stored);
             }
-            if let Some(super::Record::Over(transaction)) = self.two_phase.record(place)
+
+            // All participants have acknowledged, so every coordinator can delete its record.
+            if let Some(super::Record::Over(transaction)) = self.two_phase.record(slot)
                 && let Some(decision) = self.decision(transaction)
                 && let Some(choice) = self.open(now, transaction)
             {
@@ -384,19 +396,24 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     ///
     /// To Paxos, an eviction is a crash and a restart.
     fn open(&mut self, now: Instant, transaction: Transaction) -> Option<&mut Choice> {
+        // The borrow checker does not allow returning the result of the first lookup.
         if self.find(transaction).is_some() {
             return self.find(transaction);
         }
+
         let two_phase = &self.two_phase;
-        let can_leave = |it: &Choice| it.is_stored() && !two_phase.is_deciding(it.transaction);
-        let places = self.choices.as_flattened_mut().iter_mut();
-        let places = places.filter(|place| place.as_ref().is_none_or(can_leave));
-        let place = places.min_by_key(|place| place.as_ref().map(|it| it.since))?;
-        Some(place.insert(Choice::new(now, transaction)))
+        let can_evict =
+            |choice: &Choice| choice.is_idle() && !two_phase.is_deciding(choice.transaction);
+        let slots = self.choices.as_flattened_mut().iter_mut();
+        let slots = slots.filter(|slot| slot.as_ref().is_none_or(can_evict));
+        // `None` sorts first, so a free slot is taken before any instance is evicted.
+        let slot = slots.min_by_key(|slot| slot.as_ref().map(|choice| choice.since))?;
+        Some(slot.insert(Choice::new(now, transaction)))
     }
 
     fn find(&mut self, transaction: Transaction) -> Option<&mut Choice> {
-        self.choices_mut().find(|it| it.transaction == transaction)
+        self.choices_mut()
+            .find(|choice| choice.transaction == transaction)
     }
 
     fn choices(&self) -> impl Iterator<Item = &Choice> {
@@ -407,6 +424,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.choices.as_flattened_mut().iter_mut().flatten()
     }
 
+    /// The other coordinators.
     fn others(&self) -> MemberSet {
         let coordinators = quorum::System::members(self.config.rule.read());
         coordinators.difference(MemberSet::single(self.config.me))

@@ -5,14 +5,17 @@ use quorum::MemberSet;
 
 use super::{Decision, Presumption, Record, Transaction};
 
+/// The progress of a transaction, in the order in which the phases follow each other.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Phase {
     /// The `Began` record must be stored before `Prepare` is sent.
     Beginning,
+    /// The votes are being collected.
     Asking,
     /// The decision must be stored before it is sent.
     Deciding(Decision),
+    /// The decision is final, and is being sent to the participants.
     Telling(Decision),
     /// All participants have acknowledged, so the record can be deleted.
     Forgetting(Decision),
@@ -20,6 +23,7 @@ pub(super) enum Phase {
     Over(Decision),
 }
 
+/// An entry of the coordinator's table.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct TransactionState {
@@ -35,7 +39,7 @@ pub(super) struct TransactionState {
     pub(super) timer: Instant,
     /// The deadline for the votes.
     pub(super) until: Instant,
-    /// Whether it began here. Otherwise an inquiry created this entry.
+    /// Whether the transaction began here. Otherwise an inquiry created this entry.
     pub(super) is_own: bool,
 }
 
@@ -59,9 +63,10 @@ impl TransactionState {
 
     pub(super) fn become_asking(&mut self, now: Instant, patience: Duration) {
         self.phase = Phase::Asking;
-        self.mark_missing(now, patience);
+        self.queue_for_missing(now, patience);
     }
 
+    /// Decides. The decision is sent at once, unless the presumption requires storing it first.
     pub(super) fn become_deciding(&mut self, now: Instant, rules: &Rules, decision: Decision) {
         if rules.presumption.stores(decision) {
             self.phase = Phase::Deciding(decision);
@@ -71,11 +76,14 @@ impl TransactionState {
         }
     }
 
+    /// Makes the decision final, and queues it for all participants.
     pub(super) fn become_telling(&mut self, now: Instant, rules: &Rules, decision: Decision) {
         self.phase = Phase::Telling(decision);
         self.missing = self.participants;
+        // Keep the recipients that are already queued. The sender of an inquiry about an unknown
+        // transaction is not among the participants.
         let unsent = self.unsent;
-        self.mark_missing(now, rules.patience);
+        self.queue_for_missing(now, rules.patience);
         self.unsent = self.unsent.union(unsent);
         self.maybe_over(rules);
     }
@@ -86,15 +94,19 @@ impl TransactionState {
         if let Phase::Telling(decision) = self.phase
             && self.unsent.is_empty()
         {
-            self.phase = match rules.presumption.remembers(decision) {
-                true if self.missing.is_empty() => Phase::Forgetting(decision),
-                true => return,
-                false => Phase::Over(decision),
+            self.phase = if !rules.presumption.remembers(decision) {
+                Phase::Over(decision)
+            } else if self.missing.is_empty() {
+                Phase::Forgetting(decision)
+            } else {
+                return;
             };
         }
     }
 
-    pub(super) fn mark_missing(&mut self, now: Instant, patience: Duration) {
+    /// Queues the phase's message for the participants that have not replied, and restarts the
+    /// retransmission timer.
+    pub(super) fn queue_for_missing(&mut self, now: Instant, patience: Duration) {
         self.unsent = self.missing;
         self.timer = now.saturating_add(patience);
     }
@@ -122,17 +134,20 @@ impl TransactionState {
 
     /// The record that must be stored before the transaction can advance.
     pub(super) const fn record(&self, rules: &Rules) -> Option<Record> {
-        let (transaction, participants) = (self.transaction, self.participants);
+        let transaction = self.transaction;
+        let participants = self.participants;
         match self.phase {
             Phase::Beginning => Some(Record::Began(transaction, participants)),
             Phase::Deciding(decision) if rules.presumption.remembers(decision) => {
                 Some(Record::Decided(transaction, participants, decision))
             }
+            // Under presumed commit, a commit is stored by deleting `Began`.
             Phase::Deciding(_) | Phase::Forgetting(_) => Some(Record::Over(transaction)),
             Phase::Asking | Phase::Telling(_) | Phase::Over(_) => None,
         }
     }
 
+    /// The next deadline: for the votes, or for a retransmission.
     pub(super) fn timeout(&self, rules: &Rules) -> Option<Instant> {
         match self.phase {
             Phase::Beginning => Some(self.until),
@@ -143,9 +158,11 @@ impl TransactionState {
     }
 }
 
+/// The coordinator's settings.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Rules {
     pub(super) presumption: Presumption,
+    /// The retransmission timeout.
     pub(super) patience: Duration,
 }

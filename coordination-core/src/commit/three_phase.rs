@@ -30,11 +30,11 @@ use super::{Decision, Vote};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum State {
-    /// It has voted yes.
+    /// The member has voted yes.
     Ready,
-    /// It knows that all have voted yes.
+    /// The member knows that all have voted yes.
     PreCommitted,
-    /// It knows the outcome.
+    /// The member knows the outcome.
     Decided(Decision),
 }
 
@@ -54,8 +54,11 @@ pub enum Message {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Role {
+    /// Waits for the leader's requests.
     Follows,
+    /// Leads, and collects the states of the others.
     Asks,
+    /// Leads, and waits for the others to confirm the pre-commit.
     PreCommits,
 }
 
@@ -74,7 +77,7 @@ pub struct Site {
     role: Role,
     /// The members that have answered the latest request.
     heard: MemberSet,
-    /// Whether some member is known to be pre-committed.
+    /// Whether some member is known to be pre-committed, which shows that all voted yes.
     is_unanimous: bool,
     /// The members to which the latest request or the outcome is due.
     unsent: MemberSet,
@@ -104,10 +107,13 @@ impl Site {
             Vote::Yes | Vote::ReadOnly => State::Ready,
             Vote::No => State::Decided(Decision::Abort),
         };
-        // This repeats `ask`. Calling that would copy the value, and link `memcpy` for it.
-        let (role, unsent) = match others.intersection(earlier).is_empty() {
-            true => (Role::Asks, others),
-            false => (Role::Follows, MemberSet::EMPTY),
+
+        // The lowest member leads at once. This repeats `begin_phase`, because calling that would
+        // copy the value, and link `memcpy` for it.
+        let (role, unsent) = if others.intersection(earlier).is_empty() {
+            (Role::Asks, others)
+        } else {
+            (Role::Follows, MemberSet::EMPTY)
         };
         Self {
             others,
@@ -139,7 +145,7 @@ impl Site {
         self.observe(now);
         let sender = MemberSet::single(from);
         match message {
-            Message::Tell(state) => return self.on_told(sender, state),
+            Message::Tell(state) => return self.on_reply(sender, state),
             Message::Ask => {}
             Message::Move(state) => {
                 if self.decision().is_none() {
@@ -147,10 +153,12 @@ impl Site {
                 }
             }
         }
+
         // The sender leads, so the members before it have crashed. A member that still waited for
         // them would be suspected itself, and there would be two leaders.
         self.alive = self.alive.difference(before(sender));
         self.since = self.latest.now();
+        // The leader waits for a reply to everything but the decision.
         if !matches!(message, Message::Move(State::Decided(_))) {
             self.asked = Some(from);
         }
@@ -163,19 +171,21 @@ impl Site {
         if self.decision().is_some() || now < self.deadline() {
             return;
         }
+
         self.since = now;
         match self.role {
             Role::Follows => {
-                // The leader is the lowest bit.
+                // Suspect the leader, which is the lowest bit. Take over if no earlier member is
+                // left.
                 let alive = self.alive.bits();
                 self.alive = MemberSet::from_bits(alive & alive.wrapping_sub(1));
                 if self.alive.intersection(self.earlier).is_empty() {
-                    self.ask(Role::Asks);
+                    self.begin_phase(Role::Asks);
                 }
             }
             Role::Asks | Role::PreCommits => self.alive = self.heard,
         }
-        self.maybe_go_on();
+        self.maybe_advance();
     }
 
     /// The next message.
@@ -199,7 +209,7 @@ impl Site {
         self.decision().is_none().then_some(next)
     }
 
-    /// When the clock is corrected, the wait begins again.
+    /// Takes a clock reading. After a correction of the clock, the wait begins again.
     #[inline(never)]
     fn observe(&mut self, now: Instant) {
         if let Reading::Corrected { .. } = self.latest.observe(now) {
@@ -207,7 +217,8 @@ impl Site {
         }
     }
 
-    /// A follower waits twice as long, because its leader may be waiting for a crashed member.
+    /// The end of the current wait. A follower waits twice as long, because its leader may be
+    /// waiting for a crashed member.
     #[inline(never)]
     fn deadline(&self) -> Instant {
         let deadline = self.since.saturating_add(self.patience);
@@ -217,14 +228,17 @@ impl Site {
         }
     }
 
+    /// Begins a phase as the leader, and queues its request for all live members.
     #[inline(never)]
-    fn ask(&mut self, role: Role) {
-        (self.role, self.heard) = (role, MemberSet::EMPTY);
+    fn begin_phase(&mut self, role: Role) {
+        self.role = role;
+        self.heard = MemberSet::EMPTY;
         self.unsent = self.alive;
         self.since = self.latest.now();
     }
 
-    fn on_told(&mut self, sender: MemberSet, state: State) {
+    /// Handles a member's reply to the leader.
+    fn on_reply(&mut self, sender: MemberSet, state: State) {
         if self.role == Role::Follows || self.decision().is_some() {
             return;
         }
@@ -236,18 +250,20 @@ impl Site {
             State::Ready => {}
         }
         self.heard = self.heard.union(sender);
-        self.maybe_go_on();
+        self.maybe_advance();
     }
 
     /// Advances to the next phase once all live members have answered.
-    fn maybe_go_on(&mut self) {
+    fn maybe_advance(&mut self) {
         while self.decision().is_none() && self.alive.is_subset(self.heard) {
+            // A member that voted no replies with its decision, so if all have replied, all voted
+            // yes.
             let is_unanimous = self.is_unanimous || self.heard == self.others;
             match self.role {
                 Role::Follows => return,
                 Role::Asks if is_unanimous || self.state == State::PreCommitted => {
                     self.state = State::PreCommitted;
-                    self.ask(Role::PreCommits);
+                    self.begin_phase(Role::PreCommits);
                 }
                 // No survivor is pre-committed, so no member has committed.
                 Role::Asks => self.decide(Decision::Abort),

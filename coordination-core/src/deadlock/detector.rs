@@ -13,7 +13,7 @@ use crate::countdown::Countdown;
 pub struct Wait {
     /// The process that waits.
     pub member: Member,
-    /// No other wait of this process has the same number.
+    /// The wait's number, which no other wait of this process has.
     pub number: u32,
 }
 
@@ -22,9 +22,9 @@ pub struct Wait {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Round {
-    /// It looks for a cycle.
+    /// The probe looks for a cycle.
     First,
-    /// It confirms that the cycle still exists.
+    /// The probe confirms that the cycle still exists.
     Second,
 }
 
@@ -33,7 +33,7 @@ pub enum Round {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Probe<const MEMBERS: usize> {
-    /// Whether it searches or confirms.
+    /// Whether the probe searches or confirms.
     pub round: Round,
     /// The edges so far. Each process waits for the next, and in a cycle the last waits for the
     /// first.
@@ -51,14 +51,17 @@ pub struct Detector<const MEMBERS: usize> {
     me: Member,
     /// The latest wait number.
     number: u32,
-    /// The wait of this process for each other one.
+    /// For each other process, the number of this process's wait for it.
     waits: [Option<u32>; MEMBERS],
-    /// The latest request of each other process.
+    /// For each other process, the wait number of its latest request.
     requests: [u32; MEMBERS],
     /// The processes whose latest request is unanswered.
     open: MemberSet,
+    /// The probe to send. A later one replaces it.
     probe: Option<Probe<MEMBERS>>,
+    /// The processes to which `probe` is due.
     unsent: MemberSet,
+    /// The detected cycle, until it is polled.
     circle: Option<Vec<Wait, MEMBERS>>,
     /// The initiators whose first round this process has served since its latest timeout.
     searched: MemberSet,
@@ -93,7 +96,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
     /// Starts a wait for `other`. Send the returned number with the request and with each retry.
     pub fn wait(&mut self, now: Instant, other: Member) -> u32 {
         self.countdown.correct(now);
-        if self.waited().is_empty() {
+        if self.awaited().is_empty() {
             self.begin_period(now);
         }
         self.number = self.number.saturating_add(1);
@@ -132,23 +135,24 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
     /// Handles a probe.
     pub fn handle_probe(&mut self, probe: Probe<MEMBERS>) {
         match probe.round {
-            Round::First => self.on_first(probe),
-            Round::Second => self.on_second(probe),
+            Round::First => self.on_first_round(probe),
+            Round::Second => self.on_second_round(probe),
         }
     }
 
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.countdown.is_due(now) && !self.waited().is_empty() {
+        if self.countdown.is_due(now) && !self.awaited().is_empty() {
             self.begin_period(now);
-            self.pass_on(Vec::new());
+            // Start a search of this process's own.
+            self.forward(Vec::new());
         }
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        (!self.waited().is_empty()).then_some(self.countdown.poll_timeout())
+        (!self.awaited().is_empty()).then_some(self.countdown.poll_timeout())
     }
 
     /// The next probe, and its receiver.
@@ -156,10 +160,11 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         let to = self.unsent.iter().next()?;
         self.unsent.remove(to);
         let mut probe = self.probe.clone()?;
+        // The edge is added only now, because it differs for each receiver.
         if probe.round == Round::First {
             let wait = Wait {
                 member: self.me,
-                number: self.wait_for(to)?,
+                number: self.wait_number(to)?,
             };
             // A path cannot have more edges than there are members.
             probe.path.push(wait).ok()?;
@@ -173,76 +178,97 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         self.circle.take()
     }
 
+    /// Restarts the timeout, and forgets which initiators were served.
     fn begin_period(&mut self, now: Instant) {
         self.countdown.restart(now);
-        (self.searched, self.confirmed) = (MemberSet::EMPTY, MemberSet::EMPTY);
+        self.searched = MemberSet::EMPTY;
+        self.confirmed = MemberSet::EMPTY;
     }
 
-    fn waited(&self) -> MemberSet {
+    /// The processes that this one waits for.
+    fn awaited(&self) -> MemberSet {
         let waits = self.waits.iter().enumerate();
         let members = waits.filter_map(|(index, wait)| wait.and(Member::new(index)));
         members.collect()
     }
 
-    fn wait_for(&self, other: Member) -> Option<u32> {
+    /// The number of this process's wait for `other`, if there is one.
+    fn wait_number(&self, other: Member) -> Option<u32> {
         *self.waits.get(other.index())?
     }
 
-    /// Whether exactly this wait is still open at this process.
+    /// Whether this process still keeps the other one waiting, in exactly this wait.
     fn keeps_waiting(&self, wait: Wait) -> bool {
         let latest = self.requests.get(wait.member.index());
         self.open.contains(wait.member) && latest == Some(&wait.number)
     }
 
-    fn pass_on(&mut self, path: Vec<Wait, MEMBERS>) {
+    /// Queues a first-round probe with this path for all processes that this one waits for.
+    fn forward(&mut self, path: Vec<Wait, MEMBERS>) {
         self.probe = Some(Probe {
             round: Round::First,
             path,
         });
-        self.unsent = self.waited();
+        self.unsent = self.awaited();
     }
 
-    fn on_first(&mut self, probe: Probe<MEMBERS>) {
+    /// Handles a probe that searches for a cycle.
+    fn on_first_round(&mut self, probe: Probe<MEMBERS>) {
         let (Some(first), Some(last)) = (probe.path.first(), probe.path.last()) else {
             return;
         };
-        // Of each cycle only the probe of the highest member comes round.
+
+        // Only probes of higher initiators are forwarded, so of each cycle only the probe of the
+        // highest member comes round.
         let is_own = first.member == self.me;
-        let is_new = first.member > self.me && !probe.path.iter().any(|it| it.member == self.me);
+        let is_new =
+            first.member > self.me && !probe.path.iter().any(|wait| wait.member == self.me);
+        // The probe's last edge must still exist, and each initiator is served once per timeout.
         if !((is_own || is_new) && self.keeps_waiting(*last) && self.searched.insert(first.member))
         {
             return;
         }
+
         if is_own {
             // The probe has returned. The second round follows the same path.
             self.unsent = MemberSet::single(probe.path.get(1).unwrap_or(first).member);
             let round = Round::Second;
             self.probe = Some(Probe { round, ..probe });
         } else {
-            self.pass_on(probe.path);
+            self.forward(probe.path);
         }
     }
 
-    fn on_second(&mut self, probe: Probe<MEMBERS>) {
+    /// Handles a probe that confirms a cycle.
+    fn on_second_round(&mut self, probe: Probe<MEMBERS>) {
         let path = &probe.path;
-        let Some(place) = path.iter().position(|wait| wait.member == self.me) else {
+        let Some(index) = path.iter().position(|wait| wait.member == self.me) else {
             return;
         };
-        let before = place.checked_sub(1).map_or(path.last(), |it| path.get(it));
-        let next = path.get(place + 1).or(path.first());
-        let (Some(mine), Some(before), Some(next)) = (path.get(place), before, next) else {
+        // The path is a cycle, so both neighbours wrap around.
+        let before = index
+            .checked_sub(1)
+            .map_or(path.last(), |previous| path.get(previous));
+        let next = path.get(index + 1).or(path.first());
+        let (Some(mine), Some(before), Some(next)) = (path.get(index), before, next) else {
             return;
         };
-        if !self.keeps_waiting(*before) || self.wait_for(next.member) != Some(mine.number) {
+
+        // The edges into and out of this process must be the same waits as in the first round.
+        if !self.keeps_waiting(*before) || self.wait_number(next.member) != Some(mine.number) {
             return;
         }
+        // Each initiator is served once per timeout.
         if !path
             .first()
             .is_some_and(|first| self.confirmed.insert(first.member))
         {
             return;
         }
-        if place == 0 {
+
+        // The initiator is first in the path. Once the probe is back there, all edges are
+        // confirmed.
+        if index == 0 {
             self.circle = Some(probe.path);
         } else {
             self.unsent = MemberSet::single(next.member);

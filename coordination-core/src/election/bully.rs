@@ -24,6 +24,7 @@ pub enum BullyMessage {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase {
+    /// Waiting for a leader's next announcement.
     Follows,
     /// Waiting for a reply from a higher member.
     Asks,
@@ -33,6 +34,7 @@ enum Phase {
     Bids(Token),
     /// The bid was not stored in time. The member is silent, so that one below it can win.
     Stalled(Token),
+    /// Leading with this token, which is stored.
     Leads(Token),
 }
 
@@ -46,8 +48,11 @@ pub struct Bully {
     me: Member,
     members: MemberSet,
     phase: Phase,
+    /// The token of the current leader, if one is known.
     leader: Option<Token>,
+    /// The greatest token that this member has seen or bid.
     latest: Option<Token>,
+    /// The members to which an `Election` is due or, from a leader, a `Victory`.
     unsent: MemberSet,
     /// The members to which an `Answer` is due.
     asked: MemberSet,
@@ -91,6 +96,7 @@ impl Bully {
                 self.asked.insert(from);
                 match self.phase {
                     Phase::Follows => self.hold_election(now),
+                    // The sender does not know of this leader, so repeat the announcement to it.
                     Phase::Leads(_) => {
                         self.unsent.insert(from);
                     }
@@ -119,7 +125,9 @@ impl Bully {
             return;
         }
         match self.phase {
+            // The leader is silent, or the higher member that replied has not won.
             Phase::Follows | Phase::Yields => self.hold_election(now),
+            // No higher member has replied, so all of them count as crashed.
             Phase::Asks => self.become_bidding(now),
             Phase::Bids(token) | Phase::Stalled(token) => {
                 self.phase = Phase::Stalled(token);
@@ -149,9 +157,11 @@ impl Bully {
 
     /// The next message.
     pub fn poll_transmit(&mut self) -> Option<(Member, BullyMessage)> {
+        // An `Answer` would make lower members yield to a member that cannot lead.
         if let Phase::Stalled(_) = self.phase {
             return None;
         }
+
         if let Some(to) = self.asked.iter().next() {
             self.asked.remove(to);
             return Some((to, BullyMessage::Answer(self.latest)));
@@ -177,6 +187,7 @@ impl Bully {
             self.asked.insert(from);
             return;
         }
+
         self.latest = Some(token);
         if from > self.me {
             self.phase = Phase::Follows;
@@ -189,9 +200,11 @@ impl Bully {
         }
     }
 
+    /// Asks all higher members, or bids at once if there are none.
     fn hold_election(&mut self, now: Instant) {
         let above = self.members.iter().filter(|member| *member > self.me);
-        (self.phase, self.leader) = (Phase::Asks, None);
+        self.phase = Phase::Asks;
+        self.leader = None;
         self.unsent = above.collect();
         self.countdown.restart(now);
         if self.unsent.is_empty() {
@@ -209,12 +222,13 @@ impl Bully {
         }
     }
 
+    /// Queues a `Victory` for all other members.
     fn announce(&mut self, now: Instant) {
         self.unsent = self.members.difference(MemberSet::single(self.me));
         self.countdown.restart(now);
     }
 
-    /// A leader announces itself once in each timeout, and may miss two.
+    /// Waits for three timeouts. A leader announces itself once in each, and may miss two.
     fn wait_for_leader(&mut self, now: Instant) {
         self.countdown.restart(now);
         self.countdown.extend();

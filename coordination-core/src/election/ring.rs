@@ -23,7 +23,7 @@ pub enum RingMessage {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Write {
     Pending,
-    /// It has taken more than a timeout. The member passes on all other bids.
+    /// The write has taken more than a timeout. The member passes on all other bids.
     Overdue,
     Stored,
 }
@@ -41,11 +41,14 @@ enum Write {
 pub struct Ring {
     me: Member,
     members: MemberSet,
-    /// Its current bid.
+    /// This member's bid, while it is a candidate.
     bid: Option<Token>,
     write: Write,
+    /// The token of the current leader, if one is known.
     leader: Option<Token>,
+    /// The greatest token that is known to have won, or the one that was restored.
     latest: Option<Token>,
+    /// The message for the next member. A later one replaces it.
     unsent: Option<RingMessage>,
     countdown: Countdown,
 }
@@ -89,8 +92,10 @@ impl Ring {
     /// Handles a message from the previous member.
     pub fn handle_message(&mut self, now: Instant, message: RingMessage) {
         match message {
+            // This member's bid has travelled round the ring, so it has won.
             RingMessage::Candidate(token) if self.bid == Some(token) => {
-                (self.bid, self.leader) = (None, Some(token));
+                self.bid = None;
+                self.leader = Some(token);
                 self.latest = self.latest.max(self.leader);
                 self.announce(now, token);
             }
@@ -100,6 +105,8 @@ impl Ring {
             // A late duplicate.
             RingMessage::Candidate(token) if Some(token) <= self.latest => {}
             RingMessage::Candidate(token) => {
+                // Forward a bid that beats the one that this member has made or would make. Drop a
+                // smaller one, and bid instead unless a bid is already made.
                 let stands_aside = self.bid.is_some() && self.write == Write::Overdue;
                 if stands_aside || Some(token) > self.bid.or_else(|| bid(self.latest, self.me)) {
                     self.unsent = Some(message);
@@ -110,7 +117,9 @@ impl Ring {
             // An announcement from a stale leader.
             RingMessage::Elected(token) if Some(token) < self.latest => {}
             RingMessage::Elected(token) => {
-                (self.bid, self.leader, self.latest) = (None, Some(token), Some(token));
+                self.bid = None;
+                self.leader = Some(token);
+                self.latest = Some(token);
                 self.unsent = Some(message);
                 // A leader announces itself once in each timeout, and may miss two.
                 self.countdown.restart(now);
@@ -155,13 +164,17 @@ impl Ring {
         let message = self.unsent.take()?;
         let (RingMessage::Candidate(token) | RingMessage::Elected(token)) = message;
         let owner = Leader::of(token).member;
-        let (mut next, mut can_return) = (None, owner == self.me);
+
+        // The successor is the first member above this one or, if there is none, the lowest.
+        let mut next = None;
+        let mut can_return = owner == self.me;
         for member in self.members {
             can_return |= member == owner;
             if next.is_none_or(|next| next <= self.me && member > self.me) {
                 next = Some(member);
             }
         }
+
         // Only its owner takes a message off the ring, so a non-member's would circle for ever.
         can_return.then_some((next?, message))
     }

@@ -1,4 +1,4 @@
-//! What Paxos Commit needs of a coordinator besides its public calls.
+//! The internal methods through which Paxos Commit drives a two-phase commit coordinator.
 
 use clocks::Instant;
 
@@ -9,26 +9,34 @@ const GIVE_UP_TIMEOUTS: u64 = 32;
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// The pending record of the transaction in this slot.
-    pub(in crate::commit) fn record(&self, place: usize) -> Option<Record> {
-        self.table.get(place)?.record(&self.rules)
+    pub(in crate::commit) fn record(&self, slot: usize) -> Option<Record> {
+        self.table.get(slot)?.record(&self.rules)
     }
 
+    /// Whether the transaction waits for its decision to be stored, which here means chosen.
     pub(in crate::commit) fn is_deciding(&self, transaction: Transaction) -> bool {
         let mut table = self.table.iter();
-        table.any(|it| it.transaction == transaction && matches!(it.phase, Phase::Deciding(_)))
+        table.any(|entry| {
+            entry.transaction == transaction && matches!(entry.phase, Phase::Deciding(_))
+        })
     }
 
     /// The next deadline of a decision that only an inquiry has triggered.
     pub(in crate::commit) fn give_up_timeout(&self) -> Option<Instant> {
         let table = self.table.iter();
-        table.filter_map(|it| give_up_at(it, &self.rules)).min()
+        table
+            .filter_map(|entry| give_up_at(entry, &self.rules))
+            .min()
     }
 
+    /// Drops the entries whose deadline from `give_up_at` has passed.
     pub(in crate::commit) fn maybe_give_up(&mut self, now: Instant) {
-        let is_left = |it: &TransactionState| give_up_at(it, &self.rules).is_none_or(|at| now < at);
-        self.table.retain(is_left);
+        let is_kept =
+            |entry: &TransactionState| give_up_at(entry, &self.rules).is_none_or(|at| now < at);
+        self.table.retain(is_kept);
     }
 
+    /// The current time, as `observe` last returned it.
     pub(in crate::commit) const fn now(&self) -> Instant {
         self.latest.now()
     }
@@ -43,6 +51,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         Ok(())
     }
 
+    /// Frees the slot of a transaction that only waited for its record to be deleted.
     pub(in crate::commit) fn mark_forgotten(&mut self, transaction: Transaction) {
         if let Some(entry) = self.find(transaction) {
             entry.mark_forgotten();
@@ -50,11 +59,13 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     }
 }
 
+/// When to give up on a decision that only answers an inquiry. `None` for all other entries.
+///
 /// A late inquiry about a deleted transaction starts a second Paxos instance, which reuses ballots
 /// and may never finish. So an attempt that only answers an inquiry has a deadline. A participant
 /// that is still in doubt asks again.
 fn give_up_at(entry: &TransactionState, rules: &Rules) -> Option<Instant> {
-    let answers = !entry.is_own && matches!(entry.phase, Phase::Deciding(_));
+    let is_for_inquiry = !entry.is_own && matches!(entry.phase, Phase::Deciding(_));
     let span = rules.patience.saturating_mul(GIVE_UP_TIMEOUTS);
-    answers.then(|| entry.until.saturating_add(span))
+    is_for_inquiry.then(|| entry.until.saturating_add(span))
 }

@@ -12,7 +12,7 @@ use super::{Coordinator, Decision, Phase, Presumption, Transaction, TransactionS
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct Pending {
-    /// Its number.
+    /// The transaction's id.
     pub transaction: Transaction,
     /// The outcome, once it is final.
     pub decision: Option<Decision>,
@@ -26,9 +26,9 @@ pub struct Pending {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum ForgetError {
-    /// It occupies no slot.
+    /// The transaction occupies no slot.
     Unknown,
-    /// It has no final outcome yet. Abort it, or wait until its decision is stored.
+    /// The transaction has no final outcome yet. Abort it, or wait until its decision is stored.
     Undecided,
     /// These participants may be in doubt, and would be told the wrong outcome. Wait for them, or
     /// retire them with [`Coordinator::set_retired`].
@@ -51,11 +51,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// The transactions that occupy a slot, oldest first.
     #[doc(alias = "xa_recover")]
     pub fn transactions(&self) -> impl Iterator<Item = Pending> {
-        let open = self.table.iter().filter(|it| !it.is_over());
-        open.map(|it| Pending {
-            transaction: it.transaction,
-            decision: it.decision(),
-            missing: it.missing,
+        let open = self.table.iter().filter(|entry| !entry.is_over());
+        open.map(|entry| Pending {
+            transaction: entry.transaction,
+            decision: entry.decision(),
+            missing: entry.missing,
         })
     }
 
@@ -86,6 +86,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         };
         let retired = self.retired;
         let (entry, decision) = self.decided(transaction)?;
+
+        // Once the record is deleted, a participant that inquires is told the presumed outcome.
         let misled = entry.missing.difference(retired);
         if decision != presumed && !misled.is_empty() {
             return Err(ForgetError::Unacknowledged(misled));
@@ -99,7 +101,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         &mut self,
         transaction: Transaction,
     ) -> Result<(&mut TransactionState, Decision), ForgetError> {
-        let entry = self.find(transaction).filter(|it| !it.is_over());
+        let entry = self.find(transaction).filter(|entry| !entry.is_over());
         let entry = entry.ok_or(ForgetError::Unknown)?;
         let decision = entry.decision().ok_or(ForgetError::Undecided)?;
         Ok((entry, decision))

@@ -1,4 +1,7 @@
 //! A participant that refuses late work, and whose transactions an operator can force.
+//!
+//! It wraps a `Participant`, and adds a stored watermark and a list of forced outcomes, which XA
+//! calls heuristic decisions.
 
 mod values;
 
@@ -19,6 +22,7 @@ struct Heuristic {
     forced: Decision,
     /// `Forced` or `Mismatch`, or `Closed` until that is stored.
     state: Change,
+    /// Whether `state` is durable.
     is_stored: bool,
 }
 
@@ -76,13 +80,14 @@ pub struct ResourceManager<const TRANSACTIONS: usize> {
     participant: Participant<TRANSACTIONS>,
     /// The greatest transaction that was joined or answered.
     watermark: Option<Transaction>,
-    /// The greatest one that may have been answered and is not in the table.
+    /// The greatest transaction that may have been answered and is not in the table. `join` refuses
+    /// all up to it.
     floor: Option<Transaction>,
-    /// The greatest one whose answers must wait for the watermark to be stored.
+    /// The greatest transaction whose answers must wait for the watermark to be stored.
     needed: Option<Transaction>,
     /// The watermark in storage.
     stored: Option<Transaction>,
-    /// Answers that wait for the watermark. Without room one is lost, and asked for again.
+    /// Answers that wait for the watermark. One that does not fit is lost, and is asked for again.
     held: Vec<Transmit, TRANSACTIONS>,
     heuristics: Vec<Heuristic, TRANSACTIONS>,
 }
@@ -113,6 +118,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
             self.recover_change(now, change)?;
         }
         self.mark_stored(stored.watermark);
+        // Before the restart, any transaction up to the watermark may have been answered.
         self.floor = self.stored;
         Ok(())
     }
@@ -129,11 +135,13 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         parties: Parties,
         until: Instant,
     ) -> Result<(), AdmitError> {
+        // A transaction that is still in the table is reported as `Known` below, and not as `Late`.
         let displaced = self.participant.displaced(transaction);
         if Some(transaction) <= self.floor && displaced != Some(transaction) {
             let watermark = self.watermark.unwrap_or(transaction);
             return Err(AdmitError::Late { watermark });
         }
+
         let joined = self.participant.join(transaction, parties, until);
         joined.map_err(|error| match error {
             JoinError::Full => AdmitError::Full,
@@ -144,6 +152,9 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         if let Some(part) = self.participant.find(transaction) {
             part.timer = until;
         }
+
+        // The displaced transaction has left the table, so only the floor can refuse it from now
+        // on.
         raise(&mut self.floor, displaced);
         raise(&mut self.watermark, Some(transaction));
         Ok(())
@@ -179,8 +190,11 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         self.participant
             .handle_message(from, transaction, message)?;
         self.participant.observe(now);
-        let is_final = matches!(message, Message::Prepare | Message::Decided { .. });
-        if is_final && self.participant.find(transaction).is_none() {
+
+        // A no vote or an acknowledgement for an unknown transaction lets the coordinator forget
+        // it. The transaction must not be joined afterwards, even after a restart.
+        let may_be_answered = matches!(message, Message::Prepare | Message::Decided { .. });
+        if may_be_answered && self.participant.find(transaction).is_none() {
             for number in [&mut self.watermark, &mut self.floor, &mut self.needed] {
                 raise(number, Some(transaction));
             }
@@ -202,13 +216,15 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
             return;
         };
         self.participant.handle_persisted(now, promise(change));
+
         let Some(heuristic) = self.heuristic_mut(change.transaction()) else {
             return;
         };
         match (heuristic.state, change) {
             (_, Change::Closed(transaction, _)) => self.close(transaction),
             (Change::Forced(..), Change::Forced(..) | Change::Mismatch(..)) => {
-                (heuristic.state, heuristic.is_stored) = (change, true);
+                heuristic.state = change;
+                heuristic.is_stored = true;
             }
             _ => {}
         }
@@ -218,18 +234,25 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
     /// confirms it or a later one supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Entry> {
-        let unstored = self.heuristics.iter().find(|it| !it.is_stored);
-        let change = unstored.map(|it| it.state).or_else(|| {
+        let unstored = self
+            .heuristics
+            .iter()
+            .find(|heuristic| !heuristic.is_stored);
+        let change = unstored.map(|heuristic| heuristic.state).or_else(|| {
             let promise = self.participant.poll_persist()?;
             let Promise::Decided(transaction, real) = promise else {
                 return Some(Change::Promise(promise));
             };
+            // The data of a forced transaction is already committed or undone, so its real outcome
+            // is only compared with the forced one.
             Some(match self.forced(transaction) {
                 None => Change::Promise(promise),
                 Some(forced) if forced == real => Change::Closed(transaction, real),
                 Some(_) => Change::Mismatch(transaction, real),
             })
         });
+
+        // Without a change, a write is due only if an answer waits for the watermark.
         let watermark = self.watermark?;
         (change.is_some() || self.needed > self.stored).then_some(Entry { watermark, change })
     }
@@ -238,22 +261,25 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         let stored = self.stored;
         // `InDoubt` promises nothing, so it need not wait.
-        let can_leave =
-            |it: &Transmit| Some(it.transaction) <= stored || it.message == Message::InDoubt;
-        if let Some(ready) = self.held.iter().copied().find(can_leave) {
-            self.held.retain(|it| *it != ready);
+        let can_send = |transmit: &Transmit| {
+            Some(transmit.transaction) <= stored || transmit.message == Message::InDoubt
+        };
+        if let Some(ready) = self.held.iter().copied().find(can_send) {
+            self.held.retain(|held| *held != ready);
             return Some(ready);
         }
+
         loop {
             let next = self.participant.poll_transmit()?;
-            // The work is undone. Without this vote the coordinator aborts too. A "no" would let a
-            // coordinator of release a278bbd8 forget the transaction, and then presume a commit.
+            // After a forced abort the work is undone, so withhold the yes vote, and the
+            // coordinator aborts too. A "no" would let a coordinator of release a278bbd8 forget the
+            // transaction, and then presume a commit.
             if next.message == Message::Voted(Vote::Yes)
                 && self.forced(next.transaction) == Some(Decision::Abort)
             {
                 continue;
             }
-            if can_leave(&next) {
+            if can_send(&next) {
                 return Some(next);
             }
             self.held.push(next).unwrap_or(());
@@ -266,7 +292,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         self.participant.poll_timeout()
     }
 
-    /// What the protocol knows of a transaction, as long as it is in the table.
+    /// The status of a transaction in the protocol, as long as it is in the table.
     #[doc(alias = "status")]
     #[must_use]
     pub fn standing(&self, transaction: Transaction) -> Option<Standing> {
@@ -276,12 +302,15 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
     /// The open transactions, oldest first, and then the mismatches that are not forgotten yet.
     #[doc(alias = "xa_recover")]
     pub fn transactions(&self) -> impl Iterator<Item = Branch> {
-        let mismatches = self.heuristics.iter().filter_map(|it| match it.state {
-            Change::Mismatch(transaction, real) | Change::Closed(transaction, real) => {
-                Some((transaction, Standing::Decided(real)))
-            }
-            Change::Promise(_) | Change::Forced(..) => None,
-        });
+        let mismatches = self
+            .heuristics
+            .iter()
+            .filter_map(|heuristic| match heuristic.state {
+                Change::Mismatch(transaction, real) | Change::Closed(transaction, real) => {
+                    Some((transaction, Standing::Decided(real)))
+                }
+                Change::Promise(_) | Change::Forced(..) => None,
+            });
         let all = self.participant.transactions().chain(mismatches);
         all.map(|(transaction, standing)| Branch {
             transaction,
@@ -324,7 +353,8 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         pushed.map_err(|_| HeuristicError::Full)
     }
 
-    /// The operator has repaired a mismatch. It leaves the list once [`Change::Closed`] is stored.
+    /// Reports that the operator has repaired a mismatch. The transaction leaves the list once
+    /// [`Change::Closed`] is stored.
     ///
     /// # Errors
     ///
@@ -336,21 +366,26 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         let Change::Mismatch(_, real) = heuristic.state else {
             return Err(HeuristicError::NoMismatch);
         };
-        (heuristic.state, heuristic.is_stored) = (Change::Closed(transaction, real), false);
+        heuristic.state = Change::Closed(transaction, real);
+        heuristic.is_stored = false;
         Ok(())
     }
 
+    /// Replays a stored change into the participant and the list of forced outcomes.
     fn recover_change(&mut self, now: Instant, change: Change) -> Result<(), Full> {
         let transaction = change.transaction();
         let forced = match change {
             Change::Forced(.., forced) => Some(forced),
+            // A mismatch stores the real outcome, so the forced one is its opposite.
             Change::Mismatch(_, Decision::Commit) => Some(Decision::Abort),
             Change::Mismatch(_, Decision::Abort) => Some(Decision::Commit),
             Change::Promise(_) | Change::Closed(..) => None,
         };
+        // Check for room first, so that an error changes nothing.
         if forced.is_some() && self.heuristics.is_full() && self.forced(transaction).is_none() {
             return Err(Full);
         }
+
         let promise = promise(change);
         // A transaction that has ended needs no slot, because the watermark covers it.
         if self.participant.recover(now, promise).is_err()
@@ -358,6 +393,8 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         {
             return Err(Full);
         }
+
+        // This change supersedes any earlier one of the transaction.
         self.close(transaction);
         let Some(forced) = forced else {
             return Ok(());
@@ -376,22 +413,26 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         raise(&mut self.watermark, Some(watermark));
     }
 
+    /// Removes a transaction from the list of forced outcomes.
     fn close(&mut self, transaction: Transaction) {
-        self.heuristics.retain(|it| it.transaction != transaction);
+        self.heuristics
+            .retain(|heuristic| heuristic.transaction != transaction);
     }
 
+    /// The outcome that an operator has forced on a transaction, if any.
     fn forced(&self, transaction: Transaction) -> Option<Decision> {
         let mut heuristics = self.heuristics.iter();
-        Some(heuristics.find(|it| it.transaction == transaction)?.forced)
+        let heuristic = heuristics.find(|heuristic| heuristic.transaction == transaction)?;
+        Some(heuristic.forced)
     }
 
     fn heuristic_mut(&mut self, transaction: Transaction) -> Option<&mut Heuristic> {
         let mut heuristics = self.heuristics.iter_mut();
-        heuristics.find(|it| it.transaction == transaction)
+        heuristics.find(|heuristic| heuristic.transaction == transaction)
     }
 }
 
-/// What a change means to the protocol, for which a forced transaction is still in doubt.
+/// The promise that a change amounts to. To the protocol, a forced transaction is still in doubt.
 const fn promise(change: Change) -> Promise {
     match change {
         Change::Promise(promise) => promise,
@@ -402,6 +443,7 @@ const fn promise(change: Change) -> Promise {
     }
 }
 
+/// Raises `number` to at least `to`. `None` is below every transaction.
 fn raise(number: &mut Option<Transaction>, to: Option<Transaction>) {
     *number = to.max(*number);
 }

@@ -1,4 +1,4 @@
-//! What a participant's calls return.
+//! A participant's stored promises, the status of its transactions, and its errors.
 
 use core::fmt;
 
@@ -23,17 +23,17 @@ pub enum Promise {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
-    /// It has not sent a yes vote, so it can still abort.
+    /// The participant has not sent a yes vote, so it can still abort.
     Working,
-    /// It has voted yes, and does not know the outcome.
+    /// The participant has voted yes, and does not know the outcome.
     InDoubt {
         /// The peers that have replied that they do not know it either. If that is all of them,
         /// only a coordinator can resolve it.
         uncertain: MemberSet,
     },
-    /// It knows the outcome.
+    /// The participant knows the outcome.
     Decided(Decision),
-    /// It had nothing to change.
+    /// The participant had nothing to change.
     ReadOnly,
 }
 
@@ -44,7 +44,7 @@ pub enum Standing {
 pub enum JoinError {
     /// Too many transactions are in flight. Refuse the work.
     Full,
-    /// It has joined before.
+    /// The transaction was joined before.
     Known,
 }
 
@@ -66,7 +66,7 @@ impl core::error::Error for JoinError {}
 pub enum VoteError {
     /// The transaction was never joined, or finished long ago. Roll back any remaining work.
     Unknown,
-    /// It has voted, or was aborted before it did.
+    /// The participant has already voted, or the transaction was aborted before it did.
     Over,
 }
 

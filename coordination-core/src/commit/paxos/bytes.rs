@@ -1,4 +1,4 @@
-//! Values of `paxos-core` in any format of `serde`, as their canonical bytes.
+//! A `serde(with)` adapter that serializes values of `paxos-core` as their canonical bytes.
 
 use clocks::Canonical;
 use heapless::Vec;

@@ -1,4 +1,7 @@
 //! One coordinator's Paxos instance for one transaction.
+//!
+//! An instance is read from storage when it is needed, and can be evicted from RAM while no read or
+//! write is in flight.
 
 use clocks::Instant;
 use paxos_core::synod::{self, Synod};
@@ -9,6 +12,7 @@ use quorum::{Member, MemberSet};
 use super::{Memory, Message, Record};
 use crate::commit::{Decision, Transaction, Transmit};
 
+/// A cached Paxos instance, which chooses the decision on one transaction.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Choice {
@@ -29,8 +33,10 @@ pub(super) struct Choice {
 enum Phase {
     /// Its record is being read from storage. The latest message is held until then.
     Fetching(Option<(Member, synod::Message<Decision>)>),
+    /// Paxos is running.
     Agreeing {
         synod: Synod<Decision, Threshold, Threshold>,
+        /// The write in flight, and the ticket that confirms it to the synod.
         writing: Option<(Memory, Ticket)>,
     },
     /// No participant is or will be in doubt, so it is harmless if late messages start another
@@ -39,6 +45,7 @@ enum Phase {
         decision: Decision,
         /// The coordinators that still have to be told.
         unsent: MemberSet,
+        /// Whether the deletion of the record is durable.
         is_deleted: bool,
     },
 }
@@ -78,6 +85,7 @@ impl Choice {
                 // not an error.
                 let _ = synod.handle_message(now, from, message);
             }
+            // The sender still runs Paxos, so tell it that the transaction is over.
             Phase::Over { unsent, .. } => {
                 unsent.insert(from);
             }
@@ -90,6 +98,7 @@ impl Choice {
         }
     }
 
+    /// Restores the synod from its stored state, and handles the message that was held meanwhile.
     pub(super) fn handle_fetched(
         &mut self,
         now: Instant,
@@ -110,6 +119,7 @@ impl Choice {
     }
 
     pub(super) fn handle_persisted(&mut self, now: Instant, stored: Record) {
+        // Ignore the completion of a write that a later one has superseded.
         if self.poll_persist() != Some(stored) {
             return;
         }
@@ -146,8 +156,8 @@ impl Choice {
         let (to, message) = match &mut self.phase {
             Phase::Fetching(_) => return None,
             Phase::Agreeing { synod, .. } => {
-                let it = synod.poll_transmit()?;
-                (it.to, Message::Agree(it.message))
+                let transmit = synod.poll_transmit()?;
+                (transmit.to, Message::Agree(transmit.message))
             }
             Phase::Over {
                 decision, unsent, ..
@@ -173,10 +183,11 @@ impl Choice {
 
     /// Whether no read or write is in flight. After an eviction, a late completion could be
     /// mistaken for one of the reloaded instance.
-    pub(super) fn is_stored(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.poll_fetch().is_none() && self.poll_persist().is_none()
     }
 
+    /// Ends the instance, and queues the outcome for the coordinators in `unsent`.
     pub(super) fn become_over(&mut self, decision: Decision, unsent: MemberSet) {
         if !matches!(self.phase, Phase::Over { .. }) {
             self.phase = Phase::Over {
@@ -198,7 +209,7 @@ impl Choice {
         self.maybe_restart();
     }
 
-    /// The clock was corrected to `now`.
+    /// Handles a correction of the clock to `now`, which invalidates the synod's timers.
     pub(super) fn mark_stale(&mut self, now: Instant) {
         self.since = now;
         self.is_stale = matches!(self.phase, Phase::Agreeing { .. });

@@ -1,11 +1,11 @@
-//! What a resource manager stores, lists and refuses.
+//! A resource manager's stored entries, its list of transactions, and its errors.
 
 use core::fmt;
 
 use crate::commit::{Decision, Parties, Promise, Standing, Transaction};
 
-/// What a [`ResourceManager`](super::ResourceManager) has to store, in one atomic write with what
-/// it means for the data.
+/// A record that a [`ResourceManager`](super::ResourceManager) has to store, in one atomic write
+/// with its effects on the data.
 ///
 /// Keep the latest entry of all, for its watermark, and the latest change of each transaction. A
 /// transaction's change may be deleted once it is a [`Promise::Decided`] or a [`Change::Closed`].
@@ -15,7 +15,7 @@ use crate::commit::{Decision, Parties, Promise, Standing, Transaction};
 pub struct Entry {
     /// After a restart, no transaction up to this one is joined. It never decreases.
     pub watermark: Transaction,
-    /// What becomes of one transaction, unless only the watermark has moved.
+    /// The new state of one transaction, or `None` if only the watermark has moved.
     pub change: Option<Change>,
 }
 
@@ -43,10 +43,10 @@ impl Change {
     #[must_use]
     pub const fn transaction(&self) -> Transaction {
         match *self {
-            Self::Promise(Promise::Prepared(it, _) | Promise::Decided(it, _))
-            | Self::Forced(it, ..)
-            | Self::Mismatch(it, _)
-            | Self::Closed(it, _) => it,
+            Self::Promise(Promise::Prepared(transaction, _) | Promise::Decided(transaction, _))
+            | Self::Forced(transaction, ..)
+            | Self::Mismatch(transaction, _)
+            | Self::Closed(transaction, _) => transaction,
         }
     }
 }
@@ -57,9 +57,9 @@ impl Change {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct Branch {
-    /// Its number.
+    /// The transaction's id.
     pub transaction: Transaction,
-    /// What the protocol knows, whatever was forced.
+    /// The status in the protocol, regardless of any forced outcome.
     pub standing: Standing,
     /// The outcome that an operator has forced.
     pub forced: Option<Decision>,
@@ -81,11 +81,11 @@ impl Branch {
 pub enum AdmitError {
     /// Every slot holds an open transaction.
     Full,
-    /// It has joined before, so the request is a duplicate.
+    /// The transaction was joined before, so the request is a duplicate.
     Known,
-    /// It may have answered for this transaction already.
+    /// The resource manager may already have answered a message about this transaction.
     Late {
-        /// The greatest number that it has seen. A new transaction should have a greater one.
+        /// The greatest number seen so far. A new transaction should have a greater one.
         watermark: Transaction,
     },
 }
@@ -116,7 +116,8 @@ pub enum HeuristicError {
     AlreadyForced,
     /// There is no room for another forced outcome. Forget a mismatch first.
     Full,
-    /// No mismatch is stored for it. A forced transaction is kept until its real outcome is known.
+    /// No mismatch is stored for the transaction. A forced transaction is kept until its real
+    /// outcome is known.
     NoMismatch,
 }
 
