@@ -8,8 +8,8 @@
 //! It checks each register separately, because a history is linearizable exactly if it is so for
 //! each object (locality, `[Herlihy90 §3.1]`).
 //!
-//! An operation without an end has an unknown outcome: its client stopped waiting. It may have
-//! taken effect at any time since its call, once, or never.
+//! An operation without a return has an unknown outcome: its client stopped waiting. It may have
+//! taken effect once, at any time since its call, or never.
 //!
 //! [`search::explain`] checks any other object, such as keys that change together, against a
 //! [sequential specification](Deed).
@@ -24,7 +24,8 @@ pub mod text;
 
 use std::hash::Hash;
 
-/// An operation on an object of any kind, with the result that its client saw.
+/// A sequential specification: an operation on an object of any kind, with the result that its
+/// client saw.
 #[doc(alias = "SequentialSpec")]
 pub trait Deed {
     /// The object's state, which starts as the default.
@@ -33,7 +34,7 @@ pub trait Deed {
     /// The next state, or `None` if this operation and its result are impossible in `state`.
     fn apply(&self, state: &Self::State) -> Option<Self::State>;
 
-    /// Whether the operation is read-only.
+    /// Whether the operation is read-only, so that it never changes the state.
     fn is_idle(&self) -> bool;
 }
 
@@ -42,13 +43,13 @@ pub trait Deed {
 pub struct Timed<D> {
     /// The operation as its client saw it, or as intended if there was no response.
     pub deed: D,
-    /// When it was called.
+    /// The time of the call.
     pub call: u64,
-    /// When it was answered; `None` if that is not known.
+    /// The time of the return, or `None` if the outcome is unknown.
     pub end: Option<u64>,
 }
 
-/// What an operation did to its register, whose first value is 0.
+/// An operation on a register, with its result. A register initially holds 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Action {
     /// Wrote this value.
@@ -57,9 +58,9 @@ pub enum Action {
     Read(u64),
     /// A successful compare-and-swap.
     Swap {
-        /// The value that was there.
+        /// The value before the swap.
         from: u64,
-        /// The value that is there now.
+        /// The value after the swap.
         to: u64,
     },
     /// A compare-and-swap that expected this value, found another and changed nothing.
@@ -91,21 +92,21 @@ impl Deed for Action {
     }
 }
 
-/// One operation of a client.
+/// One operation of a client on a register, with the times of its call and return.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Operation {
     /// The register.
     pub key: u32,
     /// The action as its client saw it, or as intended if there was no response.
     pub action: Action,
-    /// When it was called.
+    /// The time of the call.
     pub call: u64,
-    /// When it was answered; `None` if that is not known.
+    /// The time of the return, or `None` if the outcome is unknown.
     pub end: Option<u64>,
 }
 
 impl Operation {
-    /// Whether this was over before the other began.
+    /// Whether this operation returned before `other` was called, so that it must be ordered first.
     pub fn is_before(&self, other: &Operation) -> bool {
         self.end.is_some_and(|end| end < other.call)
     }

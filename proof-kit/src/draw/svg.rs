@@ -1,4 +1,5 @@
-//! A diagram as SVG: lanes tinted by round, slanted arrows, the log of a member as boxes.
+//! Renders a diagram as SVG: lanes tinted by round, slanted arrows, the log of a member as boxes.
+//! [`Layout`] computes the positions, and this module writes the elements.
 //!
 //! All sizes are integers, so a trace gives the same bytes on every platform. The palette is Okabe
 //! and Ito's, which is safe for colour blindness, and colour is never the only signal.
@@ -6,7 +7,7 @@
 use super::layout::{Area, Layout};
 use super::{Cause, Diagram, Log, Pen, Rank, Sign, State};
 
-/// Strong and light colour of a round; the eighth looks like the first.
+/// The strong and the light colour of each round. They repeat after seven rounds.
 const ROUNDS: [(&str, &str); 7] = [
     ("#0072b2", "#cfe3f0"),
     ("#b36b00", "#fbe3bd"),
@@ -17,13 +18,13 @@ const ROUNDS: [(&str, &str); 7] = [
     ("#2f7ea8", "#d9eef9"),
 ];
 
-/// Pixels of one item of the legend.
+/// The width of one item of the legend, in pixels.
 pub(super) const LEGEND_WIDTH: i32 = 186;
 
-/// The most entries that are shown as boxes.
+/// The maximum number of log entries that are shown as boxes.
 pub(super) const LOG_MAX: usize = 12;
 
-/// The strong colour of a round, and the light one.
+/// The strong colour of a round, and the light one. Round 0 is grey.
 pub(super) fn colours(round: u64) -> (&'static str, &'static str) {
     match round.checked_sub(1) {
         None => ("#777777", "#e8e8e8"),
@@ -31,7 +32,7 @@ pub(super) fn colours(round: u64) -> (&'static str, &'static str) {
     }
 }
 
-/// Role and round.
+/// A node's role and round, such as `leader, term 3`.
 pub(super) fn role_text(state: &State) -> String {
     match state.round {
         ("", _) => state.role.into(),
@@ -41,7 +42,8 @@ pub(super) fn role_text(state: &State) -> String {
 
 /// The SVG attributes of an arrow.
 fn stroke(pen: Pen) -> String {
-    let (width, tenths) = (pen.width / 10, pen.width % 10);
+    let width = pen.width / 10;
+    let tenths = pen.width % 10;
     format!(
         "stroke='{}' stroke-width='{width}.{tenths}' stroke-dasharray='{}'",
         pen.colour, pen.dashes
@@ -58,7 +60,9 @@ fn ring((x, y): (i32, i32), pen: &str) -> String {
     format!("<circle cx='{x}' cy='{y}' r='6' fill='#fff' {pen}/>")
 }
 
+/// The stroke of the ring that marks a restart.
 const RESTART: &str = "stroke='#00795a' stroke-width='3'";
+/// The stroke of the clock face that marks a timeout.
 const TIMEOUT: &str = "stroke='#222' stroke-width='1.5'";
 
 impl Diagram {
@@ -66,9 +70,11 @@ impl Diagram {
     pub fn svg(&self) -> String {
         let layout = Layout::of(self);
         let mut sheet = Sheet::default();
+
+        // Later elements cover earlier ones, so the labels come after the lines.
         sheet.head(self, &layout);
         sheet.bands(self, &layout);
-        sheet.worlds(self, &layout);
+        sheet.cluster_events(self, &layout);
         sheet.arrows(self, &layout);
         sheet.headers(self, &layout);
         sheet.marks(self, &layout);
@@ -95,6 +101,7 @@ impl Diagram {
     }
 }
 
+/// The SVG document that is being written.
 #[derive(Default)]
 struct Sheet {
     out: String,
@@ -107,8 +114,10 @@ impl Sheet {
         self.out.push('\n');
     }
 
+    /// Opens the document: its background, an arrowhead for each pen, and the title.
     fn head(&mut self, diagram: &Diagram, layout: &Layout) {
-        let (width, height) = (layout.width, layout.height);
+        let width = layout.width;
+        let height = layout.height;
         self.put(&format!(
             "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {width} {height}' width='{width}' \
              height='{height}' font-family='DejaVu Sans, Verdana, Helvetica, Arial, sans-serif'>"
@@ -116,6 +125,7 @@ impl Sheet {
         self.put(&format!(
             "<rect width='{width}' height='{height}' fill='#ffffff'/>"
         ));
+
         self.put("<defs>");
         for Pen {
             name,
@@ -132,26 +142,29 @@ impl Sheet {
             ));
         }
         self.put("</defs>");
+
         self.text((24, 34), &font(17, "bold", "#111"), &diagram.title);
     }
 
-    fn text(&mut self, (x, y): (i32, i32), rest: &str, words: &str) {
-        let rest = rest.replace('\'', "\"");
+    /// Writes a text element. It bypasses `put`, so that apostrophes in the text survive.
+    fn text(&mut self, (x, y): (i32, i32), attributes: &str, words: &str) {
+        let attributes = attributes.replace('\'', "\"");
         let words = words.replace('&', "&amp;").replace('<', "&lt;");
         let words = words.replace('>', "&gt;");
-        self.out += &format!("<text x=\"{x}\" y=\"{y}\" {rest}>{words}</text>\n");
+        self.out += &format!("<text x=\"{x}\" y=\"{y}\" {attributes}>{words}</text>\n");
     }
 
-    fn line(&mut self, from: (i32, i32), to: (i32, i32), rest: &str) {
-        let ((x1, y1), (x2, y2)) = (from, to);
+    fn line(&mut self, from: (i32, i32), to: (i32, i32), attributes: &str) {
+        let (x1, y1) = from;
+        let (x2, y2) = to;
         self.put(&format!(
-            "<line x1='{x1}' y1='{y1}' x2='{x2}' y2='{y2}' {rest}/>"
+            "<line x1='{x1}' y1='{y1}' x2='{x2}' y2='{y2}' {attributes}/>"
         ));
     }
 
-    fn rect(&mut self, [x, y, width, height]: Area, rest: &str) {
+    fn rect(&mut self, [x, y, width, height]: Area, attributes: &str) {
         self.put(&format!(
-            "<rect x='{x}' y='{y}' width='{width}' height='{height}' {rest}/>"
+            "<rect x='{x}' y='{y}' width='{width}' height='{height}' {attributes}/>"
         ));
     }
 
@@ -159,6 +172,7 @@ impl Sheet {
         self.put(&format!("<circle cx='{x}' cy='{y}' r='3' fill='#222'/>"));
     }
 
+    /// Draws a red cross that extends `half` pixels from its centre.
     fn cross(&mut self, (x, y): (i32, i32), half: i32, width: i32) {
         let [left, right, top, bottom] = [x - half, x + half, y - half, y + half];
         self.put(&format!(
@@ -167,20 +181,22 @@ impl Sheet {
         ));
     }
 
-    /// The lanes: a tint for the round, wide and dark while a member leads, dashed while it is
-    /// down.
+    /// Draws the lanes: tinted by round, dark while a member leads, and dashed while it is down.
     fn bands(&mut self, diagram: &Diagram, layout: &Layout) {
         for (lane, mut state) in diagram.begins.iter().enumerate() {
             let x = layout.lanes[lane];
-            let (mut is_down, mut top) = (false, layout.top);
+            let mut is_down = false;
+            let mut top = layout.top;
             let rows = diagram.rows.iter().zip(&layout.rows);
             for (row, y) in rows.filter(|(row, _)| row.lane == lane) {
-                let stands = |state: &State| (state.rank, state.role, state.round);
+                // A band ends at a crash, at a restart, or when the role or the round changes.
+                let status = |state: &State| (state.rank, state.role, state.round);
                 let after = row.state.as_ref().unwrap_or(state);
-                let turns = matches!(row.cause, Cause::Crash(_) | Cause::Restart);
-                if !turns && stands(after) == stands(state) {
+                let is_crash_or_restart = matches!(row.cause, Cause::Crash(_) | Cause::Restart);
+                if !is_crash_or_restart && status(after) == status(state) {
                     continue;
                 }
+
                 self.band(x, (top, *y), state, is_down);
                 top = *y;
                 is_down = match row.cause {
@@ -194,6 +210,7 @@ impl Sheet {
         }
     }
 
+    /// Draws one stretch of a lane, in which the node's role and round do not change.
     fn band(&mut self, x: i32, (top, bottom): (i32, i32), state: &State, is_down: bool) {
         let (strong, light) = colours(state.round.1);
         let pen = match state.rank {
@@ -210,7 +227,7 @@ impl Sheet {
     }
 
     /// Draws each cluster-wide event as a dashed line across the diagram.
-    fn worlds(&mut self, diagram: &Diagram, layout: &Layout) {
+    fn cluster_events(&mut self, diagram: &Diagram, layout: &Layout) {
         for (row, y) in diagram.rows.iter().zip(&layout.rows) {
             if let Cause::World(_) = &row.cause {
                 let dashes = "stroke='#a00000' stroke-width='1' stroke-dasharray='7 4'";
@@ -219,12 +236,14 @@ impl Sheet {
         }
     }
 
+    /// Draws an arrow for each arrival of a packet, and a crossed line for lost packets.
     fn arrows(&mut self, diagram: &Diagram, layout: &Layout) {
         for message in &diagram.messages {
             let from = layout.lanes[diagram.rows[message.row].lane];
             let start = (from, layout.outs[message.row]);
             let to = layout.lanes[message.to.min(layout.lanes.len() - 1)];
             for arrival in &message.arrivals {
+                // The arrow ends at the edge of the receiver's band.
                 let side = if to > from { -7 } else { 7 };
                 self.arrow(start, (to + side, layout.rows[*arrival]), message.pen);
             }
@@ -240,20 +259,24 @@ impl Sheet {
         if (to.0 - from.0).abs() > 7 {
             return self.line(from, to, &head);
         }
+
         // A packet to the sender itself is a loop left of the lane, where there is no text.
-        let ((x, start), end) = (from, to.1);
-        let (far, near) = (x - 36, x - 7);
+        let (x, start) = from;
+        let end = to.1;
+        let far = x - 36;
+        let near = x - 7;
         self.put(&format!(
             "<path d='M{x} {start}C{far} {start} {far} {end} {near} {end}' fill='none' {head}/>"
         ));
     }
 
+    /// Draws the name of each lane, and the heading of the time column.
     fn headers(&mut self, diagram: &Diagram, layout: &Layout) {
         let y = layout.top - 46;
         for (x, name) in layout.lanes.iter().zip(&diagram.lanes) {
             self.rect([x - 24, y, 48, 22], "rx='5' fill='#222222'");
-            let rest = font(13, "bold", "#fff") + " text-anchor='middle'";
-            self.text((*x, y + 16), &rest, name);
+            let attributes = font(13, "bold", "#fff") + " text-anchor='middle'";
+            self.text((*x, y + 16), &attributes, name);
         }
         self.text((16, y + 16), &font(11, "normal", "#666"), "ms");
     }
@@ -261,6 +284,8 @@ impl Sheet {
     /// Draws a log as boxes. Durable entries are filled, and committed ones underlined.
     fn log(&mut self, mut x: i32, y: i32, log: &Log) {
         const SIDE: i32 = 13;
+
+        // One grey box stands for the snapshot and for the entries that do not fit.
         let skip = log.rounds.len().saturating_sub(LOG_MAX);
         let base = log.base + skip as u64;
         if base > 0 {
@@ -268,14 +293,16 @@ impl Sheet {
             self.centred(x + 11, y + 10, "#333", &format!("1-{base}"));
             x += 22;
         }
+
         for (index, round) in (base + 1..).zip(&log.rounds[skip..]) {
             let (strong, light) = colours(*round);
-            let (fill, dashes) = match index <= log.durable {
-                true => (light, ""),
-                false => ("#ffffff", "3 2"),
+            let (fill, dashes) = if index <= log.durable {
+                (light, "")
+            } else {
+                ("#ffffff", "3 2")
             };
-            let rest = format!("fill='{fill}' stroke='{strong}' stroke-dasharray='{dashes}'");
-            self.rect([x, y, SIDE, SIDE], &rest);
+            let attributes = format!("fill='{fill}' stroke='{strong}' stroke-dasharray='{dashes}'");
+            self.rect([x, y, SIDE, SIDE], &attributes);
             self.centred(x + SIDE / 2, y + 10, strong, &round.to_string());
             if index <= log.commit {
                 let y = y + SIDE + 2;
@@ -286,19 +313,22 @@ impl Sheet {
         }
     }
 
+    /// Writes the small centred text of a box in a log.
     fn centred(&mut self, x: i32, y: i32, fill: &str, words: &str) {
         let size = if words.len() > 2 { 8 } else { 9 };
-        let rest = format!("font-size='{size}' text-anchor='middle' fill='{fill}'");
-        self.text((x, y), &rest, words);
+        let attributes = format!("font-size='{size}' text-anchor='middle' fill='{fill}'");
+        self.text((x, y), &attributes, words);
     }
 
+    /// Draws a dot where each packet leaves, and a symbol for the cause of each row.
     fn marks(&mut self, diagram: &Diagram, layout: &Layout) {
         for message in &diagram.messages {
             let x = layout.lanes[diagram.rows[message.row].lane];
             self.dot((x, layout.outs[message.row]));
         }
         for (row, y) in diagram.rows.iter().zip(&layout.rows) {
-            let (x, y) = (layout.lanes[row.lane], *y);
+            let x = layout.lanes[row.lane];
+            let y = *y;
             match row.cause {
                 Cause::Crash(_) => self.cross((x, y), 7, 4),
                 Cause::Restart => self.put(&ring((x, y), RESTART)),
@@ -324,12 +354,12 @@ impl Sheet {
         for line in &layout.lines {
             let weight = if line.is_bold { "bold" } else { "normal" };
             let anchor = if line.is_centred { "middle" } else { "start" };
-            let rest = format!(
+            let attributes = format!(
                 "font-size='11' font-weight='{weight}' text-anchor='{anchor}' fill='{}' \
                  stroke='#ffffff' stroke-width='4' stroke-linejoin='round' paint-order='stroke'",
                 line.colour
             );
-            self.text((line.x, line.y), &rest, &line.words);
+            self.text((line.x, line.y), &attributes, &line.words);
         }
     }
 
@@ -339,20 +369,23 @@ impl Sheet {
         let Some(ending) = &diagram.ending else {
             return top;
         };
+
         let ends = diagram.ends();
         let lines = layout.ending.len() as i32;
         let height = layout.ending_height;
-        let paper = "rx='6' fill='#fff4f2' stroke='#c00000' stroke-width='1.5'";
-        self.rect([14, top, layout.width - 28, height], paper);
+        let panel = "rx='6' fill='#fff4f2' stroke='#c00000' stroke-width='1.5'";
+        self.rect([14, top, layout.width - 28, height], panel);
         self.cross((30, top + 18), 6, 3);
         let title = format!("{} is violated", ending.law);
         self.text((44, top + 23), &font(13, "bold", "#900000"), &title);
-        for (place, words) in (0..).zip(&layout.ending) {
-            let at = (44, top + 42 + place * 16);
+        for (index, words) in (0..).zip(&layout.ending) {
+            let at = (44, top + 42 + index * 16);
             self.text(at, &font(12, "normal", "#222"), words);
         }
+
         for lane in &ending.lanes {
-            let (x, y) = (layout.lanes[*lane] - 20, top + 40 + lines * 16);
+            let x = layout.lanes[*lane] - 20;
+            let y = top + 40 + lines * 16;
             let words = format!("{}: {}", diagram.lanes[*lane], role_text(&ends[*lane]));
             self.text((x, y + 6), &font(11, "bold", "#900000"), &words);
             if let Some(log) = &ends[*lane].log {
@@ -362,11 +395,12 @@ impl Sheet {
         top + height
     }
 
+    /// Draws the legend in columns, below the y coordinate `above`.
     fn legend(&mut self, diagram: &Diagram, layout: &Layout, above: i32) {
         let columns = ((layout.width - 28) / LEGEND_WIDTH).max(1);
-        for (place, (sign, words)) in (0..).zip(&diagram.legend) {
-            let x = 16 + place % columns * LEGEND_WIDTH;
-            let y = above + 24 + place / columns * 22;
+        for (index, (sign, words)) in (0..).zip(&diagram.legend) {
+            let x = 16 + index % columns * LEGEND_WIDTH;
+            let y = above + 24 + index / columns * 22;
             match sign {
                 Sign::Arrow(pen) => self.arrow((x, y), (x + 30, y), *pen),
                 Sign::Lost => {

@@ -1,4 +1,7 @@
-//! A diagram for the terminal: a column for each member, time downwards.
+//! Renders a diagram for the terminal: a column for each member, with time running downwards.
+//!
+//! Each line is built as a vector of characters. It starts with the lanes alone, and marks, arrows
+//! and labels are then written over it.
 
 use super::{Cause, Diagram, Log, Rank, Row, State, wrap};
 
@@ -6,8 +9,8 @@ impl Diagram {
     /// The diagram as text.
     pub fn text(&self) -> String {
         let mut sheet = Sheet::new(self);
-        for place in 0..self.rows.len() {
-            sheet.row(place);
+        for index in 0..self.rows.len() {
+            sheet.row(index);
         }
         sheet.ending();
         sheet.out
@@ -17,16 +20,20 @@ impl Diagram {
 /// The width of the time column.
 const MARGIN: usize = 11;
 
+/// The text so far, and the state of each lane at its end.
 struct Sheet<'d> {
     diagram: &'d Diagram,
     out: String,
+    /// The width of a lane, in characters.
     width: usize,
     states: Vec<State>,
     is_down: Vec<bool>,
+    /// The time of the latest row. The margin shows a time only when it changes.
     micros: Option<u64>,
 }
 
 impl<'d> Sheet<'d> {
+    /// Starts the text with the names of the lanes and, if they say anything, the initial states.
     fn new(diagram: &'d Diagram) -> Self {
         let lanes = diagram.lanes.len();
         let mut sheet = Sheet {
@@ -37,18 +44,20 @@ impl<'d> Sheet<'d> {
             is_down: vec![false; lanes],
             micros: None,
         };
+
         let mut head = sheet.blank();
         for (lane, name) in diagram.lanes.iter().enumerate() {
-            let at = sheet.at(lane);
+            let at = sheet.column(lane);
             write(&mut head, at, name);
         }
         sheet.line("ms", &head);
+
         let begins = diagram.begins.iter().enumerate();
         if !diagram.begins.iter().all(State::is_blank) {
-            for words in [role_text, log] {
+            for describe in [role_text, log] {
                 let mut line = sheet.lanes();
                 for (lane, state) in begins.clone() {
-                    sheet.beside(&mut line, lane, &words(state));
+                    sheet.beside(&mut line, lane, &describe(state));
                 }
                 sheet.line("", &line);
             }
@@ -56,7 +65,8 @@ impl<'d> Sheet<'d> {
         sheet
     }
 
-    fn at(&self, lane: usize) -> usize {
+    /// The column of a lane's vertical line.
+    fn column(&self, lane: usize) -> usize {
         lane * self.width + 1
     }
 
@@ -68,7 +78,7 @@ impl<'d> Sheet<'d> {
     fn lanes(&self) -> Vec<char> {
         let mut line = self.blank();
         for (lane, state) in self.states.iter().enumerate() {
-            let at = self.at(lane);
+            let at = self.column(lane);
             line[at] = match state.rank {
                 _ if self.is_down[lane] => '┊',
                 Rank::Leads => '║',
@@ -78,12 +88,14 @@ impl<'d> Sheet<'d> {
         line
     }
 
+    /// Writes text to the right of a lane, and cuts it off before the next lane.
     fn beside(&self, line: &mut [char], lane: usize, words: &str) {
         let room = self.width - 3;
         let words: String = words.chars().take(room).collect();
-        write(line, self.at(lane) + 2, &words);
+        write(line, self.column(lane) + 2, &words);
     }
 
+    /// Appends a line to the output, after the text of its time column.
     fn line(&mut self, margin: &str, line: &[char]) {
         let line: String = line.iter().collect();
         let line = format!("{margin:>width$} {line}", width = MARGIN - 1);
@@ -91,8 +103,9 @@ impl<'d> Sheet<'d> {
         self.out.push('\n');
     }
 
-    fn row(&mut self, place: usize) {
-        let row = &self.diagram.rows[place];
+    /// Draws one event, with its notes and the packets that were lost from it.
+    fn row(&mut self, index: usize) {
+        let row = &self.diagram.rows[index];
         let mut words = said(row);
         let before = self.states[row.lane].clone();
         match row.cause {
@@ -104,14 +117,17 @@ impl<'d> Sheet<'d> {
             words.extend(changes(&before, state));
             self.states[row.lane].clone_from(state);
         }
+
         let mut margin = String::new();
         if self.micros != Some(row.micros) {
             margin = format!("{}.{:03}", row.micros / 1000, row.micros % 1000);
         }
+
         let mut line = self.lanes();
         let mut mark = mark(&row.cause);
         let room = self.width - 3;
         let mut words: Vec<String> = words.iter().flat_map(|words| wrap(words, room)).collect();
+        // The event's own line holds the arrow, a cluster-wide event, or else the first note.
         if let Cause::Receives(message) = row.cause {
             let rest = self.arrow(&mut line, message, row.lane);
             words.splice(..0, rest);
@@ -122,26 +138,30 @@ impl<'d> Sheet<'d> {
         } else if !words.is_empty() {
             self.beside(&mut line, row.lane, &words.remove(0));
         }
-        let at = self.at(row.lane);
+
+        let at = self.column(row.lane);
         line[at] = mark;
-        if mark != '·' || line.iter().any(|c| c.is_alphanumeric()) {
+        // A line with only the default mark and no text is hidden.
+        if mark != '·' || line.iter().any(|ch| ch.is_alphanumeric()) {
             self.line(&margin, &line);
             self.micros = Some(row.micros);
         }
         // A hidden row counts as having shown its time, except at the start.
         self.micros = self.micros.map(|_| row.micros);
+
+        // The remaining notes get a line each.
         for words in words {
             let mut line = self.lanes();
             self.beside(&mut line, row.lane, &words);
             self.line("", &line);
         }
-        self.lost(place);
+        self.lost(index);
     }
 
     /// Draws the lost packets of a row.
     fn lost(&mut self, row: usize) {
         let diagram = self.diagram;
-        for message in diagram.messages.iter().filter(|m| m.row == row) {
+        for message in diagram.messages.iter().filter(|message| message.row == row) {
             if message.arrivals.is_empty() {
                 let lane = diagram.rows[row].lane;
                 let to = diagram.lanes.get(message.to).map_or("?", String::as_str);
@@ -163,12 +183,17 @@ impl<'d> Sheet<'d> {
             self.beside(line, to, &lines.remove(0));
             return lines;
         }
-        let (start, end) = (self.at(from), self.at(to));
-        let (low, high) = (start.min(end), start.max(end));
-        for place in &mut line[low + 1..high] {
-            *place = if *place == ' ' { '─' } else { '┼' };
+
+        let start = self.column(from);
+        let end = self.column(to);
+        let low = start.min(end);
+        let high = start.max(end);
+        // The shaft crosses the lanes between the sender and the receiver.
+        for cell in &mut line[low + 1..high] {
+            *cell = if *cell == ' ' { '─' } else { '┼' };
         }
         line[start] = '○';
+
         // The label goes in the gap beside the receiver.
         let gap = if to > from { end - self.width } else { end };
         let room = self.width.saturating_sub(5);
@@ -180,6 +205,7 @@ impl<'d> Sheet<'d> {
             gap + 1 + (self.width - 1 - len) / 2,
             &format!(" {label} "),
         );
+
         if to > from {
             line[end - 1] = '►';
         } else {
@@ -188,10 +214,12 @@ impl<'d> Sheet<'d> {
         lines
     }
 
+    /// Writes the violation, if any, and the final states of the nodes involved.
     fn ending(&mut self) {
         let diagram = self.diagram;
         let line = self.lanes();
         self.line("", &line);
+
         let Some(ending) = &diagram.ending else {
             self.out.push_str("ends sound\n");
             return;
@@ -210,12 +238,14 @@ impl<'d> Sheet<'d> {
     }
 }
 
+/// Overwrites a line with text from the column `at` on. Text beyond its end is dropped.
 fn write(line: &mut [char], at: usize, words: &str) {
-    for (place, c) in line.iter_mut().skip(at).zip(words.chars()) {
-        *place = c;
+    for (cell, ch) in line.iter_mut().skip(at).zip(words.chars()) {
+        *cell = ch;
     }
 }
 
+/// The symbol on a node's lane for the cause of an event.
 fn mark(cause: &Cause) -> char {
     match cause {
         Cause::Receives(_) => '●',
@@ -263,6 +293,7 @@ pub(super) fn log(state: &State) -> String {
     }
 }
 
+/// Describes the changes of a node's role, round and log.
 fn changes(before: &State, after: &State) -> Vec<String> {
     let mut words = Vec::new();
     if after.role.is_empty() {
@@ -272,13 +303,15 @@ fn changes(before: &State, after: &State) -> Vec<String> {
     } else if before.round != after.round {
         words.push(format!("{} {}", after.round.0, after.round.1));
     }
+
     let blank = Log::default();
     let old = before.log.as_ref().unwrap_or(&blank);
     let Some(new) = &after.log else {
         return words;
     };
-    let is_cut = old.rounds != new.rounds && old.base == new.base;
-    if old.last() != new.last() || is_cut || old.durable != new.durable {
+    // Entries may have been replaced without a change in the length of the log.
+    let entries_differ = old.rounds != new.rounds && old.base == new.base;
+    if old.last() != new.last() || entries_differ || old.durable != new.durable {
         words.push(log(after));
     }
     if old.commit != new.commit {

@@ -10,34 +10,33 @@ pub const OPERATIONS_MAX: usize = 8;
 /// below [`OPERATIONS_MAX`].
 pub fn is_linearizable(history: &[Operation]) -> bool {
     assert!(history.len() <= OPERATIONS_MAX, "too long for this");
-    let mut places = [0; OPERATIONS_MAX];
-    for (place, slot) in places.iter_mut().enumerate() {
-        *slot = place;
-    }
-    // Any operation without a response may be left out.
+
+    // `missing` is the set of operations that never took effect, as a bit mask. Only operations
+    // without a response may be in it.
     (0..1_u32 << history.len()).any(|missing| {
-        let may_miss = |place: usize| missing >> place & 1 == 0 || history[place].end.is_none();
+        let may_miss = |index: usize| missing >> index & 1 == 0 || history[index].end.is_none();
         let mut chosen = [0; OPERATIONS_MAX];
         let mut len = 0;
-        for place in 0..history.len() {
-            if missing >> place & 1 == 0 {
-                chosen[len] = place;
+        for index in 0..history.len() {
+            if missing >> index & 1 == 0 {
+                chosen[len] = index;
                 len += 1;
             }
         }
-        (0..history.len()).all(may_miss) && some_order(history, &mut chosen[..len], 0)
+        (0..history.len()).all(may_miss) && any_order_explains(history, &mut chosen[..len], 0)
     })
 }
 
-/// Tries every permutation of the indexes from `fixed` on.
-fn some_order(history: &[Operation], places: &mut [usize], fixed: usize) -> bool {
-    if fixed == places.len() {
-        return explains(history, places);
+/// Whether some permutation of `order` that keeps its first `fixed` elements explains the history.
+fn any_order_explains(history: &[Operation], order: &mut [usize], fixed: usize) -> bool {
+    if fixed == order.len() {
+        return explains(history, order);
     }
-    for other in fixed..places.len() {
-        places.swap(fixed, other);
-        let found = some_order(history, places, fixed + 1);
-        places.swap(fixed, other);
+
+    for other in fixed..order.len() {
+        order.swap(fixed, other);
+        let found = any_order_explains(history, order, fixed + 1);
+        order.swap(fixed, other);
         if found {
             return true;
         }
@@ -48,15 +47,16 @@ fn some_order(history: &[Operation], places: &mut [usize], fixed: usize) -> bool
 /// Whether this order respects real time and every operation's result.
 fn explains(history: &[Operation], order: &[usize]) -> bool {
     let mut values = [0; OPERATIONS_MAX];
-    for (at, place) in order.iter().enumerate() {
-        let operation = &history[*place];
-        let later = &order[at + 1..];
+    for (position, index) in order.iter().enumerate() {
+        let operation = &history[*index];
+        let later = &order[position + 1..];
         if later
             .iter()
             .any(|other| history[*other].is_before(operation))
         {
             return false;
         }
+
         let value = &mut values[operation.key as usize];
         match operation.action.apply(*value) {
             Some(after) => *value = after,

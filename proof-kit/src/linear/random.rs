@@ -3,12 +3,14 @@
 use super::{Action, Operation};
 use crate::random::Random;
 
-/// Draws a history of one to five operations on one or two registers.
+/// Replaces `history` with a random one of one to five operations on one or two registers.
 pub fn tiny(random: &mut Random, history: &mut Vec<Operation>) {
     history.clear();
+
     let len = random.between(1, 5);
     let keys = random.between(1, 2);
     let has_swaps = random.chance(300);
+
     for _ in 0..len {
         let value = random.below(3);
         let action = match random.below(if has_swaps { 6 } else { 4 }) {
@@ -21,12 +23,12 @@ pub fn tiny(random: &mut Random, history: &mut Vec<Operation>) {
             _ => Action::SwapFailed(value),
         };
         let call = random.below(8);
-        let is_known = random.chance(850);
+        let has_response = random.chance(850);
         history.push(Operation {
             key: random.below(keys) as u32,
             action,
             call,
-            end: is_known.then(|| call + random.below(4)),
+            end: has_response.then(|| call + random.below(4)),
         });
     }
 }

@@ -1,4 +1,9 @@
 //! The search for a linearization: depth first, one register at a time, with memoisation.
+//!
+//! The search builds an order one operation at a time. An operation may come next if it was called
+//! no later than the earliest return among the remaining operations, and if its result is possible
+//! in the current state. At a dead end the search backtracks. A configuration, which is the set of
+//! ordered operations and the resulting state, is explored only once.
 
 use std::collections::HashSet;
 
@@ -12,6 +17,7 @@ pub fn check(history: &[Operation], steps_max: u64) -> Verdict {
     let mut keys: Vec<u32> = history.iter().map(|operation| operation.key).collect();
     keys.sort_unstable();
     keys.dedup();
+
     let mut verdict = Verdict::Linearizable;
     for key in keys {
         let of_key = history.iter().filter(|operation| operation.key == key);
@@ -24,6 +30,7 @@ pub fn check(history: &[Operation], steps_max: u64) -> Verdict {
         match Search::new(&operations).run(steps_max) {
             Some(true) => {}
             Some(false) => return Verdict::Contradiction { key },
+            // Another register may still show a contradiction.
             None => verdict = Verdict::Undecided,
         }
     }
@@ -48,20 +55,22 @@ fn sort<D>(operations: &mut [Timed<D>]) {
 fn relevant(mut operations: Vec<Timed<Action>>) -> Vec<Timed<Action>> {
     let is_failure = |operation: &Timed<Action>| matches!(operation.deed, Action::SwapFailed(_));
     let has_failures = operations.iter().any(is_failure);
-    let mut seen: Vec<u64> = Vec::new();
+
+    let mut observed: Vec<u64> = Vec::new();
     for operation in &operations {
         match operation.deed {
-            Action::Read(value) | Action::Swap { from: value, .. } => seen.push(value),
+            Action::Read(value) | Action::Swap { from: value, .. } => observed.push(value),
             Action::Write(_) | Action::SwapFailed(_) => {}
         }
     }
-    seen.sort_unstable();
+    observed.sort_unstable();
+
     // A write with an unknown outcome can be dropped if no operation saw its value. A failed swap
     // does not report the value that it saw, so it may have seen any.
     operations.retain(|operation| match (operation.end, operation.deed) {
         (Some(_), _) | (None, Action::Swap { .. }) => true,
         (None, Action::Read(_) | Action::SwapFailed(_)) => false,
-        (None, Action::Write(value)) => has_failures || seen.binary_search(&value).is_ok(),
+        (None, Action::Write(value)) => has_failures || observed.binary_search(&value).is_ok(),
     });
     sort(&mut operations);
     operations
@@ -70,21 +79,25 @@ fn relevant(mut operations: Vec<Timed<Action>>) -> Vec<Timed<Action>> {
 /// One step of the order that is being tried.
 struct Step<S> {
     /// The operation's index.
-    place: usize,
+    index: usize,
     /// The state before it.
     state: S,
     /// Whether backtracking can skip the alternatives to this step.
     is_forced: bool,
 }
 
+/// The state of the depth-first search.
 struct Search<'a, D: Deed> {
+    /// Sorted by return time, with those that have no response last.
     operations: &'a [Timed<D>],
     /// A bitmap of the operations in the order so far.
     done: Vec<u64>,
     /// The first operation that is not in the order yet.
     first: usize,
+    /// The object's state after the order so far.
     state: D::State,
     order: Vec<Step<D::State>>,
+    /// The configurations reached so far, as values of `done` and `state`.
     visited: HashSet<(Box<[u64]>, D::State)>,
 }
 
@@ -100,48 +113,56 @@ impl<'a, D: Deed> Search<'a, D> {
         }
     }
 
-    fn is_done(&self, place: usize) -> bool {
-        self.done[place / 64] >> (place % 64) & 1 == 1
+    fn is_done(&self, index: usize) -> bool {
+        self.done[index / 64] >> (index % 64) & 1 == 1
     }
 
-    fn flip(&mut self, place: usize) {
-        self.done[place / 64] ^= 1 << (place % 64);
+    /// Adds an operation to `done`, or removes it.
+    fn toggle(&mut self, index: usize) {
+        self.done[index / 64] ^= 1 << (index % 64);
     }
 
     /// Whether a valid order exists, or `None` if the steps run out.
     fn run(mut self, steps_max: u64) -> Option<bool> {
+        // The first candidate for the next step. After backtracking, earlier ones have been tried.
         let mut from = 0;
         let mut steps = 0;
         loop {
             while self.first < self.operations.len() && self.is_done(self.first) {
                 self.first += 1;
             }
-            // Operations without a response sort last, and need not be linearized.
+
+            // `bound` is the earliest return among the remaining operations. Those without a
+            // response sort last, and need not be linearized.
             let Some(bound) = self.operations.get(self.first).map(|first| first.end) else {
                 return Some(true);
             };
             let Some(bound) = bound else {
                 return Some(true);
             };
+
             steps += 1;
             if steps > steps_max {
                 return None;
             }
-            match self.next(from.max(self.first), bound) {
+
+            match self.extend_order(from.max(self.first), bound) {
                 Some(step) => {
                     self.order.push(step);
                     from = 0;
                 }
                 None => {
+                    // A dead end: undo the latest step, and try the alternatives to it.
                     let Some(last) = self.order.pop() else {
                         return Some(false);
                     };
-                    self.flip(last.place);
+                    self.toggle(last.index);
                     self.state = last.state;
-                    self.first = self.first.min(last.place);
-                    from = match last.is_forced {
-                        true => self.operations.len(),
-                        false => last.place + 1,
+                    self.first = self.first.min(last.index);
+                    from = if last.is_forced {
+                        self.operations.len()
+                    } else {
+                        last.index + 1
                     };
                 }
             }
@@ -150,39 +171,44 @@ impl<'a, D: Deed> Search<'a, D> {
 
     /// Appends an operation that no pending one must precede, that is valid in the current state,
     /// and that leads to an unvisited configuration.
-    fn next(&mut self, from: usize, bound: u64) -> Option<Step<D::State>> {
+    fn extend_order(&mut self, from: usize, bound: u64) -> Option<Step<D::State>> {
         // A valid read can be taken at once: it changes nothing, so it rules out no order.
-        let idle = (from..self.operations.len()).find(|place| {
-            self.operations[*place].deed.is_idle() && self.fits(*place, bound).is_some()
+        let read = (from..self.operations.len()).find(|index| {
+            self.operations[*index].deed.is_idle() && self.state_after(*index, bound).is_some()
         });
-        for place in idle.unwrap_or(from)..self.operations.len() {
-            let Some(state) = self.fits(place, bound) else {
+
+        for index in read.unwrap_or(from)..self.operations.len() {
+            let Some(state) = self.state_after(index, bound) else {
                 continue;
             };
-            self.flip(place);
+            self.toggle(index);
             if self
                 .visited
                 .insert((self.done.clone().into(), state.clone()))
             {
                 let before = std::mem::replace(&mut self.state, state);
                 return Some(Step {
-                    place,
+                    index,
                     state: before,
-                    is_forced: idle.is_some(),
+                    is_forced: read.is_some(),
                 });
             }
-            self.flip(place);
-            if idle.is_some() {
+
+            // This configuration was explored before, without success. If the step was forced, no
+            // alternative can succeed either.
+            self.toggle(index);
+            if read.is_some() {
                 return None;
             }
         }
         None
     }
 
-    /// The state after this operation, if it may come next.
-    fn fits(&self, place: usize, bound: u64) -> Option<D::State> {
-        let operation = &self.operations[place];
-        let may_come = !self.is_done(place) && operation.call <= bound;
+    /// The state after an operation, if it may come next: it is not ordered yet, was called no
+    /// later than `bound`, and has a possible result.
+    fn state_after(&self, index: usize, bound: u64) -> Option<D::State> {
+        let operation = &self.operations[index];
+        let may_come = !self.is_done(index) && operation.call <= bound;
         may_come.then(|| operation.deed.apply(&self.state))?
     }
 }

@@ -13,24 +13,24 @@ use super::{Action, Operation};
 /// A history and its name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Named {
-    /// Its name.
+    /// The text before the first `|`.
     pub name: String,
-    /// Its operations.
+    /// The operations, in the order of the text.
     pub history: Vec<Operation>,
 }
 
-/// Reads histories.
+/// Parses histories, one from each line.
 ///
 /// # Errors
 ///
-/// The first part that cannot be read.
+/// A message that quotes the first operation that does not parse.
 pub fn parse(text: &str) -> Result<Vec<Named>, String> {
     let lines = text.lines().map(str::trim);
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(parse_line).collect()
 }
 
-/// Writes a history as [`parse`] reads it.
+/// Formats a history as a line that [`parse`] accepts.
 pub fn line(name: &str, history: &[Operation]) -> String {
     let write = |operation: &Operation| {
         let register = u32::from('w') + operation.key;
@@ -56,11 +56,13 @@ fn parse_line(line: &str) -> Result<Named, String> {
     Ok(Named { name, history })
 }
 
+/// Parses one operation, such as `x=1 0-1`.
 fn parse_operation(part: &str) -> Option<Operation> {
-    let (what, when) = part.split_once(' ')?;
-    let (call, end) = when.trim().split_once('-')?;
-    let register = what.chars().next()?;
-    let rest = what.get(register.len_utf8()..)?;
+    let (operation, times) = part.split_once(' ')?;
+    let (call, end) = times.trim().split_once('-')?;
+    let register = operation.chars().next()?;
+    let rest = operation.get(register.len_utf8()..)?;
+
     let action = if let Some(value) = rest.strip_prefix('=') {
         Action::Write(value.parse().ok()?)
     } else {
@@ -74,6 +76,7 @@ fn parse_operation(part: &str) -> Option<Operation> {
             (None, None) => Action::Read(rest.parse().ok()?),
         }
     };
+
     let end = match end {
         "?" => None,
         end => Some(end.parse().ok()?),
