@@ -21,78 +21,82 @@ pub(crate) struct Slowness {
 }
 
 impl Slowness {
+    /// All links and disks are slow, by the factor [`SLOWDOWN`].
     pub(crate) fn everything() -> Self {
-        let (links, disks, factor) = (Members(u64::MAX), Members(u64::MAX), SLOWDOWN);
         Slowness {
-            links,
-            disks,
-            factor,
+            links: Members(u64::MAX),
+            disks: Members(u64::MAX),
+            factor: SLOWDOWN,
         }
     }
 
+    /// The links to and from one node are slow.
     pub(crate) fn links_of(node: usize, factor: u64) -> Self {
-        let (links, disks) = (Members::one(node), Members::default());
         Slowness {
-            links,
-            disks,
+            links: Members::one(node),
+            disks: Members::default(),
             factor,
         }
     }
 
+    /// The disk of one node is slow.
     pub(crate) fn disk_of(node: usize, factor: u64) -> Self {
-        let (links, disks) = (Members::default(), Members::one(node));
         Slowness {
-            links,
-            disks,
+            links: Members::default(),
+            disks: Members::one(node),
             factor,
         }
     }
 
-    /// Draws how long a packet travels.
-    pub(crate) fn delay(
-        self,
-        ends: [usize; 2],
-        profile: &FaultProfile,
-        chance: &mut Random,
-    ) -> u64 {
-        match ends.iter().any(|end| self.links.contains(*end)) {
-            true => self.draw(profile, chance),
-            false => 1 + chance.below(profile.delay_max),
+    /// Draws how long a packet travels between the two nodes `ends`.
+    pub(crate) fn delay(self, ends: [usize; 2], profile: &FaultProfile, rng: &mut Random) -> u64 {
+        if ends.iter().any(|end| self.links.contains(*end)) {
+            self.draw(profile, rng)
+        } else {
+            1 + rng.below(profile.delay_max)
         }
     }
 
     /// Draws how long a write takes.
-    pub(crate) fn write(self, node: usize, profile: &FaultProfile, chance: &mut Random) -> u64 {
-        match self.disks.contains(node) {
-            true => self.draw(profile, chance),
-            false => 1 + chance.below(profile.write_max),
+    pub(crate) fn write(self, node: usize, profile: &FaultProfile, rng: &mut Random) -> u64 {
+        if self.disks.contains(node) {
+            self.draw(profile, rng)
+        } else {
+            1 + rng.below(profile.write_max)
         }
     }
 
-    /// A multiple of the longest healthy time. None is much shorter, or retries would be lucky.
-    fn draw(self, profile: &FaultProfile, chance: &mut Random) -> u64 {
-        let longest = self.factor * profile.patience / 8;
-        longest - chance.below(longest / 4)
+    /// Draws a slow time: about `factor` times the longest healthy time, which is an eighth of a
+    /// timeout. No draw is much shorter, or a retry would succeed by luck.
+    fn draw(self, profile: &FaultProfile, rng: &mut Random) -> u64 {
+        let longest = self.factor * profile.timeout / 8;
+        longest - rng.below(longest / 4)
     }
 }
 
-/// Times are in microseconds, shares in thousandths.
+/// The fault rates and delays of one run. Times are in microseconds, shares in thousandths.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultProfile {
-    pub(crate) patience: u64,
-    /// How long the faults last.
-    pub(crate) storm: u64,
+    /// The nodes' retry timeout, from `Process::patience`.
+    pub(crate) timeout: u64,
+    /// How long the faults last. The recovery phase follows.
+    pub(crate) fault_phase: u64,
+    /// The maximum delay of an ordinary packet.
     pub(crate) delay_max: u64,
+    /// The maximum duration of a write.
     pub(crate) write_max: u64,
+    /// The share of packets that are lost.
     pub(crate) loss: u64,
-    pub(crate) repeats: u64,
+    /// The share of packets that are duplicated.
+    pub(crate) duplicates: u64,
     /// The share of packets with a very long delay.
     pub(crate) late: u64,
-    /// Their maximum extra delay.
+    /// The maximum extra delay of those packets.
     pub(crate) late_max: u64,
-    pub(crate) failures: u64,
+    /// The share of writes that are reported as failed.
+    pub(crate) write_failures: u64,
     /// The share of writes during which the host crashes.
-    pub(crate) breaks: u64,
+    pub(crate) write_crashes: u64,
     /// The share of steps after which a driver postpones its work.
     pub(crate) idleness: u64,
     /// The maximum clock drift, in ppm.
@@ -102,52 +106,55 @@ pub(crate) struct FaultProfile {
     /// The share of faults that are crashes. The others cut links.
     pub(crate) crashes: u64,
     /// The maximum time between client requests.
-    pub(crate) pause: u64,
-    /// Events that are followed by an immediate restart.
+    pub(crate) request_interval_max: u64,
+    /// The share of events that are followed by an immediate restart.
     pub(crate) quick_restarts: u64,
-    /// Of these restarts, those after which packets may arrive before the first timer fires.
+    /// The share of immediate restarts after which packets may arrive before the first timer fires.
     pub(crate) late_starts: u64,
-    /// Of the faults, those that are a pause, a crash of all or a partition.
-    pub(crate) wide: u64,
-    /// Events after which the other of two processes with one id runs.
+    /// The share of faults that are a pause, a crash of all nodes or a partition.
+    pub(crate) wide_faults: u64,
+    /// The share of events after which two processes with one id change places.
     pub(crate) swaps: u64,
 }
 
 impl FaultProfile {
-    pub(crate) fn draw(
-        chance: &mut Random,
-        (patience, drift): (Duration, i64),
-        fault: Fault,
-    ) -> Self {
-        let patience = patience.as_micros().max(100);
-        let percent = |share: u64| patience * share / 100;
-        let mut rarely = |most: u64| match chance.chance(500) {
-            true => chance.below(most),
-            false => 0,
-        };
-        let (loss, repeats, late) = (rarely(250), rarely(200), rarely(80));
-        let (failures, breaks, idleness) = (rarely(200), rarely(60), rarely(400));
-        let crashes = rarely(800);
-        let storm = percent(chance.between(500, 10_000));
+    /// Draws the profile of a standard run from the nodes' timeout and maximum drift.
+    ///
+    /// The order of the draws must not change, or every seed would give another run.
+    pub(crate) fn draw(rng: &mut Random, (timeout, drift): (Duration, i64), fault: Fault) -> Self {
+        let timeout = timeout.as_micros().max(100);
+        let percent = |share: u64| timeout * share / 100;
+
+        // Each kind of fault is off in half of the runs, so that it cannot always mask the others.
+        let mut rate_or_off = |bound: u64| if rng.chance(500) { rng.below(bound) } else { 0 };
+        let loss = rate_or_off(250);
+        let duplicates = rate_or_off(200);
+        let late = rate_or_off(80);
+        let write_failures = rate_or_off(200);
+        let write_crashes = rate_or_off(60);
+        let idleness = rate_or_off(400);
+        let crashes = rate_or_off(800);
+
+        let fault_phase = percent(rng.between(500, 10_000));
         let mut profile = FaultProfile {
-            patience,
-            storm,
-            delay_max: percent(chance.between(2, 150)),
-            write_max: percent(chance.between(1, 150)),
+            timeout,
+            fault_phase,
+            delay_max: percent(rng.between(2, 150)),
+            write_max: percent(rng.between(1, 150)),
             loss,
-            repeats,
+            duplicates,
             late,
-            failures,
-            breaks,
+            write_failures,
+            write_crashes,
             idleness,
             drift,
-            fault_interval: percent(chance.between(50, 2_000)),
+            fault_interval: percent(rng.between(50, 2_000)),
             crashes,
-            pause: percent(chance.between(5, 100)),
-            late_max: 30 * patience,
+            request_interval_max: percent(rng.between(5, 100)),
+            late_max: 30 * timeout,
             quick_restarts: 0,
             late_starts: 0,
-            wide: 0,
+            wide_faults: 0,
             swaps: 0,
         };
         if fault == Fault::ClocksRunAway {
@@ -156,52 +163,61 @@ impl FaultProfile {
         profile
     }
 
-    /// Frequent restarts, and duplicates that are still in flight after them.
-    pub(crate) fn add_restarts(&mut self, chance: &mut Random) {
-        self.quick_restarts = chance.pick(&[2, 10, 30, 100]);
-        self.late_starts = chance.pick(&[0, 500, 1_000]);
-        self.wide = chance.pick(&[0, 500, 900]);
-        self.repeats = chance.pick(&[self.repeats, 300, 600]);
-        self.late = chance.pick(&[self.late, 100, 300]);
-        self.late_max = chance.pick(&[2, 5]) * self.patience;
-        // What happens within one round trip decides most races, so most runs are short and fast.
-        if chance.chance(750) {
-            self.storm = self.patience * chance.between(3, 12);
-            self.fault_interval = self.patience * chance.between(1, 6);
-            self.delay_max = (self.patience * chance.between(5, 60) / 100).max(1);
-            self.write_max = (self.patience * chance.between(1, 20) / 100).max(1);
+    /// Adds frequent restarts, and duplicates that are still in flight after them.
+    pub(crate) fn add_restarts(&mut self, rng: &mut Random) {
+        self.quick_restarts = rng.pick(&[2, 10, 30, 100]);
+        self.late_starts = rng.pick(&[0, 500, 1_000]);
+        self.wide_faults = rng.pick(&[0, 500, 900]);
+        self.duplicates = rng.pick(&[self.duplicates, 300, 600]);
+        self.late = rng.pick(&[self.late, 100, 300]);
+        self.late_max = rng.pick(&[2, 5]) * self.timeout;
+
+        // Most races are decided within one round trip, so most runs are short and fast.
+        if rng.chance(750) {
+            self.fault_phase = self.timeout * rng.between(3, 12);
+            self.fault_interval = self.timeout * rng.between(1, 6);
+            self.delay_max = (self.timeout * rng.between(5, 60) / 100).max(1);
+            self.write_max = (self.timeout * rng.between(1, 20) / 100).max(1);
         }
     }
 
-    /// Half of the runs are mild, so that the cluster has something to lose when the hazard
-    /// strikes.
-    pub(crate) fn add_hazard(&mut self, chance: &mut Random) {
-        self.swaps = chance.pick(&[20, 100, 400]);
-        if chance.chance(500) {
+    /// Prepares a run with a hazard. Half of these runs are mild, with only crashes, cut links and
+    /// drift, so that the cluster has something to lose when the hazard strikes.
+    pub(crate) fn add_hazard(&mut self, rng: &mut Random) {
+        self.swaps = rng.pick(&[20, 100, 400]);
+        if rng.chance(500) {
             self.stop_faults();
         }
     }
 
-    /// No fault at all, for this many timeouts: long enough to count the clients' answers.
+    /// Turns off all faults for this many timeouts, which is long enough to count the clients'
+    /// answers.
     pub(crate) fn overload(&mut self, timeouts: u64) {
         self.stop_faults();
-        self.storm = timeouts * self.patience;
-        self.fault_interval = 2 * self.storm;
+        self.fault_phase = timeouts * self.timeout;
+        // The first fault would come after the recovery phase has begun, so there is none.
+        self.fault_interval = 2 * self.fault_phase;
     }
 
     /// Turns off the faults that could hide excessive clock drift.
     fn isolate_drift(&mut self) {
-        (self.loss, self.breaks, self.crashes) = (0, 0, 0);
-        self.delay_max = self.delay_max.min(self.patience / 8);
-        self.write_max = self.write_max.min(self.patience / 8);
-        self.fault_interval = 10 * self.patience;
+        self.loss = 0;
+        self.write_crashes = 0;
+        self.crashes = 0;
+        self.delay_max = self.delay_max.min(self.timeout / 8);
+        self.write_max = self.write_max.min(self.timeout / 8);
+        self.fault_interval = 10 * self.timeout;
     }
 
     /// Stops the faults, and makes packets and writes fast enough that no request times out.
     pub(crate) fn stop_faults(&mut self) {
-        (self.loss, self.repeats, self.late, self.failures) = (0, 0, 0, 0);
-        (self.breaks, self.idleness) = (0, 0);
-        self.delay_max = self.delay_max.min(self.patience / 8).max(1);
-        self.write_max = self.write_max.min(self.patience / 8).max(1);
+        self.loss = 0;
+        self.duplicates = 0;
+        self.late = 0;
+        self.write_failures = 0;
+        self.write_crashes = 0;
+        self.idleness = 0;
+        self.delay_max = self.delay_max.min(self.timeout / 8).max(1);
+        self.write_max = self.write_max.min(self.timeout / 8).max(1);
     }
 }

@@ -1,4 +1,8 @@
 //! Fingerprints: hashes that are equal for states with the same future behaviour.
+//!
+//! Times are hashed relative to the present, so that states which differ only by a shift in time
+//! are equal. Node ids are hashed through a permutation, so that the model checker can recognise
+//! states which differ only by a renaming of nodes (symmetry reduction).
 
 use std::hash::{Hash, Hasher};
 
@@ -11,46 +15,46 @@ use crate::search::space::{fold, mix};
 #[derive(Debug)]
 pub struct Print<'a> {
     now: Instant,
-    /// The permutation of node ids, for symmetry reduction.
-    names: &'a [u8],
-    words: WordHasher,
+    /// The permutation of node ids, for symmetry reduction. Ids beyond its end map to themselves.
+    permutation: &'a [u8],
+    hasher: WordHasher,
 }
 
 impl<'a> Print<'a> {
-    pub(crate) fn new(now: Instant, names: &'a [u8]) -> Self {
+    pub(crate) fn new(now: Instant, permutation: &'a [u8]) -> Self {
         Print {
             now,
-            names,
-            words: WordHasher(0),
+            permutation,
+            hasher: WordHasher(0),
         }
     }
 
     pub(crate) fn end(self) -> u64 {
-        self.words.finish()
+        self.hasher.finish()
     }
 
     /// Adds a value that depends on neither the time nor node ids.
     pub fn value(&mut self, value: &(impl Hash + ?Sized)) {
-        value.hash(&mut self.words);
+        value.hash(&mut self.hasher);
     }
 
     /// Adds a deadline, as the time remaining until it.
     pub fn time(&mut self, at: Instant) {
         let ahead = at.saturating_since(self.now);
-        self.words.write_u64(ahead.as_micros());
+        self.hasher.write_u64(ahead.as_micros());
     }
 
     /// Adds a past instant, as the time since then, capped at `longest`.
     pub fn since(&mut self, at: Instant, longest: Duration) {
         let past = self.now.saturating_since(at).min(longest);
-        self.words.write_u64(past.as_micros());
+        self.hasher.write_u64(past.as_micros());
     }
 
     /// Adds a node id, which symmetry reduction may permute.
     pub fn member(&mut self, member: usize) {
-        let name = self.names.get(member);
-        self.words
-            .write_u64(name.map_or(member as u64, |name| u64::from(*name)));
+        let permuted = self.permutation.get(member);
+        let id = permuted.map_or(member as u64, |id| u64::from(*id));
+        self.hasher.write_u64(id);
     }
 }
 

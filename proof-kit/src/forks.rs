@@ -34,7 +34,7 @@ pub trait Fork {
     fn reseed(&mut self, seed: u64);
     /// Performs the next event, and returns whether the run has ended.
     fn step(&mut self) -> Result<bool, Self::Violation>;
-    /// Whether the recovery phase has begun.
+    /// Whether the faults have stopped, so that the recovery phase has begun.
     fn is_over_the_storm(&self) -> bool;
     /// A hash of a few bits per node. Runs with the same value count as similar.
     fn situation(&self) -> u64;
@@ -43,13 +43,13 @@ pub trait Fork {
 }
 
 /// The number of copies that are kept.
-const POOL: usize = 48;
+const POOL_LEN: usize = 48;
 
 /// The minimum number of steps between two copies of a run.
 const COPY_EVERY: u64 = 200;
 
 /// A forked run ends after this many steps without a new situation.
-const STALE: u64 = 150;
+const STALE_STEPS: u64 = 150;
 
 /// The limit on forks in a path. A run at the limit is not copied again.
 const FORKS_MAX: usize = 24;
@@ -104,7 +104,7 @@ impl FromStr for Path {
 }
 
 /// A saved simulation, and the path that reproduces it.
-struct Copied<W> {
+struct SavedRun<W> {
     world: W,
     path: Path,
 }
@@ -122,17 +122,19 @@ pub struct Explored<V> {
     pub finding: Option<(Path, V)>,
 }
 
-/// A novelty-guided search.
+/// A novelty-guided search, which keeps a pool of saved runs to fork from.
 pub struct Explorer<W: Fork> {
     options: W::Options,
     /// Whether to fork. Without forks, this is the uniform baseline for comparisons.
     forks: bool,
     random: Random,
+    /// The seed of the next run that is not a fork.
     next_seed: u64,
+    /// The current run.
     world: W,
     novelty: Novelty,
-    pool: Vec<Copied<W>>,
-    /// The copy to evict next.
+    pool: Vec<SavedRun<W>>,
+    /// The index in the pool of the copy that was replaced last.
     oldest: usize,
     explored: Explored<W::Violation>,
 }
@@ -158,7 +160,7 @@ impl<W: Fork> Explorer<W> {
         }
     }
 
-    /// What was found so far.
+    /// The results so far.
     pub fn explored(&self) -> &Explored<W::Violation> {
         &self.explored
     }
@@ -171,20 +173,22 @@ impl<W: Fork> Explorer<W> {
         } else {
             Path::default()
         };
-        let begun = if is_fork {
+        let started = if is_fork {
             Ok(())
         } else {
             path.seed = self.next_seed;
             self.next_seed += 1;
             self.world.reset(path.seed, self.options)
         };
+
         self.explored.runs += 1;
-        let before = self.world.events();
-        let ended = begun.and_then(|()| self.go(&mut path, is_fork));
+        let events_before = self.world.events();
+        let result = started.and_then(|()| self.run_to_end(&mut path, is_fork));
         // A copy's count includes the events before the fork.
-        self.explored.events += self.world.events() - if is_fork { before } else { 0 };
+        self.explored.events += self.world.events() - if is_fork { events_before } else { 0 };
         self.explored.novelty = self.novelty.seen();
-        match ended {
+
+        match result {
             Ok(()) => true,
             Err(violation) => {
                 self.explored.finding = Some((path, violation));
@@ -195,10 +199,11 @@ impl<W: Fork> Explorer<W> {
 
     /// Continues a random saved copy with a new seed.
     fn fork(&mut self) -> Path {
-        let place = self.random.index(self.pool.len());
-        let copied = &self.pool[place];
-        self.world.copy_from(&copied.world);
-        let mut path = copied.path.clone();
+        let index = self.random.index(self.pool.len());
+        let saved = &self.pool[index];
+        self.world.copy_from(&saved.world);
+        let mut path = saved.path.clone();
+
         let seed = self.random.next_u64() >> 32;
         // The path already has this fork's step count.
         if let Some(last) = path.forks.last_mut() {
@@ -208,46 +213,54 @@ impl<W: Fork> Explorer<W> {
         path
     }
 
-    fn go(&mut self, path: &mut Path, is_fork: bool) -> Result<(), W::Violation> {
-        let (mut steps, mut copied_at, mut new_at) = (0, 0, 0);
-        while !is_fork || steps < new_at + STALE {
+    /// Steps the current run until it ends, and saves a copy at some new situations. A fork ends
+    /// early once it has found nothing new for [`STALE_STEPS`] steps.
+    fn run_to_end(&mut self, path: &mut Path, is_fork: bool) -> Result<(), W::Violation> {
+        let mut steps = 0;
+        let mut copied_at = 0;
+        let mut last_new_at = 0;
+        while !is_fork || steps < last_new_at + STALE_STEPS {
             if self.world.step()? {
                 return Ok(());
             }
             steps += 1;
+
             let is_new = self.novelty.visit(self.world.situation());
             if is_new {
-                new_at = steps;
+                last_new_at = steps;
             }
+
+            // No run is forked in its recovery phase, where no more faults can strike.
             let may_copy = self.forks && !self.world.is_over_the_storm();
             if is_new && may_copy && steps >= copied_at + COPY_EVERY && path.forks.len() < FORKS_MAX
             {
                 copied_at = steps;
-                self.keep(path, steps);
+                self.save_copy(path, steps);
             }
         }
         Ok(())
     }
 
     /// Saves a copy of the run, evicting the oldest if the pool is full.
-    fn keep(&mut self, path: &Path, steps: u64) {
-        let place = if self.pool.len() < POOL {
-            self.pool.push(Copied {
+    fn save_copy(&mut self, path: &Path, steps: u64) {
+        let index = if self.pool.len() < POOL_LEN {
+            self.pool.push(SavedRun {
                 world: W::blank(),
                 path: Path::default(),
             });
             self.pool.len() - 1
         } else {
-            self.oldest = (self.oldest + 1) % POOL;
+            self.oldest = (self.oldest + 1) % POOL_LEN;
             self.oldest
         };
-        let copied = &mut self.pool[place];
-        copied.world.copy_from(&self.world);
-        copied.path.seed = path.seed;
-        copied.path.forks.clear();
-        copied.path.forks.extend_from_slice(&path.forks);
+
+        let saved = &mut self.pool[index];
+        saved.world.copy_from(&self.world);
+        saved.path.seed = path.seed;
+        saved.path.forks.clear();
+        saved.path.forks.extend_from_slice(&path.forks);
         // The seed is drawn when a run continues from this copy.
-        copied.path.forks.push((steps, 0));
+        saved.path.forks.push((steps, 0));
     }
 }
 
@@ -289,15 +302,15 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
     }
 
     fn reseed(&mut self, seed: u64) {
-        self.chance = Random::new(seed, Stream::Faults);
+        self.rng = Random::new(seed, Stream::Faults);
     }
 
     fn step(&mut self) -> Result<bool, Breach> {
         let is_over = self.is_over();
-        match is_over {
-            true if self.world.court.breach.is_none() => self.world.close(),
-            true => {}
-            false => Storm::step(self),
+        if !is_over {
+            Storm::step(self);
+        } else if self.world.court.breach.is_none() {
+            self.world.close();
         }
         self.world.court.breach.take().map_or(Ok(is_over), Err)
     }
@@ -308,7 +321,10 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
 
     /// Hashes each node's shape, and whether it is down or writing, regardless of node ids.
     fn situation(&self) -> u64 {
-        let mut codes: Vec<u64> = (self.world.hosts.iter())
+        let mut codes: Vec<u64> = self
+            .world
+            .hosts
+            .iter()
             .map(|host| {
                 let shape = host
                     .process
@@ -317,6 +333,8 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
                 shape << 1 | u64::from(!host.writing.is_empty())
             })
             .collect();
+
+        // Sorting makes the hash independent of which node is in which state.
         codes.sort_unstable();
         codes
             .iter()
@@ -328,13 +346,16 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
     }
 }
 
+/// The number of bits of a hash that index a bitmap of [`Novelty`].
 const BITS: u32 = 22;
 
 /// Bitmaps of the situations and transitions seen so far.
 #[derive(Clone, Debug)]
 struct Novelty {
     situations: Vec<u64>,
+    /// The transitions, as pairs of consecutive situations.
     pairs: Vec<u64>,
+    /// The latest situation.
     last: u64,
     seen: (u64, u64),
 }
@@ -357,6 +378,7 @@ impl Novelty {
         if situation == self.last {
             return false;
         }
+
         let pair = fold(self.last.rotate_left(23), situation);
         self.last = situation;
         let is_new = mark(&mut self.situations, situation);
@@ -372,9 +394,11 @@ impl Novelty {
     }
 }
 
+/// Sets the bit of a hash in a bitmap, and returns whether it was clear.
 fn mark(map: &mut [u64], hash: u64) -> bool {
-    let place = hash >> (64 - BITS);
-    let (word, bit) = ((place >> 6) as usize, 1 << (place & 63));
+    let position = hash >> (64 - BITS);
+    let word = (position >> 6) as usize;
+    let bit = 1 << (position & 63);
     let is_new = map[word] & bit == 0;
     map[word] |= bit;
     is_new
@@ -399,7 +423,8 @@ mod tests {
     #[test]
     fn a_new_transition_between_known_situations_is_novel() {
         let mut novelty = Novelty::default();
-        let (one, other) = (0x1234_5678 << 32, 0x8765_4321 << 32);
+        let one = 0x1234_5678 << 32;
+        let other = 0x8765_4321 << 32;
         assert!(novelty.visit(one));
         assert!(!novelty.visit(one));
         assert!(novelty.visit(other));

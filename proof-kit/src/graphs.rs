@@ -25,19 +25,24 @@ pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::W
     if members > MEMBERS_MAX || ignores_links::<P, J>(&blank) {
         return Ok(0);
     }
+
+    // `graph` has a bit for each directed link, which is set if the link is cut.
     let links = members * (members - 1);
     for graph in 0..1_u64 << links {
-        let mut left = graph;
+        let mut bits = graph;
+        // The recovery phase comes first, because it heals all links that were cut before it.
         let mut lines = vec![Decision::Calm];
         for me in 0..members {
-            // A bit for each other member.
-            let below = left & ((1 << me) - 1);
-            let above = (left & ((1 << (members - 1)) - 1)) >> me << (me + 1);
-            left >>= members - 1;
+            // The next `members - 1` bits are the links from `me`. Inserting a zero at the position
+            // of `me` turns them into a set of node ids.
+            let below = bits & ((1 << me) - 1);
+            let above = (bits & ((1 << (members - 1)) - 1)) >> me << (me + 1);
+            bits >>= members - 1;
             if below | above != 0 {
                 lines.push(Decision::Cut(Members::one(me), Members(below | above)));
             }
         }
+
         let story = Story {
             lines: lines
                 .into_iter()
@@ -64,8 +69,10 @@ fn ignores_links<P: Process, J: Judge<P>>(blank: &Story<P::Wish>) -> bool {
         let mut world = blank.begin::<P, J>(blank.group::<P>()).ok()?;
         let all = Members::first(world.hosts.len());
         world.perform(Decision::Calm);
+        // A single node has no link to cut.
         world.perform(Decision::Cut(all, all)).then_some(())?;
         world.settle();
+
         let group = world.group();
         let is_stuck =
             world.court.breach.as_ref()?.law == ENDS.name && !world.judge.is_well(&group);

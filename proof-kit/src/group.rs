@@ -17,12 +17,16 @@ use crate::process::Process;
 #[derive(Debug)]
 pub struct Group<'w, P: Process> {
     pub(crate) hosts: &'w [Host<P>],
-    /// Each node's index in `hosts`.
-    pub(crate) places: &'w [u32],
+    /// Each node's index in `hosts`. The model checker keeps all host states that it has seen in
+    /// one table, so there the index differs from the node's id.
+    pub(crate) host_indexes: &'w [u32],
     pub(crate) now: Moment,
+    /// For each sender, the receivers that it cannot reach.
     pub(crate) cut: &'w [Members],
+    /// Whether the recovery phase has begun.
     pub(crate) is_calm: bool,
-    /// Whether a checker has inspected a node.
+    /// Whether a checker has inspected a node. If so, the model checker cannot cache the checker's
+    /// transition.
     pub(crate) has_looked: Cell<bool>,
     /// Whether a checker has asked which links work.
     pub(crate) has_asked_links: Cell<bool>,
@@ -33,22 +37,22 @@ pub struct Group<'w, P: Process> {
 impl<'w, P: Process> Group<'w, P> {
     fn host(&self, me: usize) -> Option<&'w Host<P>> {
         self.has_looked.set(true);
-        self.hosts.get(*self.places.get(me)? as usize)
+        self.hosts.get(*self.host_indexes.get(me)? as usize)
     }
 
     /// The number of nodes, including those that are down.
     pub fn len(&self) -> usize {
-        self.places.len()
+        self.host_indexes.len()
     }
 
-    /// Whether there are none.
+    /// Whether the cluster has no nodes.
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.host_indexes.is_empty()
     }
 
     /// The nodes that are up, each with its id and its clock's reading.
     pub fn members(&self) -> impl Iterator<Item = (usize, &'w P, Instant)> {
-        (0..self.places.len()).filter_map(|me| {
+        (0..self.host_indexes.len()).filter_map(|me| {
             let host = self.host(me)?;
             Some((me, host.process.as_ref()?, host.watch.show(self.now)))
         })
@@ -67,7 +71,7 @@ impl<'w, P: Process> Group<'w, P> {
         self.host(me)?.process.as_ref()
     }
 
-    /// What a member has stored.
+    /// A member's durable state, also while the member is down.
     pub fn disk(&self, me: usize) -> Option<&'w Disk> {
         self.host(me).map(|host| &host.disk)
     }
@@ -95,7 +99,7 @@ impl<'w, P: Process> Group<'w, P> {
         host.is_some_and(|host| host.is_hung || host.twin.is_some() || host.has_halted())
     }
 
-    /// Whether the recovery phase has begun.
+    /// Whether the recovery phase has begun, in which no more faults are injected.
     pub fn is_calm(&self) -> bool {
         self.is_calm
     }
@@ -110,7 +114,7 @@ pub enum Event<'a, P: Process> {
     Crashed(usize),
     /// A node gets a request.
     Asked(usize, &'a P::Wish),
-    /// A node reports a fact, or one follows from its disk.
+    /// A node reports a fact, or [`Process::testify`] derives one.
     Told(usize, &'a P::Fact),
     /// A member sends a packet to another one.
     Sent(usize, usize, &'a [u8]),
@@ -120,7 +124,7 @@ pub enum Event<'a, P: Process> {
 
 /// The cut links that checkers are told about. Those of [`Fault::StaysCut`] are hidden, because the
 /// checkers must detect that fault.
-pub(crate) fn known(cut: &[Members], is_calm: bool, fault: Fault) -> &[Members] {
+pub(crate) fn visible_cuts(cut: &[Members], is_calm: bool, fault: Fault) -> &[Members] {
     match fault {
         Fault::StaysCut if is_calm => &[],
         _ => cut,

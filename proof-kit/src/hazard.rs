@@ -14,11 +14,13 @@ use crate::process::Process;
 use crate::prove::{Seeds, failure};
 use crate::storm::{self, History, Options, Schedule};
 
-/// Seeds within which a breach of the caller's duty must violate an invariant, at least.
+/// The minimum number of seeds that are tried to find the violation that [`Response::CallersDuty`]
+/// predicts.
 const DUTY_SEEDS: u64 = 2_000;
 
-/// Coverage counters of a run.
+/// The coverage counter of runs in which the hazard took effect.
 pub(crate) const STRUCK: &str = "hazard injected";
+/// The coverage counter of runs in which a node halted.
 pub(crate) const HALTED: &str = "nodes halted";
 
 /// A fault that the usual crash-recovery model leaves out.
@@ -58,7 +60,7 @@ pub enum Hazard {
 }
 
 impl Hazard {
-    /// The hazards that [`check`] verifies. [`every`](Hazard::every) also has the two of speed.
+    /// The hazards that [`check`] verifies. [`every`](Hazard::every) adds the two that test speed.
     pub const ALL: &'static [Hazard] = &[
         Hazard::WipedDisk,
         Hazard::RolledBackDisk,
@@ -76,7 +78,7 @@ impl Hazard {
         Hazard::ALL.iter().copied().chain(of_speed)
     }
 
-    /// Its name in reports, and after `world` in a trace.
+    /// The hazard's name in reports, and after `world` in a trace.
     pub const fn name(self) -> &'static str {
         match self {
             Hazard::WipedDisk => "wiped-disk",
@@ -112,11 +114,11 @@ pub enum Response {
     CallersDuty(&'static str),
 }
 
-/// What the simulation of one hazard showed.
+/// The result of simulating one hazard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Verdict {
-    /// The hazard.
+    /// The hazard that was simulated.
     pub hazard: Hazard,
     /// The declaration, which held.
     pub response: Response,
@@ -184,7 +186,8 @@ pub fn check<P: Process, J: Judge<P>>(seeds: u64) -> Result<Vec<Verdict>, String
 ///
 /// # Errors
 ///
-/// Nothing is declared, or the declaration does not hold. A violation comes with its shrunk trace.
+/// No response is declared, or the declaration does not hold. A violation comes with its shrunk
+/// trace.
 pub fn check_one<P: Process, J: Judge<P>>(
     hazard: Hazard,
     seeds: &Seeds,
@@ -193,6 +196,7 @@ pub fn check_one<P: Process, J: Judge<P>>(
     let response = P::response(hazard);
     let response = response.ok_or_else(|| failed("`Process::response` declares nothing for it"))?;
     let is_duty = matches!(response, Response::CallersDuty(_));
+
     let count = seeds.seeds.unwrap_or(1_000);
     let count = match hazard {
         Hazard::Overload => count.div_ceil(50),
@@ -201,6 +205,7 @@ pub fn check_one<P: Process, J: Judge<P>>(
         Hazard::Slowdown => count.div_ceil(5),
         _ => count,
     };
+
     let mut verdict = Verdict {
         hazard,
         response,
@@ -213,12 +218,15 @@ pub fn check_one<P: Process, J: Judge<P>>(
         let has_met = |case: &str| history.court.met().iter().any(|(met, _)| *met == case);
         verdict.struck += u64::from(has_met(STRUCK));
         verdict.halted += u64::from(has_met(HALTED));
+
         match history.breach {
+            // A violation after the hazard has struck confirms the caller's duty.
             Some(breach) if is_duty && has_met(STRUCK) => {
                 verdict.violation = Some((seed, breach));
                 return Ok(verdict);
             }
-            // The counts of a run mean nothing once lines are removed from its trace.
+            // These are not shrunk: the counts of answers mean nothing once lines are removed from
+            // the trace.
             Some(breach) if [FAIR.name, THROUGHPUT.name].contains(&breach.law) => {
                 return Err(failed(&format!("seed {seed}: {breach}")));
             }
@@ -226,6 +234,9 @@ pub fn check_one<P: Process, J: Judge<P>>(
             None => {}
         }
     }
+
+    // No run violated an invariant. Two of the responses also predict something that must have
+    // happened.
     match response {
         Response::Stops if verdict.halted == 0 => Err(failed(
             "no node halted; declare `Survives`, or implement `Process::has_halted`",

@@ -1,5 +1,7 @@
-//! A node with its disk, clock and driver. Simulation and model checking both step nodes through
-//! it.
+//! A simulated machine: a node with its disk, its clock and its driver.
+//!
+//! Simulation and model checking both step nodes through a [`Host`], so a counterexample of the
+//! model checker can be replayed in a simulated cluster.
 
 use clocks::{Duration, Instant};
 
@@ -15,27 +17,28 @@ const TASKS_MAX: u32 = 100_000;
 
 /// A host's clock.
 #[derive(Clone, Debug)]
-pub(crate) enum Watch {
+pub(crate) enum Clock {
     /// A running clock, which may drift.
-    Runs(HostClock),
+    Running(HostClock),
     /// A clock that only the model checker advances: its reading, and its drift in ppm. At
     /// `Instant::MAX`, every timer is due.
-    Stands(Instant, i64),
+    Stepped(Instant, i64),
 }
 
 /// When a node's driver does the pending work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Driver {
-    /// Immediately, and writes complete later.
+    /// The work is done immediately, and writes complete later.
     #[default]
     Slow,
-    /// Immediately, and writes complete at once.
+    /// The work is done immediately, and writes complete at once.
     Swift,
-    /// One task at a time, each as a separate event.
+    /// The work is done one task at a time, each as a separate event.
     Lazy,
 }
 
 impl Driver {
+    /// Each driver, with its name in traces.
     pub(crate) const ALL: [(&'static str, Driver); 3] = [
         ("slow", Driver::Slow),
         ("swift", Driver::Swift),
@@ -50,56 +53,65 @@ pub(crate) struct HostConfig {
     pub(crate) driver: Driver,
 }
 
+/// One simulated machine, which outlives the crashes of its node.
 #[derive(Clone, Debug)]
 pub(crate) struct Host<P> {
-    /// None while it is down.
+    /// The running node, or `None` while it is down.
     pub(crate) process: Option<P>,
     pub(crate) disk: Disk,
     /// Pending writes, oldest first.
     pub(crate) writing: Vec<Write>,
-    pub(crate) watch: Watch,
+    pub(crate) watch: Clock,
+    /// How often the node has started.
     pub(crate) starts: u32,
+    /// The number of writes that have ended, for [`Fault::LosesWrites`].
     writes: u32,
-    /// Whether its driver is postponing pending work.
+    /// Whether the driver is postponing pending work.
     pub(crate) is_idle: bool,
-    /// The hazard that has struck it.
+    /// The hazard that has struck this host.
     pub(crate) hazard: Option<Hazard>,
-    /// Whether its disk hangs, so that no write completes.
+    /// Whether the disk hangs, so that no write completes.
     pub(crate) is_hung: bool,
+    /// The copy of the disk that [`Hazard::RolledBackDisk`] restores.
     pub(crate) backup: Option<Disk>,
-    /// The other process with its id, which does not run at the moment.
+    /// The other process with the same id ([`Hazard::DuplicateId`]), which does not run at the
+    /// moment.
     pub(crate) twin: Option<Box<Host<P>>>,
-    /// When it was last woken, and how often at that moment.
+    /// When the node's timer last fired, and how often at that moment.
     pub(crate) woken: (Moment, u32),
 }
 
-impl Watch {
+impl Clock {
+    /// The clock's reading at the true time `now`.
     #[inline]
     pub(crate) fn show(&self, now: Moment) -> Instant {
         match self {
-            Watch::Runs(clock) => clock.show(now),
-            Watch::Stands(shown, _) => *shown,
+            Clock::Running(clock) => clock.show(now),
+            Clock::Stepped(reading, _) => *reading,
         }
     }
 
     /// Advances a model checker's clock by `micros` of true time.
     pub(crate) fn pass(&mut self, micros: u64) {
-        if let Watch::Stands(shown, rate) = self {
-            let own = micros.saturating_mul(speed(*rate)) / MILLION;
-            *shown = shown.saturating_add(Duration::from_micros(own));
+        if let Clock::Stepped(reading, rate) = self {
+            let local_micros = micros.saturating_mul(speed(*rate)) / MILLION;
+            *reading = reading.saturating_add(Duration::from_micros(local_micros));
         }
     }
 
-    /// The true time until the clock has advanced by `own` and reads whole microseconds. Nothing is
-    /// rounded, so a running clock gives the same readings in a replay.
-    pub(crate) fn takes(&self, own: u64) -> u64 {
+    /// The true time until the clock has advanced by `local_micros` and reads whole microseconds.
+    /// Nothing is rounded, so a running clock gives the same readings in a replay.
+    pub(crate) fn true_time_for(&self, local_micros: u64) -> u64 {
         let rate = match self {
-            Watch::Runs(_) => 0,
-            Watch::Stands(_, rate) => *rate,
+            Clock::Running(_) => 0,
+            Clock::Stepped(_, rate) => *rate,
         };
+
+        // `unit` is the shortest true time in which the clock advances by whole microseconds.
         let is_whole = |micros: &u64| (micros * speed(rate)).is_multiple_of(MILLION);
         let unit = (1..MILLION).find(is_whole).unwrap_or(MILLION);
-        own.div_ceil(unit * speed(rate) / MILLION)
+        local_micros
+            .div_ceil(unit * speed(rate) / MILLION)
             .saturating_mul(unit)
     }
 }
@@ -112,7 +124,7 @@ fn speed(rate: i64) -> u64 {
 }
 
 impl<P: Process> Host<P> {
-    pub(crate) fn new(watch: Watch) -> Self {
+    pub(crate) fn new(watch: Clock) -> Self {
         Host {
             process: None,
             disk: Disk::default(),
@@ -129,7 +141,7 @@ impl<P: Process> Host<P> {
         }
     }
 
-    /// Whether it is up, but has refused to go on.
+    /// Whether the node is up, but has refused to go on.
     #[inline]
     pub(crate) fn has_halted(&self) -> bool {
         self.process.as_ref().is_some_and(P::has_halted)
@@ -139,6 +151,9 @@ impl<P: Process> Host<P> {
     pub(crate) fn print(&self, print: &mut Print<'_>) {
         print.value(&self.process.is_some());
         P::print_disk(&self.disk, print);
+
+        // Each pending write is hashed as the disk that it would leave, so that `print_disk` can
+        // treat equivalent records as equal.
         if !self.writing.is_empty() {
             let mut disk = self.disk.clone();
             for write in &self.writing {
@@ -147,7 +162,8 @@ impl<P: Process> Host<P> {
                 P::print_disk(&disk, print);
             }
         }
-        if let Watch::Stands(_, rate) = self.watch {
+
+        if let Clock::Stepped(_, rate) = self.watch {
             print.value(&rate);
         }
         if let Some(process) = &self.process {
@@ -158,7 +174,8 @@ impl<P: Process> Host<P> {
     /// A node's first input, which is the time. A timeless run has none, because it would fire
     /// every timer.
     pub(crate) fn first_input<'a>(&self) -> Option<Input<'a, P::Wish>> {
-        let is_timeless = matches!(self.watch, Watch::Stands(shown, _) if shown == Instant::MAX);
+        let is_timeless =
+            matches!(self.watch, Clock::Stepped(reading, _) if reading == Instant::MAX);
         (!is_timeless).then_some(Input::Time)
     }
 
@@ -174,9 +191,11 @@ impl<P: Process> Host<P> {
         if self.process.is_some() {
             return false;
         }
+
         if fault == Fault::Forgets && self.starts > 0 {
             self.disk.wipe();
         }
+
         self.starts += 1;
         self.process = Some(P::start(Seat {
             me,
@@ -206,13 +225,16 @@ impl<P: Process> Host<P> {
         let Some(process) = &mut self.process else {
             return false;
         };
+        // A halted node is up, but ignores its input.
         if process.has_halted() {
             return true;
         }
+
         if let Some(input) = input {
             process.handle(now, input, out);
         }
-        let is_early = host_config.fault == Fault::ReportsEarly;
+
+        let reports_early = host_config.fault == Fault::ReportsEarly;
         let is_idle = self.is_idle || host_config.driver == Driver::Lazy;
         let mut tasks = 0;
         loop {
@@ -220,47 +242,56 @@ impl<P: Process> Host<P> {
                 tasks += 1;
                 assert!(tasks < TASKS_MAX, "a member never becomes idle");
             }
-            if host_config.driver != Driver::Swift && !is_early {
+
+            // Normally the writes stay pending, and later events complete them.
+            if host_config.driver != Driver::Swift && !reports_early {
                 self.writing.append(&mut out.writes);
                 break;
             }
+
+            // Otherwise each write is acknowledged in this step, which may cause more work.
             if out.writes.is_empty() {
                 break;
             }
             let write = out.writes.remove(0);
             let file = write.file;
-            match is_early {
-                true => self.writing.push(write),
-                false => self.disk.store(write),
+            if reports_early {
+                // The node is told that the write is durable, but a crash can still lose it.
+                self.writing.push(write);
+            } else {
+                self.disk.store(write);
             }
             tasks += 1;
             assert!(tasks < TASKS_MAX, "a member never stops writing");
             process.handle(now, Input::Written(file, true), out);
         }
+
         out.kept.drain(..).for_each(|write| self.disk.store(write));
         process.testify(&self.disk, &out.packets, &mut out.facts);
         true
     }
 
-    /// Lets the driver do one task of this kind.
+    /// Lets the driver do one task of the kind `chore`, and returns whether there was one.
     pub(crate) fn serve_once(&mut self, chore: u8, now: Moment, out: &mut Out<P::Fact>) -> bool {
         let now = self.watch.show(now);
         let Some(process) = &mut self.process else {
             return false;
         };
-        let did = process.do_chore(chore, now, out);
+
+        let has_worked = process.do_chore(chore, now, out);
         self.writing.append(&mut out.writes);
         out.kept.drain(..).for_each(|write| self.disk.store(write));
         process.testify(&self.disk, &out.packets, &mut out.facts);
-        did
+        has_worked
     }
 
     /// Completes the oldest pending write to a file, if there is one. The inner value is the result
     /// for the node, or `None` if the write was already reported early.
     pub(crate) fn end_write(&mut self, file: u8, fate: Fate, fault: Fault) -> Option<Option<bool>> {
-        let place = self.writing.iter().position(|write| write.file == file);
-        let place = place.filter(|_| !self.is_hung)?;
-        let write = self.writing.remove(place);
+        let index = self.writing.iter().position(|write| write.file == file);
+        let index = index.filter(|_| !self.is_hung)?;
+        let write = self.writing.remove(index);
+
         self.writes += 1;
         let is_lost = fault == Fault::LosesWrites && self.writes.is_multiple_of(5);
         if fate != Fate::Failed && !is_lost {
@@ -269,11 +300,13 @@ impl<P: Process> Host<P> {
         Some((fault != Fault::ReportsEarly).then_some(fate == Fate::Stored))
     }
 
-    /// Drops the node's volatile state. The oldest `kept` pending writes survive.
+    /// Drops the node's volatile state. The oldest `kept` pending writes survive, unless the disk
+    /// hangs. Returns false if the node is already down.
     pub(crate) fn crash(&mut self, kept: usize) -> bool {
         if self.process.take().is_none() {
             return false;
         }
+
         let kept = if self.is_hung { 0 } else { kept };
         for write in self.writing.drain(..).take(kept) {
             self.disk.store(write);

@@ -1,8 +1,8 @@
 //! The events of a simulation that [`Decision`] has no variant for.
 //!
-//! `Decision` is exhaustive, so it cannot grow. An injection travels in it as a
-//! [`Decision::Lie`] from a sender that no cluster has. Traces can therefore hold injections, and
-//! are shrunk, printed and drawn as before.
+//! `Decision` is an exhaustive public enum, so a new variant would break its users. An injection is
+//! instead encoded as a forged packet ([`Decision::Lie`]) from a sender that no cluster has. Traces
+//! can therefore hold injections, and are shrunk, printed and drawn like any other trace.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,8 @@ use crate::decision::Decision;
 /// The sender that marks a [`Decision::Lie`] as an injection.
 const NO_SENDER: usize = usize::MAX;
 
-/// Something that is done to one node. In a trace it is a line such as `wipe 2`.
+/// A fault or an operator's action that is applied to one node. In a trace it is a line such as
+/// `wipe 2`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Injection {
@@ -23,9 +24,9 @@ pub enum Injection {
     BackUp,
     /// `restore`: the disk of a node that is down is replaced with its backup.
     Restore,
-    /// `hang`: no write ends any more.
+    /// `hang`: writes stop completing.
     HangDisk,
-    /// `resume`: writes end again.
+    /// `resume`: writes complete again.
     ResumeDisk,
     /// `damage`: a bit flips in this record, counted over all files, of a node that is down.
     Damage(usize),
@@ -38,7 +39,8 @@ pub enum Injection {
     /// `clock-jump`: one reading of the clock is this many seconds ahead, and the next one is
     /// right.
     ClockJump(u32),
-    /// `overload`: clients ask as fast as they can until `calm`, when fairness is checked.
+    /// `overload`: clients send requests as fast as they can until the recovery phase (`calm`),
+    /// when fairness is checked.
     Overload,
     /// `slow-member`: the overload measures throughput, and not fairness. The delays of the node
     /// are in the times of the trace.
@@ -48,7 +50,7 @@ pub enum Injection {
 }
 
 impl Injection {
-    /// The injections that take no argument, with their verbs.
+    /// The injections that take no argument, with their names in traces.
     pub(crate) const PLAIN: [(&'static str, Injection); 11] = [
         ("start-late", Injection::StartLate),
         ("wipe", Injection::Wipe),
@@ -63,12 +65,12 @@ impl Injection {
         ("slowdown", Injection::Slowdown),
     ];
 
-    /// The decision that does this to `node`.
+    /// Encodes this injection as a decision that applies it to `node`.
     pub fn at<W>(&self, node: usize) -> Decision<W> {
         Decision::Lie(NO_SENDER, node, crate::write(self))
     }
 
-    /// Its line in a trace.
+    /// Formats this injection as a line of a trace.
     pub(crate) fn line(&self, node: usize) -> String {
         match self {
             Injection::Damage(record) => format!("damage {node} {record}"),
@@ -83,7 +85,7 @@ impl Injection {
 }
 
 impl<W> Decision<W> {
-    /// The node and what is done to it, if this decision was made by [`Injection::at`].
+    /// Decodes the node and the injection, if this decision was made by [`Injection::at`].
     pub fn injection(&self) -> Option<(usize, Injection)> {
         match self {
             Decision::Lie(NO_SENDER, node, bytes) => Some((*node, crate::read(bytes)?)),

@@ -1,4 +1,8 @@
 //! Invariants, their checkers, and for each an injected fault that must violate it.
+//!
+//! A [`Law`] describes an invariant. A [`Judge`] is a checker: it observes the events of a run, and
+//! records a violation (a [`Breach`]) in the [`Court`]. A checker that can never fail would pass
+//! every test, so each invariant names a [`Fault`] that it must detect.
 
 use crate::fingerprint::Print;
 use crate::group::{Event, Group};
@@ -10,13 +14,13 @@ use crate::random::Random;
 #[doc(alias("Invariant", "Property"))]
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Law {
-    /// Its name, in one word.
+    /// The invariant's name, in one word.
     pub name: &'static str,
     /// What must hold, in one sentence.
     pub says: &'static str,
-    /// An injected fault that it must detect without the other invariants.
+    /// An injected fault that this invariant must detect without the others.
     pub seeded: Fault,
-    /// Whether it is local: an honest node keeps it whatever its peers send.
+    /// Whether the invariant is local: an honest node keeps it whatever its peers send.
     pub is_own: bool,
 }
 
@@ -52,7 +56,7 @@ pub const FAIR: Law = law(
     "under overload every client is answered, none more than twice as often as another",
     Fault::None,
 );
-/// The others do not wait for [a slow member](crate::Hazard::SlowMember).
+/// The other nodes do not wait for [a slow member](crate::Hazard::SlowMember).
 pub const THROUGHPUT: Law = law(
     "throughput",
     "with one slow member the clients get at least a third as many answers",
@@ -109,7 +113,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Its name in traces and reports.
+    /// The fault's name in traces and reports.
     pub const fn name(self) -> &'static str {
         match self {
             Fault::None => "none",
@@ -137,7 +141,7 @@ impl Eq for Fault {}
 /// checkers is a checker.
 #[doc(alias("Checker", "Oracle"))]
 pub trait Judge<P: Process>: Clone + Default {
-    /// The invariants that it checks.
+    /// The invariants that this checker enforces.
     fn laws() -> Vec<Law>;
 
     /// The coverage counters ([`Court::meet`]) that must be non-zero after 1,000 runs. An invariant
@@ -152,8 +156,8 @@ pub trait Judge<P: Process>: Clone + Default {
 
     /// The next client request, if any, and the node that gets it.
     #[doc(alias("request", "workload"))]
-    fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, P::Wish)> {
-        let _ = (group, chance);
+    fn wish(&self, group: &Group<'_, P>, rng: &mut Random) -> Option<(usize, P::Wish)> {
+        let _ = (group, rng);
         None
     }
 
@@ -190,6 +194,7 @@ impl<P: Process, A: Judge<P>, B: Judge<P>> Judge<P> for (A, B) {
     fn cases() -> &'static [&'static str] {
         match (A::cases(), B::cases()) {
             (cases, []) | ([], cases) => cases,
+            // The trait requires a `'static` slice.
             (one, other) => [one, other].concat().leak(),
         }
     }
@@ -199,13 +204,14 @@ impl<P: Process, A: Judge<P>, B: Judge<P>> Judge<P> for (A, B) {
         self.1.look(group, event, court);
     }
 
-    fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, P::Wish)> {
-        if chance.chance(500) {
-            let wish = self.0.wish(group, chance);
-            return wish.or_else(|| self.1.wish(group, chance));
+    fn wish(&self, group: &Group<'_, P>, rng: &mut Random) -> Option<(usize, P::Wish)> {
+        // A random checker is asked first, so that neither workload starves the other.
+        if rng.chance(500) {
+            let wish = self.0.wish(group, rng);
+            return wish.or_else(|| self.1.wish(group, rng));
         }
-        let wish = self.1.wish(group, chance);
-        wish.or_else(|| self.0.wish(group, chance))
+        let wish = self.1.wish(group, rng);
+        wish.or_else(|| self.0.wish(group, rng))
     }
 
     fn is_well(&self, group: &Group<'_, P>) -> bool {
@@ -253,11 +259,13 @@ pub struct Court {
     pub looks: u64,
     /// The first violation.
     pub breach: Option<Breach>,
+    /// The name and the value of each coverage counter.
     pub(crate) met: Vec<(&'static str, u64)>,
 }
 
 impl Court {
-    /// Records a violation of the invariant `law` unless `holds`. Only then is `what` called.
+    /// Asserts the invariant `law`: records a violation unless `holds`. Only then is `what` called,
+    /// to describe the violation.
     #[inline]
     pub fn must(&mut self, law: &'static str, holds: bool, what: impl FnOnce() -> String) {
         self.looks += 1;
@@ -273,7 +281,7 @@ impl Court {
         }
     }
 
-    /// Adds `times` to a coverage counter.
+    /// Adds `times` to the coverage counter named `case`.
     pub fn meet(&mut self, case: &'static str, times: u64) {
         match self.met.iter_mut().find(|(known, _)| *known == case) {
             Some((_, count)) => *count += times,
@@ -281,7 +289,7 @@ impl Court {
         }
     }
 
-    /// The coverage counters.
+    /// The name and the value of each coverage counter.
     pub fn met(&self) -> &[(&'static str, u64)] {
         &self.met
     }

@@ -126,9 +126,9 @@ pub use {clap, clocks, serde};
 
 use serde::{Serialize, de::DeserializeOwned};
 
-/// Serialises a value with postcard.
-pub fn write(what: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(what).expect("a value that postcard can write")
+/// Serialises a value with postcard, for a packet or a record. [`read()`] decodes it.
+pub fn write(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(value).expect("a value that postcard can write")
 }
 
 /// Decodes what [`write()`], [`Out::say`] or [`Out::store`] wrote. Returns `None` for invalid or

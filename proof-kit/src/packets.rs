@@ -1,4 +1,7 @@
-//! The packets in flight.
+//! The packets in flight in a simulated network.
+//!
+//! The scheduler refers to a packet by its slot. A trace refers to it by its link and its
+//! description, which stay meaningful when other lines of the trace are removed.
 
 use crate::decision::Which;
 use crate::process::Process;
@@ -7,7 +10,7 @@ use crate::process::Process;
 struct Packet {
     from: usize,
     to: usize,
-    /// Its sequence number among all packets sent, or 0 in a free slot.
+    /// The packet's sequence number among all packets sent, from 1. It is 0 in a free slot.
     number: u64,
     bytes: Vec<u8>,
 }
@@ -17,10 +20,11 @@ struct Packet {
 pub(crate) struct Packets {
     slots: Vec<Packet>,
     free: Vec<u32>,
+    /// The number of packets added so far.
     sent: u64,
     /// The slots of packets whose arrival is not scheduled yet.
     pub(crate) fresh: Vec<u32>,
-    /// If set: sender, receiver and bytes of every packet that was added.
+    /// If set, collects the sender, receiver and bytes of every packet that is added.
     pub(crate) capture: Option<Vec<(usize, usize, Vec<u8>)>>,
 }
 
@@ -29,6 +33,7 @@ impl Packets {
         if let Some(capture) = &mut self.capture {
             capture.push((from, to, bytes.clone()));
         }
+
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Packet::default());
             self.slots.len() as u32 - 1
@@ -43,7 +48,8 @@ impl Packets {
         self.fresh.push(slot);
     }
 
-    /// Takes the bytes of a packet out, with its sender, its receiver and its number.
+    /// Returns the sender, receiver, sequence number and bytes of a packet. The slot stays
+    /// occupied, without its bytes, until `put_back` or `remove`.
     pub(crate) fn take(&mut self, slot: u32) -> Option<(usize, usize, u64, Vec<u8>)> {
         let packet = self.slots.get_mut(slot as usize)?;
         let bytes = core::mem::take(&mut packet.bytes);
@@ -64,6 +70,7 @@ impl Packets {
         [packet.from, packet.to]
     }
 
+    /// Frees a slot, and returns whether it held a packet.
     pub(crate) fn remove(&mut self, slot: u32) -> bool {
         let packet = self.slots.get_mut(slot as usize);
         let Some(packet) = packet.filter(|packet| packet.number > 0) else {
@@ -74,6 +81,7 @@ impl Packets {
         true
     }
 
+    /// Identifies the packet in a slot as a trace does: by its link and its description.
     pub(crate) fn name<P: Process>(&self, slot: u32) -> Option<Which> {
         let packet = self.slots.get(slot as usize)?;
         Some(Which::Named {
@@ -89,18 +97,19 @@ impl Packets {
         let packets = self.slots.iter().enumerate();
         let on_link = packets
             .filter(|(_, packet)| packet.number > 0 && (packet.from, packet.to) == (from, to));
-        let fitting = on_link.filter_map(|(slot, packet)| {
-            let own = P::words(&packet.bytes);
-            let is_kind = kind(&own) == kind(words);
-            let is_other = own != words;
-            let age = if is_other {
+        let candidates = on_link.filter_map(|(slot, packet)| {
+            let description = P::words(&packet.bytes);
+            let is_same_kind = kind(&description) == kind(words);
+            let is_inexact = description != words;
+            let rank = if is_inexact {
                 u64::MAX - packet.number
             } else {
                 packet.number
             };
-            is_kind.then_some((is_other, age, slot as u32))
+            // Exact matches sort first, the oldest leading. The others follow, the newest leading.
+            is_same_kind.then_some((is_inexact, rank, slot as u32))
         });
-        fitting.min().map(|(.., slot)| slot)
+        candidates.min().map(|(.., slot)| slot)
     }
 
     /// The slots of all packets in flight, oldest first.

@@ -5,12 +5,12 @@ use std::process::exit;
 
 /// Makes the program exit quietly when its stdout is closed, where `println!` would panic.
 pub fn end_with_reader() {
-    let usual = take_hook();
+    let previous_hook = take_hook();
     set_hook(Box::new(move |panic| {
-        let words = panic.payload_as_str().unwrap_or_default();
-        if words.starts_with("failed printing to stdout: Broken pipe") {
+        let message = panic.payload_as_str().unwrap_or_default();
+        if message.starts_with("failed printing to stdout: Broken pipe") {
             exit(0);
         }
-        usual(panic);
+        previous_hook(panic);
     }));
 }

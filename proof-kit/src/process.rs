@@ -1,4 +1,7 @@
 //! The interface between the harness and a node under test.
+//!
+//! A node implements [`Process`]. The harness creates it from a [`Seat`], passes it one [`Input`]
+//! at a time, and carries out the sends and writes that the node has put into [`Out`].
 
 use core::fmt::Debug;
 
@@ -18,14 +21,14 @@ pub enum Input<'a, W> {
     Time,
     /// A packet arrived, with its claimed sender.
     Packet(usize, &'a [u8]),
-    /// A request from a client or an operator.
+    /// A request from a client or an operator, of the type [`Process::Wish`].
     Wish(&'a W),
     /// The oldest pending write to this file completed. If the flag is false it failed, and may or
     /// may not be stored.
     Written(u8, bool),
 }
 
-/// The context in which a node starts.
+/// The context in which a node starts: its identity, its configuration and its storage.
 #[doc(alias = "Context")]
 #[derive(Clone, Copy, Debug)]
 pub struct Seat<'a, L> {
@@ -35,11 +38,11 @@ pub struct Seat<'a, L> {
     pub members: usize,
     /// The cluster's parameters.
     pub plan: &'a L,
-    /// Its durable state, which is empty at the first start.
+    /// The node's durable state, which is empty at the first start.
     pub disk: &'a Disk,
     /// An RNG seed that differs at each start.
     pub seed: u64,
-    /// Its clock's reading.
+    /// The reading of the node's clock.
     pub now: Instant,
     /// The planted bug to enable ([`Fault::Own`](crate::Fault::Own)), or an empty string.
     pub fault: &'static str,
@@ -48,19 +51,19 @@ pub struct Seat<'a, L> {
 /// A node under test, with its driver. The harness owns the time, the disks and the network.
 #[doc(alias("Node", "Actor"))]
 pub trait Process: Clone {
-    /// The parameters of a cluster, apart from the fault rates.
+    /// The configuration of a cluster, apart from the fault rates.
     type Plan: Clone + Debug;
     /// A request of a client or an operator.
     #[doc(alias = "Request")]
     type Wish: Clone + Debug + Serialize + DeserializeOwned;
-    /// What a node reports to the checkers, apart from its packets and writes.
+    /// An observation that a node reports to the checkers, apart from its packets and writes.
     type Fact: Clone + PartialEq + Debug;
 
     /// The names of planted bugs beyond those that the invariants name; see [`Seat::fault`].
     const FAULTS: &'static [&'static str] = &[];
 
     /// Draws the size and the parameters of a cluster.
-    fn plan(chance: &mut Random) -> (usize, Self::Plan);
+    fn plan(rng: &mut Random) -> (usize, Self::Plan);
 
     /// The approximate retry timeout of a node. Delays and fault rates are drawn relative to it.
     #[doc(alias = "timeout")]
@@ -88,16 +91,17 @@ pub trait Process: Clone {
         false
     }
 
-    /// The number of task kinds among which a lazy driver chooses.
+    /// The number of kinds of task ("chores") among which a [lazy](crate::Driver::Lazy) driver
+    /// chooses.
     const CHORES: u8 = 1;
 
-    /// Does one task of this kind, and returns whether there was one.
+    /// Does one task of the kind `chore`, and returns whether there was one.
     fn do_chore(&mut self, chore: u8, now: Instant, out: &mut Out<Self::Fact>) -> bool {
         let _ = chore;
         self.serve(now, out)
     }
 
-    /// The deadline of its next timer.
+    /// The deadline of the node's next timer, on its own clock.
     fn poll_timeout(&self) -> Option<Instant>;
 
     /// Adds all state that can affect behaviour to the fingerprint. The model checker treats nodes
@@ -120,12 +124,13 @@ pub trait Process: Clone {
         print.value(disk);
     }
 
-    /// Whether it is a leader. Faults target leaders more often.
+    /// Whether the node is a leader. Faults target leaders more often.
     fn is_leader(&self) -> bool {
         false
     }
 
-    /// Whether it has stopped, for example after a failed write. The harness then restarts it.
+    /// Whether the node has stopped, for example after a failed write. The harness then restarts
+    /// it.
     fn has_stopped(&self) -> bool {
         false
     }
@@ -138,9 +143,9 @@ pub trait Process: Clone {
     }
 
     /// Draws a cluster for a run with this hazard.
-    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Self::Plan) {
+    fn plan_for(hazard: Hazard, rng: &mut Random) -> (usize, Self::Plan) {
         let _ = hazard;
-        Self::plan(chance)
+        Self::plan(rng)
     }
 
     /// Whether this hazard may strike this node. Exclude nodes that only model clients.
@@ -155,25 +160,26 @@ pub trait Process: Clone {
         plan.clone()
     }
 
-    /// Whether it has noticed a hazard and refuses to go on; see [`Response::Stops`]. It then gets
-    /// no input and no restart, unless its host happens to crash.
+    /// Whether the node has detected a hazard and refuses to go on; see [`Response::Stops`]. It
+    /// then gets no input and no restart, unless its host happens to crash.
     fn has_halted(&self) -> bool {
         false
     }
 
-    /// Its current state for diagrams, if any.
+    /// The node's current state for diagrams, if any.
     fn show(&self, now: Instant) -> Option<State> {
         let _ = now;
         self.is_leader().then(|| State::leads("leader", ("", 0)))
     }
 
-    /// A few bits that summarise its state. [`forks`](crate::forks) copies a run when their
-    /// combination is new.
+    /// An abstraction of the node's state, in a few bits. [`forks`](crate::forks) copies a run when
+    /// the combination of all nodes' shapes is new.
     fn shape(&self) -> u64 {
         u64::from(self.is_leader())
     }
 
-    /// Derives facts from the node's disk and packets, independently of what the node reports.
+    /// Derives facts from the node's disk and from the packets of its latest step, so that checkers
+    /// need not trust the node's own reports.
     fn testify(&self, disk: &Disk, sent: &[(usize, Vec<u8>)], facts: &mut Vec<Self::Fact>) {
         let _ = (disk, sent, facts);
     }
@@ -185,17 +191,20 @@ pub trait Process: Clone {
     }
 
     /// Invents a packet for Byzantine tests, which also mutate and replay real packets.
-    fn invent(chance: &mut Random) -> Option<Vec<u8>> {
-        let _ = chance;
+    fn invent(rng: &mut Random) -> Option<Vec<u8>> {
+        let _ = rng;
         None
     }
 }
 
-/// A node's output: packets, writes and facts.
+/// A node's output in one step: packets, writes and facts.
 #[derive(Clone, Debug)]
 pub struct Out<F> {
+    /// The receiver and the bytes of each packet.
     pub(crate) packets: Vec<(usize, Vec<u8>)>,
+    /// Asynchronous writes, whose completion is reported with [`Input::Written`].
     pub(crate) writes: Vec<Write>,
+    /// Synchronous writes, from [`Out::keep`].
     pub(crate) kept: Vec<Write>,
     pub(crate) facts: Vec<F>,
     /// Buffers for reuse.
@@ -217,12 +226,12 @@ impl<F> Default for Out<F> {
 impl<F> Out<F> {
     /// Serialises a value and sends it to a node, which decodes it with [`read`](crate::read).
     #[doc(alias = "send_value")]
-    pub fn say(&mut self, to: usize, what: &impl Serialize) {
-        let bytes = self.encode(what);
+    pub fn say(&mut self, to: usize, value: &impl Serialize) {
+        let bytes = self.encode(value);
         self.packets.push((to, bytes));
     }
 
-    /// Sends bytes.
+    /// Sends a packet that is already encoded.
     pub fn send(&mut self, to: usize, packet: &[u8]) {
         let bytes = self.copy(packet);
         self.packets.push((to, bytes));
@@ -230,8 +239,8 @@ impl<F> Out<F> {
 
     /// Starts a write that replaces the file with a value, which [`Disk::last`] reads. It is
     /// durable once [`Input::Written`] reports success.
-    pub fn store(&mut self, file: u8, what: &impl Serialize) {
-        let record = self.encode(what);
+    pub fn store(&mut self, file: u8, value: &impl Serialize) {
+        let record = self.encode(value);
         self.write(file, true, record);
     }
 
@@ -249,8 +258,8 @@ impl<F> Out<F> {
 
     /// Replaces the file with a value, synchronously. Use it for application storage that is not
     /// under test.
-    pub fn keep(&mut self, file: u8, what: &impl Serialize) {
-        let record = self.encode(what);
+    pub fn keep(&mut self, file: u8, value: &impl Serialize) {
+        let record = self.encode(value);
         self.kept.push(Write {
             file,
             is_replacement: true,
@@ -272,10 +281,10 @@ impl<F> Out<F> {
         });
     }
 
-    fn encode(&mut self, what: &impl Serialize) -> Vec<u8> {
+    fn encode(&mut self, value: &impl Serialize) -> Vec<u8> {
         let mut buffer = self.spare.pop().unwrap_or_default();
         buffer.clear();
-        postcard::to_extend(what, buffer).expect("a value that postcard can write")
+        postcard::to_extend(value, buffer).expect("a value that postcard can write")
     }
 
     fn copy(&mut self, bytes: &[u8]) -> Vec<u8> {

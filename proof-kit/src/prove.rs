@@ -1,4 +1,7 @@
 //! The subcommands that run the kit's checks and tools on a protocol.
+//!
+//! A [`Word`] is a subcommand, and [`run`] executes one. [`prove()`] wraps both in a command line.
+//! The doc comments of the subcommands and their arguments are its help text.
 
 mod models;
 mod program;
@@ -12,7 +15,7 @@ use clap::{Args, Subcommand, ValueEnum};
 
 pub use self::program::prove;
 pub(crate) use self::traces::failure;
-use self::traces::{read, replay, tell};
+use self::traces::{load_trace, replay, trace_of_seed};
 use crate::clients::UNDECIDED;
 use crate::crash::{self, Finding};
 use crate::forks::Explorer;
@@ -136,13 +139,14 @@ impl Seeds {
 
     /// Yields `count` seeds, or fewer if the time runs out.
     pub(crate) fn take(&self, count: u64) -> impl Iterator<Item = u64> {
-        let (began, limit) = (Instant::now(), self.seconds.map(Duration::from_secs));
+        let began = Instant::now();
+        let limit = self.seconds.map(Duration::from_secs);
         let seeds = (self.first..=u64::MAX).take(count as usize);
         seeds.take_while(move |_| limit.is_none_or(|limit| began.elapsed() < limit))
     }
 }
 
-/// Runs one subcommand, and returns its report.
+/// Runs one subcommand, and returns its report. `small` lists the models for model checking.
 ///
 /// # Errors
 ///
@@ -152,41 +156,45 @@ pub fn run<P: Process, J: Judge<P>>(
     small: &[SmallWorld<P>],
 ) -> Result<String, String> {
     let began = Instant::now();
-    let said = match word {
+
+    // Checks report their running time. The other subcommands return early, without it.
+    let report = match word {
         Word::Laws => return Ok(law::table(&laws::<P, J>())),
-        Word::Storms(seeds) => storms::<P, J>(seeds),
-        Word::Faults => faults::<P, J>(),
-        Word::Forks { events } => forks::<P, J>(*events),
+        Word::Storms(seeds) => simulate::<P, J>(seeds),
+        Word::Faults => check_faults::<P, J>(),
+        Word::Forks { events } => simulate_with_forks::<P, J>(*events),
         Word::Search { world } => models::search::<P, J>(world.as_deref(), small),
         Word::CrashPoints(seeds) => {
-            let points = each(seeds, 20, |seed| {
+            let points = for_each_seed(seeds, 20, |seed| {
                 crash::everywhere::<P, J>(seed, Fault::None)
             });
             points.map(|(seeds, points)| format!("{points} crash points in {seeds} histories"))
         }
         Word::Hostile(seeds) => {
-            let lies = each(seeds, 1_000, |seed| {
+            let episodes = for_each_seed(seeds, 1_000, |seed| {
                 hostile::episode::<P, J>(seed).map(|()| 1)
             });
-            lies.map(|(episodes, _)| format!("{episodes} episodes with Byzantine peers"))
+            episodes.map(|(episodes, _)| format!("{episodes} episodes with Byzantine peers"))
         }
         Word::Graphs(seeds) => {
-            let graphs = each(seeds, 4, graphs::every::<P, J>);
+            let graphs = for_each_seed(seeds, 4, graphs::every::<P, J>);
             graphs.map(|(_, graphs)| match graphs {
                 0 => "0 link graphs: they need at most 4 nodes, and an `is_well` that asks `Group::is_linked`".into(),
                 graphs => format!("{graphs} link graphs"),
             })
         }
-        Word::Story { seed, fault, whole } => return tell::<P, J>(*seed, fault, *whole),
-        Word::Replay { file } => return replay::<P, J>(read::<P>(file, small)?),
+        Word::Story { seed, fault, whole } => return trace_of_seed::<P, J>(*seed, fault, *whole),
+        Word::Replay { file } => return replay::<P, J>(load_trace::<P>(file, small)?),
         Word::Shrink { file } => {
-            let (story, group) = read::<P>(file, small)?;
+            let (story, group) = load_trace::<P>(file, small)?;
             return Ok(story.shrink::<P, J>(&group)?.to_string());
         }
         Word::Draw { file, format } => {
-            let (story, group) = read::<P>(file, small)?;
-            let law = story.expected::<P, J>()?;
-            let law = laws::<P, J>().into_iter().find(|it| Some(it.name) == law);
+            let (story, group) = load_trace::<P>(file, small)?;
+            let expected = story.expected::<P, J>()?;
+            let law = laws::<P, J>()
+                .into_iter()
+                .find(|known| Some(known.name) == expected);
             let title = law.map_or(file.display().to_string(), |law| law.says.into());
             let diagram = story.draw::<P, J>(&title, group)?;
             return Ok(match format {
@@ -196,17 +204,20 @@ pub fn run<P: Process, J: Judge<P>>(
             });
         }
     };
-    said.map(|words| format!("{words}, {} ms", began.elapsed().as_millis()))
+
+    report.map(|report| format!("{report}, {} ms", began.elapsed().as_millis()))
 }
 
-/// Runs `try_seed` on each seed. Returns the number of seeds and the sum of the results.
-fn each<W: serde::Serialize + Clone>(
+/// Runs `try_seed` on each seed, by default on `default_count` of them. Returns the number of seeds
+/// and the sum of the results.
+fn for_each_seed<W: serde::Serialize + Clone>(
     seeds: &Seeds,
-    usual: u64,
+    default_count: u64,
     mut try_seed: impl FnMut(u64) -> Result<u64, Box<Finding<W>>>,
 ) -> Result<(u64, u64), String> {
-    let (mut tried, mut sum) = (0, 0);
-    for seed in seeds.take(seeds.seeds.unwrap_or(usual)) {
+    let mut tried = 0;
+    let mut sum = 0;
+    for seed in seeds.take(seeds.seeds.unwrap_or(default_count)) {
         sum += try_seed(seed).map_err(|finding| {
             let Finding { breach, story } = *finding;
             format!("FAILED seed {seed}: {breach}\n\n{story}")
@@ -216,16 +227,21 @@ fn each<W: serde::Serialize + Clone>(
     Ok((tried, sum))
 }
 
-fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
+/// Simulates each seed, and reports the sums of the coverage counters.
+fn simulate<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
     let began = Instant::now();
     let mut cases: Vec<(&str, u64)> = J::cases().iter().map(|case| (*case, 0)).collect();
-    let (mut tried, mut events, mut looks) = (0, 0, 0);
+    let mut tried = 0;
+    let mut events = 0;
+    let mut checks = 0;
     for seed in seeds.take(seeds.seeds.unwrap_or(10_000)) {
         let history = storm::run::<P, J>(seed, Options::default());
         if let Some(breach) = history.breach {
             return Err(failure::<P, J>(Schedule::Standard, seed, breach));
         }
-        (events, looks) = (events + history.events, looks + history.court.looks);
+
+        events += history.events;
+        checks += history.court.looks;
         for (case, times) in history.court.met() {
             match cases.iter_mut().find(|(known, _)| known == case) {
                 Some((_, count)) => *count += times,
@@ -234,10 +250,14 @@ fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
         }
         tried += 1;
     }
-    let mut words = String::new();
+
+    let mut report = String::new();
     for (case, times) in &cases {
-        _ = writeln!(words, "{times:>12}  {case}");
+        _ = writeln!(report, "{times:>12}  {case}");
     }
+
+    // A case that never arises in 1,000 runs is a gap in the test. `UNDECIDED` is exempt, because
+    // it should stay at zero.
     let missing: Vec<&str> = cases
         .iter()
         .filter(|case| case.1 == 0 && case.0 != UNDECIDED)
@@ -245,36 +265,39 @@ fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
         .collect();
     if tried >= 1_000 && !missing.is_empty() {
         return Err(format!(
-            "{words}FAILED: never happened: {}",
+            "{report}FAILED: never happened: {}",
             missing.join(", ")
         ));
     }
+
     let speed = events as f64 / began.elapsed().as_secs_f64() / 1e6;
     _ = write!(
-        words,
-        "{tried} simulations, {events} events ({speed:.1} million a second), {looks} invariant checks"
+        report,
+        "{tried} simulations, {events} events ({speed:.1} million a second), {checks} invariant checks"
     );
-    Ok(words)
+    Ok(report)
 }
 
-fn faults<P: Process, J: Judge<P>>() -> Result<String, String> {
-    let mut words = String::new();
+/// Checks that each invariant detects its injected fault.
+fn check_faults<P: Process, J: Judge<P>>() -> Result<String, String> {
+    let mut report = String::new();
     for law in laws::<P, J>() {
+        // No injected fault is meant to cause a panic.
         if law.name == NO_PANIC.name {
             continue;
         }
         let seed = noticed::<P, J>(&law, NOTICED_WITHIN).ok_or_else(|| {
             let fault = law.seeded.name();
-            format!("{words}FAILED: {} does not detect `{fault}`", law.name)
+            format!("{report}FAILED: {} does not detect `{fault}`", law.name)
         })?;
         _ = writeln!(
-            words,
+            report,
             "{} detects `{}` with seed {seed}",
             law.name,
             law.seeded.name()
         );
     }
-    Ok(words + "each invariant detects its injected fault on its own")
+    Ok(report + "each invariant detects its injected fault on its own")
 }
 
 /// The first seed with which an invariant, enforced alone, detects its injected fault.
@@ -287,14 +310,17 @@ pub fn noticed<P: Process, J: Judge<P>>(law: &crate::Law, seeds: u64) -> Option<
     (1..=seeds).find(|seed| storm::run::<P, J>(*seed, options).breach.is_some())
 }
 
-fn forks<P: Process, J: Judge<P>>(events: u64) -> Result<String, String> {
+/// Runs novelty-guided simulation until it has simulated at least `events` events.
+fn simulate_with_forks<P: Process, J: Judge<P>>(events: u64) -> Result<String, String> {
     let mut explorer = Explorer::<Storm<P, J>>::new(1, Options::default(), true);
     while explorer.explored().events < events && explorer.run() {}
     let explored = explorer.explored();
     if let Some((path, breach)) = &explored.finding {
         return Err(format!("FAILED on path {path}: {breach}"));
     }
-    let (runs, (situations, pairs)) = (explored.runs, explored.novelty);
+
+    let runs = explored.runs;
+    let (situations, pairs) = explored.novelty;
     Ok(format!(
         "{runs} runs with forks, {situations} situations, {pairs} pairs of them"
     ))

@@ -13,18 +13,21 @@ const NUMBER_BITS: u32 = 20;
 pub(crate) struct Queue {
     /// Sorted in descending order, so the next event is last.
     entries: Vec<(u64, u32)>,
+    /// The number of events pushed so far. Its low bits are the next sequence number.
     count: u64,
 }
 
 impl Queue {
     #[inline]
-    pub(crate) fn push(&mut self, at: Moment, due: u32) {
+    pub(crate) fn push(&mut self, at: Moment, event: u32) {
+        // The key packs the time above the sequence number, so one comparison orders by both.
         self.count += 1;
         let number = self.count & ((1 << NUMBER_BITS) - 1);
         let micros = at.as_micros().min(u64::MAX >> NUMBER_BITS);
         let key = micros << NUMBER_BITS | number;
-        let place = self.entries.partition_point(|entry| entry.0 > key);
-        self.entries.insert(place, (key, due));
+
+        let index = self.entries.partition_point(|entry| entry.0 > key);
+        self.entries.insert(index, (key, event));
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -33,8 +36,8 @@ impl Queue {
 
     #[inline]
     pub(crate) fn pop(&mut self) -> Option<(Moment, u32)> {
-        let (key, due) = self.entries.pop()?;
-        Some((Moment::from_micros(key >> NUMBER_BITS), due))
+        let (key, event) = self.entries.pop()?;
+        Some((Moment::from_micros(key >> NUMBER_BITS), event))
     }
 }
 
@@ -45,11 +48,11 @@ mod tests {
     #[test]
     fn events_pop_in_order_of_time_and_then_of_insertion() {
         let mut queue = Queue::default();
-        for (at, due) in [(5, 1), (3, 2), (5, 3), (3, 4), (4, 5)] {
-            queue.push(Moment::from_micros(at), due);
+        for (at, event) in [(5, 1), (3, 2), (5, 3), (3, 4), (4, 5)] {
+            queue.push(Moment::from_micros(at), event);
         }
         let order: Vec<u32> = core::iter::from_fn(|| queue.pop())
-            .map(|(_, due)| due)
+            .map(|(_, event)| event)
             .collect();
         assert_eq!(order, [2, 4, 5, 1, 3]);
     }

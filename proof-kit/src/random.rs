@@ -6,17 +6,17 @@ use clocks::{Duration, Jitter};
 /// The part of a simulation that draws the numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stream {
-    /// The options of the seed.
+    /// The configuration and the fault rates of a run (swarm testing).
     Swarm,
-    /// Loss, delay, duplication.
+    /// Packet loss, delay and duplication.
     Network,
     /// When and where faults strike.
     Faults,
-    /// Write latency, and what a crash leaves.
+    /// Write latency, and which writes survive a crash.
     Disk,
-    /// Proposals, membership, compaction.
+    /// Proposals, membership changes and compaction.
     Workload,
-    /// The seeds handed to the machines, clocks.
+    /// The seeds of the state machines, and their clocks.
     Hosts,
 }
 
@@ -25,20 +25,20 @@ pub enum Stream {
 pub struct Random(Jitter);
 
 impl Random {
-    /// The numbers of one stream of a seed.
+    /// Creates the generator for one stream of a seed.
     pub fn new(seed: u64, stream: Stream) -> Self {
         let mut mixer = Jitter::new(seed);
         let mixed = mixer.next_u64() ^ ((stream as u64 + 1) << 32);
         Random(Jitter::new(mixed))
     }
 
-    /// Any number.
+    /// A uniformly distributed `u64`.
     #[inline]
     pub fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }
 
-    /// A number in `0..bound`; zero if `bound` is.
+    /// A number in `0..bound`, or zero if `bound` is zero.
     ///
     /// It scales instead of rejecting. The bias is negligible for the bounds of a simulation, and
     /// every draw costs the same.
@@ -60,18 +60,20 @@ impl Random {
         min + self.below(max.saturating_sub(min).saturating_add(1))
     }
 
-    /// True `permille` times in a thousand.
+    /// Returns true with a probability of `permille` in a thousand.
+    ///
+    /// If `permille` is zero, no number is drawn, so a disabled fault does not shift the stream.
     #[inline]
     pub fn chance(&mut self, permille: u64) -> bool {
         permille > 0 && self.below(1000) < permille
     }
 
-    /// One of `choices`, which is not empty.
+    /// A random element of `choices`, which must not be empty.
     pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.index(choices.len())]
     }
 
-    /// A duration from `min` up to `max`, both possible.
+    /// A duration in `min..=max`.
     #[inline]
     pub fn duration(&mut self, min: Duration, max: Duration) -> Duration {
         Duration::from_micros(self.between(min.as_micros(), max.as_micros()))

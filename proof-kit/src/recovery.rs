@@ -1,4 +1,7 @@
 //! The recovery phase. Faults stop, and the liveness condition must then hold within a bound.
+//!
+//! This is the recovery of a replayed trace, which has no scheduler. It proceeds in rounds. Each
+//! round submits a request, delivers all packets, completes all writes and lets some time pass.
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
@@ -13,7 +16,7 @@ use crate::world::{WAKES_MAX, World};
 /// The number of timeouts within which the cluster must recover.
 const RECOVERY_TIMEOUTS: u64 = 200;
 /// Rounds per timeout. Each round delivers all packets and completes all writes.
-const PARTS: u64 = 8;
+const ROUNDS_PER_TIMEOUT: u64 = 8;
 
 impl<P: Process, J: Judge<P>> World<P, J> {
     /// Runs without faults until the liveness condition holds, or reports a violation of `ends`.
@@ -23,42 +26,53 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             self.perform(Decision::Serve(me));
         }
         self.perform(Decision::Calm);
-        let mut chance = Random::new(self.seed, Stream::Workload);
-        let part = P::patience(&self.plan).as_micros().div_ceil(PARTS).max(1);
-        let part = match self.group().struck() {
-            Some((Hazard::Slowdown, _)) => SLOWDOWN * part,
-            _ => part,
+
+        let mut rng = Random::new(self.seed, Stream::Workload);
+        let round_micros = P::patience(&self.plan)
+            .as_micros()
+            .div_ceil(ROUNDS_PER_TIMEOUT)
+            .max(1);
+        // A slowdown outlasts the other faults, so the rounds stay longer.
+        let round_micros = match self.group().struck() {
+            Some((Hazard::Slowdown, _)) => SLOWDOWN * round_micros,
+            _ => round_micros,
         };
-        for _ in 0..RECOVERY_TIMEOUTS * PARTS {
+
+        for _ in 0..RECOVERY_TIMEOUTS * ROUNDS_PER_TIMEOUT {
             if self.court.breach.is_some() || self.is_well() {
                 return;
             }
-            if let Some((me, wish)) = self.judge.wish(&self.group(), &mut chance) {
-                self.perform(Decision::Ask(me, wish));
+
+            if let Some((me, request)) = self.judge.wish(&self.group(), &mut rng) {
+                self.perform(Decision::Ask(me, request));
             }
-            self.complete_all(&mut chance);
+            self.complete_all(&mut rng);
+
+            // A node that has stopped by itself is restarted, and loses no write.
             for me in 0..self.hosts.len() {
                 if self.has_stopped(me) {
                     self.perform(Decision::Crash(me, usize::MAX));
                     self.perform(Decision::Start(me));
                 }
             }
-            self.run_for(part);
+            self.run_for(round_micros);
         }
-        let words =
+
+        let describe =
             || format!("no recovery within {RECOVERY_TIMEOUTS} timeouts after the last fault");
-        self.court.must(ENDS.name, false, words);
+        self.court.must(ENDS.name, false, describe);
     }
 
     /// Delivers all packets and completes all writes. The first packet is chosen at random, because
     /// a node that always comes last could starve.
-    fn complete_all(&mut self, chance: &mut Random) {
+    fn complete_all(&mut self, rng: &mut Random) {
         let mut packets = self.packets.in_order();
-        let first = chance.index(packets.len());
+        let first = rng.index(packets.len());
         packets.rotate_left(first);
-        for place in packets {
-            self.perform(Decision::Deliver(Which::Place(place), false));
+        for slot in packets {
+            self.perform(Decision::Deliver(Which::Place(slot), false));
         }
+
         for me in 0..self.hosts.len() {
             for _ in 0..self.hosts[me].writing.len() {
                 let oldest = self.hosts[me].writing.first();
@@ -72,6 +86,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     /// Advances time and fires the timers that become due.
     fn run_for(&mut self, micros: u64) {
         let until = Moment::from_micros(self.now.as_micros() + micros);
+        // The loop is bounded, in case a deadline never advances.
         for _ in 0..WAKES_MAX {
             let members = 0..self.hosts.len();
             let due = members
@@ -83,6 +98,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             self.pass(at);
             self.perform(Decision::Wake(me));
         }
+
         for me in 0..self.hosts.len() {
             // In a timeless run, any timer may fire now.
             if self.deadline(me).is_none() {

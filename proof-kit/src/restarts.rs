@@ -1,8 +1,8 @@
 //! Simulation that looks for state that is lost in a restart.
 //!
-//! [`storm`] keeps a crashed node down for a while, by which time the packets that would show what
-//! it forgot are gone. This schedule adds an immediate restart after any event, late timers after
-//! a start, paused processes, a crash of all nodes, and a partition into two groups. These are
+//! [`storm`] keeps a crashed node down for a while. By then, the packets that would expose its lost
+//! state are gone. This schedule adds an immediate restart after any event, late timers after a
+//! start, paused processes, a crash of all nodes, and a partition into two groups. These are
 //! ordinary faults, so every invariant must hold. It is a schedule of its own so that each seed of
 //! [`storm::run`] keeps its history.
 
@@ -13,27 +13,30 @@ use crate::storm::{self, History, Options, Schedule};
 
 /// Events that [`check`] simulates by default. Short runs get more seeds than long ones.
 const EVENTS: u64 = 20_000_000;
-/// Seeds that it tries by default, at most.
+/// The maximum number of seeds that [`check`] tries by default.
 const SEEDS_MAX: u64 = 200_000;
 
-/// Simulates one seed.
+/// Simulates one seed with this schedule. A panic is reported as a violation.
 pub fn run<P: Process, J: Judge<P>>(seed: u64, options: Options) -> History<P::Wish> {
     storm::run_with::<P, J>(Schedule::Restarts, seed, options)
 }
 
-/// Simulates these seeds, by default for 20 million events, and says what was done.
+/// Simulates these seeds, by default for 20 million events, and returns a summary.
 ///
 /// # Errors
 ///
 /// The first violation, with its shrunk trace.
 pub fn check<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
-    let (mut runs, mut events) = (0, 0);
+    let mut runs = 0;
+    let mut events = 0;
     for seed in seeds.take(seeds.seeds.unwrap_or(SEEDS_MAX)) {
         let history = run::<P, J>(seed, Options::default());
         if let Some(breach) = history.breach {
             return Err(failure::<P, J>(Schedule::Restarts, seed, breach));
         }
-        (runs, events) = (runs + 1, events + history.events);
+
+        runs += 1;
+        events += history.events;
         if seeds.seeds.is_none() && events >= EVENTS {
             break;
         }

@@ -1,4 +1,7 @@
 //! Shrinks a counterexample to a short trace that violates the same invariant.
+//!
+//! The method is delta debugging: remove or simplify some lines, replay the trace, and keep the
+//! change if the violation is still there.
 
 use crate::clock::Moment;
 use crate::decision::Decision;
@@ -9,7 +12,7 @@ use crate::story::{Story, play_events};
 use crate::world::WAKES_MAX;
 
 /// Blocks of up to this many lines are tried at every offset, and larger ones only end to end.
-const NEAR: usize = 8;
+const SMALL_BLOCK: usize = 8;
 
 impl<W: Clone> Story<W> {
     /// Returns a shorter trace that violates the same invariant. It removes ever smaller blocks of
@@ -22,43 +25,53 @@ impl<W: Clone> Story<W> {
         self.shrink_while::<P, J>(group, &|| true)
     }
 
-    /// The same, but it returns the shortest trace so far once `has_time` is false.
+    /// Like `shrink`, but returns the shortest trace so far once `has_time` is false.
     pub(crate) fn shrink_while<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),
         has_time: &dyn Fn() -> bool,
     ) -> Result<Self, String> {
         let law = self.expected::<P, J>()?;
-        // First try waiting until each timer is due, then the exact times.
-        let breaks = |story: &Self| {
+
+        // Returns the trimmed trace if it still violates the invariant. It first tries to wait
+        // until each timer is due, and then the exact times.
+        let reproduces = |story: &Self| {
             let mut ways = [true, false].into_iter();
             ways.find_map(|waits_for_timers| {
                 story.replay_and_trim::<P, J>(group, law?, waits_for_timers)
             })
         };
-        // A node that spins is woken many times at the end, and `calm` does the same in one line.
-        let without_spin = self.without_spin().and_then(|story| breaks(&story));
-        let Some(mut best) = without_spin.or_else(|| breaks(self)) else {
+
+        // The trace of a spinning node ends with many timer events. The recovery phase (`calm`)
+        // fires them too, in one line.
+        let without_spin = self.without_spin().and_then(|story| reproduces(&story));
+        let Some(mut best) = without_spin.or_else(|| reproduces(self)) else {
             return Err("it violates no invariant, or not the one that it expects".into());
         };
-        let (mut size, mut before) = (best.lines.len().div_ceil(2), usize::MAX);
-        while best.lines.len() < before {
-            before = best.lines.len();
+
+        // Halve the block size down to `SMALL_BLOCK`, and then count down. A removal can make other
+        // lines removable, so success at a small size starts again from `SMALL_BLOCK`, and the
+        // whole pass repeats until it removes nothing.
+        let mut size = best.lines.len().div_ceil(2);
+        let mut previous_len = usize::MAX;
+        while best.lines.len() < previous_len {
+            previous_len = best.lines.len();
             while size > 0 {
-                let has_shrunk = best.remove_blocks(size, &breaks, has_time);
+                let has_shrunk = best.remove_blocks(size, &reproduces, has_time);
                 size = match size {
-                    ..=NEAR if has_shrunk => NEAR,
-                    ..=NEAR => size - 1,
-                    _ => (size / 2).max(NEAR),
+                    ..=SMALL_BLOCK if has_shrunk => SMALL_BLOCK,
+                    ..=SMALL_BLOCK => size - 1,
+                    _ => (size / 2).max(SMALL_BLOCK),
                 };
             }
-            best.simplify(&breaks, has_time);
-            size = NEAR;
+            best.simplify(&reproduces, has_time);
+            size = SMALL_BLOCK;
         }
         Ok(best)
     }
 
-    /// The trace with `calm` in place of the timers that fire without end at its last moment.
+    /// If the trace ends with a spinning node, returns it with `calm` in place of the timer events
+    /// of its last moment.
     fn without_spin(&self) -> Option<Self> {
         let (end, _) = self.lines.last()?;
         let is_spin =
@@ -74,42 +87,53 @@ impl<W: Clone> Story<W> {
     fn remove_blocks(
         &mut self,
         size: usize,
-        breaks: &impl Fn(&Self) -> Option<Self>,
+        reproduces: &impl Fn(&Self) -> Option<Self>,
         has_time: &dyn Fn() -> bool,
     ) -> bool {
-        let (mut place, before) = (0, self.lines.len());
-        while place < self.lines.len() && has_time() {
-            let mut fewer = self.clone();
-            let end = (place + size).min(fewer.lines.len());
-            fewer.lines.drain(place..end);
-            match breaks(&fewer) {
-                Some(fewer) => *self = fewer,
-                None if size > NEAR => place = end,
-                None => place += 1,
+        let mut start = 0;
+        let previous_len = self.lines.len();
+        while start < self.lines.len() && has_time() {
+            let mut shorter = self.clone();
+            let end = (start + size).min(shorter.lines.len());
+            shorter.lines.drain(start..end);
+            match reproduces(&shorter) {
+                // The following lines have moved up, so the same position is tried again.
+                Some(shorter) => *self = shorter,
+                None if size > SMALL_BLOCK => start = end,
+                None => start += 1,
             }
         }
-        self.lines.len() < before
+        self.lines.len() < previous_len
     }
 
     /// Removes duplicate deliveries, and shortens and rounds the delays.
-    fn simplify(&mut self, breaks: &impl Fn(&Self) -> Option<Self>, has_time: &dyn Fn() -> bool) {
-        for place in (0..self.lines.len()).take_while(|_| has_time()) {
+    fn simplify(
+        &mut self,
+        reproduces: &impl Fn(&Self) -> Option<Self>,
+        has_time: &dyn Fn() -> bool,
+    ) {
+        for index in (0..self.lines.len()).take_while(|_| has_time()) {
             let mut once = self.clone();
-            if let Some((_, Decision::Deliver(_, stays @ true))) = once.lines.get_mut(place) {
-                *stays = false;
-                *self = breaks(&once).unwrap_or_else(|| self.clone());
+            if let Some((_, Decision::Deliver(_, is_duplicated @ true))) = once.lines.get_mut(index)
+            {
+                *is_duplicated = false;
+                *self = reproduces(&once).unwrap_or_else(|| self.clone());
             }
-            let wait = self.wait(place);
-            let round = wait / 1000 * 1000;
-            let others = [0, round, round + 1000].into_iter();
-            for other in others.take_while(|other| *other != wait) {
+
+            // Try no delay, and then whole milliseconds. All later lines move along.
+            let delay = self.delay_before(index);
+            let rounded = delay / 1000 * 1000;
+            let candidates = [0, rounded, rounded + 1000].into_iter();
+            for candidate in candidates.take_while(|candidate| *candidate != delay) {
                 let mut story = self.clone();
-                for (at, _) in story.lines.iter_mut().skip(place) {
-                    *at = Moment::from_micros(at.as_micros() - wait + other);
+                for (at, _) in story.lines.iter_mut().skip(index) {
+                    *at = Moment::from_micros(at.as_micros() - delay + candidate);
                 }
-                let told = breaks(&story).filter(|told| told.wait(place) == other);
-                if let Some(told) = told {
-                    *self = told;
+                // The replay may delay a timer again, which would undo the change.
+                let replayed =
+                    reproduces(&story).filter(|replayed| replayed.delay_before(index) == candidate);
+                if let Some(replayed) = replayed {
+                    *self = replayed;
                     break;
                 }
             }
@@ -117,9 +141,9 @@ impl<W: Clone> Story<W> {
     }
 
     /// Microseconds between a line and the one before.
-    fn wait(&self, place: usize) -> u64 {
-        let at = |place: usize| self.lines.get(place).map_or(0, |(at, _)| at.as_micros());
-        at(place).saturating_sub(place.checked_sub(1).map_or(0, at))
+    fn delay_before(&self, index: usize) -> u64 {
+        let at = |index: usize| self.lines.get(index).map_or(0, |(at, _)| at.as_micros());
+        at(index).saturating_sub(index.checked_sub(1).map_or(0, at))
     }
 
     /// Replays the trace and, if it violates the invariant, returns it up to that point. Packet
@@ -131,39 +155,45 @@ impl<W: Clone> Story<W> {
         law: &str,
         waits_for_timers: bool,
     ) -> Option<Self> {
-        let mut told = self.clone();
-        told.lines.clear();
+        let mut trimmed = self.clone();
+        trimmed.lines.clear();
         let mut world = match panics::catch(|| self.begin::<P, J>(group.clone())) {
             Ok(world) => world.ok()?,
-            Err(panic) => return (panic.law == law).then_some(told),
+            Err(panic) => return (panic.law == law).then_some(trimmed),
         };
-        let mut late = clocks::Duration::ZERO;
+
+        // Waiting for a timer delays all later lines by the same time.
+        let mut added_delay = clocks::Duration::ZERO;
         for (at, decision) in &self.lines {
-            let (mut at, mut decision) = (at.plus(late), decision.clone());
+            let mut at = at.plus(added_delay);
+            let mut decision = decision.clone();
             world.pass(at);
             match &mut decision {
                 Decision::Deliver(which, _) | Decision::Lose(which) => {
-                    let place = world.find(which);
-                    let name = place.and_then(|place| world.packets.name::<P>(place));
+                    let slot = world.find(which);
+                    let name = slot.and_then(|slot| world.packets.name::<P>(slot));
                     *which = name.unwrap_or(which.clone());
                 }
                 Decision::Wake(me) if waits_for_timers && *me < world.hosts.len() => {
                     let due = world.deadline(*me).unwrap_or(at);
-                    late = late.saturating_add(due.since(at));
+                    added_delay = added_delay.saturating_add(due.since(at));
                     at = due;
                     world.pass(at);
                 }
                 _ => {}
             }
-            told.lines.push((at, decision.clone()));
+
+            trimmed.lines.push((at, decision.clone()));
             let is_panic = panics::catch(|| world.perform(decision)).is_err();
             let breach = world.court.breach.as_ref().map(|breach| breach.law);
-            if let Some(broken) = breach.or(is_panic.then_some(NO_PANIC.name)) {
-                return (broken == law).then_some(told);
+            if let Some(violated) = breach.or(is_panic.then_some(NO_PANIC.name)) {
+                return (violated == law).then_some(trimmed);
             }
         }
+
+        // No line caused a violation, but the recovery phase or the end-of-run checks may find one.
         let breach = play_events(world, &[])?;
-        (breach.law == law).then_some(told)
+        (breach.law == law).then_some(trimmed)
     }
 }
 
@@ -174,17 +204,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_trace_was_shrunk_without_a_limit() {
+    fn shrinking_stops_when_the_time_is_up() {
         let mut story = Story::<()>::new(1);
         story.lines = Vec::from_iter((1..=100).map(|at| (Moment::from_micros(at), Decision::Calm)));
         let replays = Cell::new(0);
-        let breaks = |shorter: &Story<()>| {
+        let reproduces = |shorter: &Story<()>| {
             replays.set(replays.get() + 1);
             Some(shorter.clone())
         };
         let has_time = || replays.get() < 3;
-        story.remove_blocks(1, &breaks, &has_time);
-        story.simplify(&breaks, &has_time);
+        story.remove_blocks(1, &reproduces, &has_time);
+        story.simplify(&reproduces, &has_time);
         assert_eq!((replays.get(), story.lines.len()), (3, 97));
     }
 }

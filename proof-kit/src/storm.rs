@@ -1,5 +1,14 @@
 //! Deterministic simulation with fault injection: a seed draws the fault rates, then every event.
+//!
+//! A [`Storm`] is one such run. It is a discrete-event scheduler on top of a [`World`]: it takes
+//! the next event from a queue, lets the cluster perform it, and schedules the deliveries, write
+//! completions and timers that result.
+//!
+//! A run has two phases. In the first, packets are lost, links are cut and nodes crash. In the
+//! recovery phase the faults stop, and the liveness condition ([`Judge::is_well`]) must become true
+//! within a bounded number of events.
 
+mod events;
 mod faults;
 mod hazards;
 mod limits;
@@ -7,8 +16,7 @@ mod restarts;
 mod slow;
 
 use crate::clock::Moment;
-use crate::decision::{Decision, Which};
-use crate::disk::Fate;
+use crate::decision::Decision;
 use crate::fault_profile::{FaultProfile, Slowness};
 use crate::hazard::Hazard;
 use crate::law::{Breach, Court, Fault, Judge};
@@ -19,17 +27,28 @@ use crate::random::{Random, Stream};
 use crate::story::Story;
 use crate::world::{CUT, World};
 
-/// A queued event has its kind above this many bits, and its packet slot or node id in them.
-const KIND: u32 = 28;
+/// A queued event is a `u32`. Its low bits, up to this number, hold a packet slot or a node id. The
+/// bits above hold its kind, which is one of the following constants.
+const KIND_SHIFT: u32 = 28;
+/// A packet reaches its receiver, or is lost.
 const ARRIVE: u32 = 0;
+/// One of a node's pending writes ends.
 const WRITTEN: u32 = 1;
+/// A node's timer may be due.
 const WAKE: u32 = 2;
+/// A crashed node restarts.
 const START: u32 = 3;
+/// A node crashes.
 const CRASH: u32 = 4;
+/// An idle driver resumes its work.
 const SERVE: u32 = 5;
+/// A node's cut links may heal.
 const MEND: u32 = 6;
+/// The next random fault is injected.
 const FAULT: u32 = 7;
-const WANT: u32 = 8;
+/// The workload is asked for a client request.
+const REQUEST: u32 = 8;
+/// The run's hazard takes its next step.
 const HAZARD: u32 = 9;
 
 /// The harness's own coverage counters, which 1,000 runs should all reach.
@@ -60,11 +79,12 @@ pub struct Options {
 /// Which faults a run has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Schedule {
-    /// Those of [`run`]. Nothing else may draw a random number, so that seeds keep their history.
+    /// The faults of [`run`]. The code of the other schedules must draw no random number in such a
+    /// run, so that each seed keeps its history.
     Standard,
-    /// Those of [`crate::restarts`].
+    /// The standard faults and those of [`crate::restarts`].
     Restarts,
-    /// The usual ones and a hazard.
+    /// The standard faults and a hazard.
     Hazard(Hazard),
 }
 
@@ -92,9 +112,11 @@ pub struct Storm<P: Process, J> {
     schedule: Schedule,
     profile: FaultProfile,
     slowness: Slowness,
-    pub(crate) chance: Random,
+    /// The source of all choices during the run. A fork replaces it.
+    pub(crate) rng: Random,
     queue: Queue,
-    /// When each member is woken next.
+    /// When each node's timer event is scheduled, or `Moment::MAX` if none is. Its queued timer
+    /// events with other times are stale.
     wakes: Vec<Moment>,
     /// For each node, the number of writes whose completion is scheduled.
     writes: Vec<usize>,
@@ -102,16 +124,17 @@ pub struct Storm<P: Process, J> {
     cut_until: Vec<Moment>,
     /// Until when each node gets no input at all.
     paused_until: Vec<Moment>,
-    /// Before when no timer of each node fires.
+    /// The earliest moment at which each node's timers may fire, after a late start.
     timers_from: Vec<Moment>,
     /// The node that the hazard strikes, once it is chosen.
     victim: Option<usize>,
-    /// Steps since the latest event.
+    /// The number of steps in a row whose event did not apply.
     idle_steps: u32,
+    /// The number of events that applied.
     pub(crate) events: u64,
     /// The event count when the recovery phase began.
     recovery_start: u64,
-    /// The run has given up on liveness, even if that invariant is not enforced.
+    /// Whether the run has given up on liveness, even if that invariant is not enforced.
     is_stuck: bool,
 }
 
@@ -120,7 +143,7 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
         Storm {
             world: self.world.clone(),
             profile: self.profile.clone(),
-            chance: self.chance.clone(),
+            rng: self.rng.clone(),
             queue: self.queue.clone(),
             wakes: self.wakes.clone(),
             writes: self.writes.clone(),
@@ -137,7 +160,7 @@ pub fn run<P: Process, J: Judge<P>>(seed: u64, options: Options) -> History<P::W
     run_with::<P, J>(Schedule::Standard, seed, options)
 }
 
-/// The history of a seed under a schedule. A panic ends it, and is a violation.
+/// Simulates one seed under a schedule. A panic ends the run, and is a violation.
 pub(crate) fn run_with<P: Process, J: Judge<P>>(
     schedule: Schedule,
     seed: u64,
@@ -150,6 +173,7 @@ pub(crate) fn run_with<P: Process, J: Judge<P>>(
             }
             storm.into_history()
         }
+        // The setup panicked, so there is no cluster and the trace has no events.
         Err(panic) => History {
             story: options.keeps_story.then(|| Story {
                 expect: Some(panic.law.into()),
@@ -164,7 +188,7 @@ pub(crate) fn run_with<P: Process, J: Judge<P>>(
 }
 
 impl Schedule {
-    /// The head of a trace of this schedule.
+    /// An empty trace with the header of this schedule.
     fn story<W>(self, seed: u64, fault: Fault) -> Story<W> {
         let world = match self {
             Schedule::Hazard(hazard) => Some(hazard.name().into()),
@@ -184,46 +208,50 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         Self::with(Schedule::Standard, seed, options)
     }
 
+    /// Sets up the run of a seed under a schedule.
     pub(crate) fn with(schedule: Schedule, seed: u64, options: Options) -> Self {
-        let mut chance = Random::new(seed, Stream::Swarm);
-        let group = match schedule {
-            Schedule::Hazard(hazard) => P::plan_for(hazard, &mut chance),
-            Schedule::Standard | Schedule::Restarts => P::plan(&mut chance),
+        // `Story::group` draws the cluster in the same way, so a trace needs only the seed.
+        let mut rng = Random::new(seed, Stream::Swarm);
+        let cluster = match schedule {
+            Schedule::Hazard(hazard) => P::plan_for(hazard, &mut rng),
+            Schedule::Standard | Schedule::Restarts => P::plan(&mut rng),
         };
-        Self::begin(group, chance, schedule, seed, options)
+        Self::begin(cluster, rng, schedule, seed, options)
     }
 
-    /// A run of a given cluster, with the usual faults.
-    fn of(group: (usize, P::Plan), seed: u64, options: Options) -> Self {
-        let chance = Random::new(seed, Stream::Swarm);
-        Self::begin(group, chance, Schedule::Standard, seed, options)
+    /// Sets up a run of a given cluster, with the standard faults.
+    fn with_cluster(cluster: (usize, P::Plan), seed: u64, options: Options) -> Self {
+        let rng = Random::new(seed, Stream::Swarm);
+        Self::begin(cluster, rng, Schedule::Standard, seed, options)
     }
 
+    /// Draws the fault profile, starts the nodes, and schedules the first events.
     fn begin(
         (members, plan): (usize, P::Plan),
-        mut chance: Random,
+        mut rng: Random,
         schedule: Schedule,
         seed: u64,
         options: Options,
     ) -> Self {
-        let times = (P::patience(&plan), P::drift(&plan));
-        let mut profile = FaultProfile::draw(&mut chance, times, options.fault);
+        let timing = (P::patience(&plan), P::drift(&plan));
+        let mut profile = FaultProfile::draw(&mut rng, timing, options.fault);
         match schedule {
             Schedule::Standard => {}
-            Schedule::Restarts => profile.add_restarts(&mut chance),
+            Schedule::Restarts => profile.add_restarts(&mut rng),
             Schedule::Hazard(Hazard::Overload) => profile.overload(100),
             Schedule::Hazard(Hazard::SlowMember) => {
                 profile.overload(slow::WARM_UP + slow::MEASURED)
             }
-            Schedule::Hazard(_) => profile.add_hazard(&mut chance),
+            Schedule::Hazard(_) => profile.add_hazard(&mut rng),
         }
+
         let mut world = World::new(members, plan, seed, options.fault);
         world.court.only = options.only.into_iter().collect();
         world.story = options.keeps_story.then(Vec::new);
         let mut storm = Storm {
             world,
             seed,
-            chance: Random::new(seed, Stream::Faults),
+            rng: Random::new(seed, Stream::Faults),
             queue: Queue::default(),
             wakes: vec![Moment::MAX; members],
             writes: vec![0; members],
@@ -239,8 +267,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             profile,
             slowness: Slowness::default(),
         };
-        storm.after(storm.profile.fault_interval, FAULT, 0);
-        storm.after(1, WANT, 0);
+
+        storm.schedule_in(storm.profile.fault_interval, FAULT, 0);
+        storm.schedule_in(1, REQUEST, 0);
         for me in 0..members {
             storm.drift(me);
         }
@@ -257,6 +286,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.into_history()
     }
 
+    /// Steps until the run is over, and then runs the checker's end-of-run checks.
     fn finish(&mut self) {
         while !self.is_over() {
             self.step();
@@ -272,7 +302,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         } else {
             self.events
         };
-        let (events, calm_events) = (self.events, self.events - recovery_start);
+        let events = self.events;
+        let calm_events = self.events - recovery_start;
+
         let court = core::mem::take(&mut self.world.court);
         let breach = court.breach.clone();
         let expect = breach.as_ref().map(|breach| breach.law.to_owned());
@@ -297,26 +329,28 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Whether an invariant was violated, the cluster has recovered, or the run has given up.
     pub fn is_over(&self) -> bool {
         let has_ended = self.is_stuck || self.world.court.breach.is_some();
-        has_ended || self.world.is_calm && self.world.is_well()
+        has_ended || (self.world.is_calm && self.world.is_well())
     }
 
     /// Performs the next event.
     pub fn step(&mut self) {
         let too_long = self.is_too_long();
-        let Some((at, due)) = self.queue.pop().filter(|_| !too_long) else {
+        let Some((at, event)) = self.queue.pop().filter(|_| !too_long) else {
             return self.give_up();
         };
-        if !self.world.is_calm && at.as_micros() > self.profile.storm {
+        if !self.world.is_calm && at.as_micros() > self.profile.fault_phase {
             self.stop_faults();
         }
         self.world.pass(at);
-        let which = due & ((1 << KIND) - 1);
-        let me = which as usize;
-        if self.schedule == Schedule::Restarts && self.postpone(due) {
+
+        let operand = event & ((1 << KIND_SHIFT) - 1);
+        let me = operand as usize;
+        // Only this schedule pauses nodes and delays their timers.
+        if self.schedule == Schedule::Restarts && self.postpone(event) {
             return;
         }
-        let did = match due >> KIND {
-            ARRIVE => self.arrive(which),
+        let applied = match event >> KIND_SHIFT {
+            ARRIVE => self.arrive(operand),
             WRITTEN => self.end_write(me),
             WAKE => self.wake(me),
             START => self.perform(Decision::Start(me)),
@@ -325,24 +359,27 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             MEND => self.mend(me),
             FAULT => self.inject_fault(),
             HAZARD => self.inject_hazard(),
-            _ => self.want(),
+            _ => self.poll_workload(),
         };
-        self.events += u64::from(did);
-        self.idle_steps = if did { 0 } else { self.idle_steps + 1 };
-        if did {
+
+        self.events += u64::from(applied);
+        self.idle_steps = if applied { 0 } else { self.idle_steps + 1 };
+        if applied {
             self.maybe_restart_now();
             self.maybe_swap();
         }
         self.schedule_effects();
     }
 
-    /// Queues an event again if its node is paused or its timers are late, and says so.
-    fn postpone(&mut self, due: u32) -> bool {
-        let which = due & ((1 << KIND) - 1);
-        let me = which as usize;
-        let until = match due >> KIND {
-            ARRIVE => self.paused_until[self.world.packets.ends(which)[1]],
+    /// Queues an event again if its node is paused or its timers are late. Returns whether it did.
+    fn postpone(&mut self, event: u32) -> bool {
+        let operand = event & ((1 << KIND_SHIFT) - 1);
+        let me = operand as usize;
+        let until = match event >> KIND_SHIFT {
+            // A packet waits for its receiver.
+            ARRIVE => self.paused_until[self.world.packets.ends(operand)[1]],
             WRITTEN | SERVE => self.paused_until[me],
+            // A stale timer event is not postponed, because `wake` ignores it.
             WAKE if self.wakes[me] == self.world.now => {
                 let until = self.paused_until[me].max(self.timers_from[me]);
                 self.wakes[me] = until.max(self.world.now);
@@ -350,9 +387,10 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             }
             _ => return false,
         };
+
         let is_early = self.world.now < until;
         if is_early {
-            self.queue.push(until, due);
+            self.queue.push(until, event);
         }
         is_early
     }
@@ -361,121 +399,15 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.world.perform(decision)
     }
 
-    fn after(&mut self, micros: u64, kind: u32, which: u32) {
+    /// Queues an event `micros` from now. `operand` is its packet slot or node id.
+    fn schedule_in(&mut self, micros: u64, kind: u32, operand: u32) {
         let at = Moment::from_micros(self.world.now.as_micros() + micros);
-        self.queue.push(at, kind << KIND | which);
+        self.queue.push(at, kind << KIND_SHIFT | operand);
     }
 
-    fn meet(&mut self, case: &'static str) {
+    /// Increments a coverage counter.
+    fn count_case(&mut self, case: &'static str) {
         self.world.court.meet(case, 1);
-    }
-
-    /// Schedules the consequences of the latest event: deliveries, write completions and timers.
-    fn schedule_effects(&mut self) {
-        while let Some(place) = self.world.packets.fresh.pop() {
-            let ends = self.world.packets.ends(place);
-            let mut delay = self.slowness.delay(ends, &self.profile, &mut self.chance);
-            if self.chance.chance(self.profile.late) {
-                self.meet("late packets");
-                delay += self.chance.below(self.profile.late_max);
-            }
-            self.after(delay, ARRIVE, place);
-        }
-        let mut dirty = core::mem::take(&mut self.world.dirty);
-        while dirty.0 != 0 {
-            let me = dirty.0.trailing_zeros() as usize;
-            dirty.0 &= dirty.0 - 1;
-            self.schedule_node(me);
-        }
-    }
-
-    fn schedule_node(&mut self, me: usize) {
-        if self.world.has_stopped(me) {
-            self.after(0, CRASH, me as u32);
-        }
-        let host = &self.world.hosts[me];
-        let writes = if host.is_hung { 0 } else { host.writing.len() };
-        while self.writes[me] < writes {
-            self.writes[me] += 1;
-            let takes = self.slowness.write(me, &self.profile, &mut self.chance);
-            if self.chance.chance(self.profile.breaks) {
-                let before = self.chance.below(takes);
-                self.after(before, CRASH, me as u32);
-            }
-            self.after(takes, WRITTEN, me as u32);
-        }
-        if let Some(at) = self.world.deadline(me)
-            && at < self.wakes[me]
-        {
-            self.wakes[me] = at;
-            self.queue.push(at, WAKE << KIND | me as u32);
-        }
-        if !self.world.hosts[me].is_idle && self.chance.chance(self.profile.idleness) {
-            self.perform(Decision::Idle(me));
-            let later = self.chance.below(self.profile.patience / 4);
-            self.after(later, SERVE, me as u32);
-        }
-    }
-
-    fn arrive(&mut self, place: u32) -> bool {
-        if self.chance.chance(self.profile.loss) {
-            self.meet("packets lost");
-            return self.perform(Decision::Lose(Which::Place(place)));
-        }
-        let stays = self.chance.chance(self.profile.repeats);
-        if stays {
-            self.meet("packets repeated");
-        }
-        self.perform(Decision::Deliver(Which::Place(place), stays))
-    }
-
-    fn end_write(&mut self, me: usize) -> bool {
-        self.writes[me] -= 1;
-        let writing = &self.world.hosts[me].writing;
-        // Writes to different files may end in any order.
-        let Some(write) = writing.get(self.chance.index(writing.len())) else {
-            return false;
-        };
-        let file = write.file;
-        let fate = match self.chance.chance(self.profile.failures) {
-            false => Fate::Stored,
-            true => self.chance.pick(&[Fate::Failed, Fate::FailedYetStored]),
-        };
-        if fate != Fate::Stored {
-            self.meet("failed writes");
-        }
-        self.perform(Decision::Written(me, file, fate))
-    }
-
-    fn wake(&mut self, me: usize) -> bool {
-        if self.wakes[me] != self.world.now {
-            return false;
-        }
-        self.wakes[me] = Moment::MAX;
-        let is_due = self.world.deadline(me) == Some(self.world.now);
-        // The node may have postponed its deadline, so look at it again.
-        self.world.dirty.0 |= 1 << me;
-        is_due && self.perform(Decision::Wake(me))
-    }
-
-    fn want(&mut self) -> bool {
-        let wish = self.wish();
-        // Poll the workload less often while it has no requests.
-        let pause = self.profile.pause * if wish.is_some() { 1 } else { 4 };
-        let next = 1 + self.chance.below(pause);
-        self.after(next, WANT, 0);
-        wish.is_some_and(|ask| self.perform(ask))
-    }
-
-    /// The next client request. A paused node takes none, and clients avoid a slow member.
-    fn wish(&mut self) -> Option<Decision<P::Wish>> {
-        let group = self.world.group();
-        let (me, wish) = self.world.judge.wish(&group, &mut self.chance)?;
-        let paused_until = self.paused_until.get(me);
-        let is_paused = paused_until.is_some_and(|until| self.world.now < *until);
-        let is_avoided =
-            self.world.has_slow_member && self.victim == Some(me) && !self.world.is_calm;
-        (!is_paused && !is_avoided).then_some(Decision::Ask(me, wish))
     }
 
     /// Begins the recovery phase: heals all links and restarts all nodes.

@@ -34,13 +34,14 @@ use crate::world::World;
 /// The events of a trace, with their times.
 pub type Lines<W> = Vec<(Moment, Decision<W>)>;
 
-/// A trace or counterexample: a seed and its decisions.
+/// A trace or counterexample: a seed and its decisions. It prints and parses as text.
 #[doc(alias("Trace", "Counterexample"))]
 #[derive(Clone, PartialEq, Debug)]
 pub struct Story<W> {
     /// The seed of the nodes' RNGs. It also draws the cluster, unless the trace names a model.
     pub seed: u64,
-    /// The name of the model-checking configuration or of the [`Hazard`] under which it was found.
+    /// The name of the model-checking configuration or of the [`Hazard`] under which the trace was
+    /// found.
     pub world: Option<String>,
     /// The name of the injected fault.
     pub fault: String,
@@ -56,6 +57,7 @@ pub struct Story<W> {
 
 impl<W: Serialize> fmt::Display for Story<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The header omits the settings that have their default value.
         writeln!(f, "seed {}", self.seed)?;
         if let Some(world) = &self.world {
             writeln!(f, "world {world}")?;
@@ -67,19 +69,21 @@ impl<W: Serialize> fmt::Display for Story<W> {
             f.write_str("timeless\n")?;
         }
         let mut drivers = Driver::ALL.iter();
-        if let Some((word, _)) = drivers.find(|(_, driver)| *driver == self.driver)
+        if let Some((name, _)) = drivers.find(|(_, driver)| *driver == self.driver)
             && self.driver != Driver::Slow
         {
-            writeln!(f, "driver {word}")?;
+            writeln!(f, "driver {name}")?;
         }
         if let Some(law) = &self.expect {
             writeln!(f, "expect {law}")?;
         }
         f.write_char('\n')?;
-        let mut before = 0;
+
+        // Each line has the time since the previous one, unless that is zero.
+        let mut previous = 0;
         for (at, decision) in &self.lines {
-            let micros = at.as_micros() - before;
-            before = at.as_micros();
+            let micros = at.as_micros() - previous;
+            previous = at.as_micros();
             match (micros / 1000, micros % 1000) {
                 (0, 0) => {}
                 (millis, 0) => write!(f, "+{millis} ")?,
@@ -97,18 +101,20 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut story = Story::new(1);
         let mut at = 0;
+        // Accept a byte order mark and any line ending, as editors may write them.
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let lines: Vec<&str> = text.split(['\n', '\r']).collect();
         let report = report_lines(&lines);
+
         for (number, line) in (1..).zip(lines).skip(report) {
-            let wrong = |why: String| format!("line {number}: {why}");
+            let error = |why: String| format!("line {number}: {why}");
             let (word, rest) = first_word(line);
             match word.to_ascii_lowercase().as_str() {
                 word if word.is_empty() || word.starts_with('#') => {}
                 "seed" => {
                     let seed = rest.parse();
                     story.seed =
-                        seed.map_err(|_| wrong(format!("`{rest}`: a seed is a whole number")))?;
+                        seed.map_err(|_| error(format!("`{rest}`: a seed is a whole number")))?;
                 }
                 "world" => story.world = Some(rest.into()),
                 "fault" => story.fault = rest.into(),
@@ -117,21 +123,22 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
                 "driver" => {
                     let mut drivers = Driver::ALL.iter();
                     let known = drivers.find(|(known, _)| known.eq_ignore_ascii_case(rest));
-                    let wrong = || wrong(format!("`{rest}`: a driver is slow, swift or lazy"));
-                    story.driver = known.ok_or_else(wrong)?.1;
+                    let error = || error(format!("`{rest}`: a driver is slow, swift or lazy"));
+                    story.driver = known.ok_or_else(error)?.1;
                 }
+                // Any other line is an event, optionally after the time since the previous one.
                 word => {
                     let line = match word.strip_prefix('+') {
                         Some(millis) => {
-                            at += micros(millis).map_err(wrong)?;
-                            if at > LONGEST {
-                                return Err(wrong("a trace lasts 100 days at most".into()));
+                            at += parse_micros(millis).map_err(error)?;
+                            if at > DURATION_MAX {
+                                return Err(error("a trace lasts 100 days at most".into()));
                             }
                             rest
                         }
                         None => line,
                     };
-                    let decision = line.parse().map_err(wrong)?;
+                    let decision = line.parse().map_err(error)?;
                     story.lines.push((Moment::from_micros(at), decision));
                 }
             }
@@ -151,17 +158,19 @@ fn report_lines(lines: &[&str]) -> usize {
 }
 
 /// The longest trace that the clocks support: 100 days, in microseconds.
-const LONGEST: u64 = 100 * 24 * 60 * 60 * 1_000_000;
+const DURATION_MAX: u64 = 100 * 24 * 60 * 60 * 1_000_000;
 
 /// Parses milliseconds with up to three decimals into microseconds.
-fn micros(millis: &str) -> Result<u64, String> {
-    let wrong = || format!("`+{millis}`: a time is written in milliseconds, as +12.5");
-    let (whole, rest) = millis.split_once('.').unwrap_or((millis, ""));
-    let is_short = rest.len() <= 3 && rest.bytes().all(|digit| digit.is_ascii_digit());
-    let whole: u32 = whole.parse().map_err(|_| wrong())?;
-    let rest: u64 = format!("{rest:0<3}").parse().map_err(|_| wrong())?;
-    let micros = u64::from(whole) * 1000 + rest;
-    Some(micros).filter(|_| is_short).ok_or_else(wrong)
+fn parse_micros(millis: &str) -> Result<u64, String> {
+    let error = || format!("`+{millis}`: a time is written in milliseconds, as +12.5");
+    let (whole, fraction) = millis.split_once('.').unwrap_or((millis, ""));
+    let is_valid_fraction =
+        fraction.len() <= 3 && fraction.bytes().all(|digit| digit.is_ascii_digit());
+    let whole: u32 = whole.parse().map_err(|_| error())?;
+    // Padding on the right turns the decimals into microseconds: `.5` is 500.
+    let fraction: u64 = format!("{fraction:0<3}").parse().map_err(|_| error())?;
+    let micros = u64::from(whole) * 1000 + fraction;
+    Some(micros).filter(|_| is_valid_fraction).ok_or_else(error)
 }
 
 /// Looks up a fault by name, among those of the harness, the invariants and the protocol.
@@ -190,7 +199,7 @@ fn named<T>(
     let mut known: BTreeMap<&str, T> = known.collect();
     let found = known
         .keys()
-        .find(|it| it.eq_ignore_ascii_case(name))
+        .find(|candidate| candidate.eq_ignore_ascii_case(name))
         .copied();
     found.and_then(|found| known.remove(found)).ok_or_else(|| {
         let names: Vec<&str> = known.into_keys().collect();
@@ -199,7 +208,7 @@ fn named<T>(
 }
 
 impl<W> Story<W> {
-    /// An empty trace.
+    /// An empty trace with the default settings.
     pub fn new(seed: u64) -> Self {
         Story {
             seed,
@@ -216,14 +225,14 @@ impl<W> Story<W> {
 impl<W: Clone> Story<W> {
     /// The size and parameters of the cluster that the seed draws.
     pub fn group<P: Process<Wish = W>>(&self) -> (usize, P::Plan) {
-        let mut chance = Random::new(self.seed, Stream::Swarm);
+        let mut rng = Random::new(self.seed, Stream::Swarm);
         match self.world.as_deref().and_then(Hazard::named) {
-            Some(hazard) => P::plan_for(hazard, &mut chance),
-            None => P::plan(&mut chance),
+            Some(hazard) => P::plan_for(hazard, &mut rng),
+            None => P::plan(&mut rng),
         }
     }
 
-    /// The invariant that the trace expects to violate, if any.
+    /// The invariant that the trace expects to violate, if any. An unknown name is an error.
     pub fn expected<P: Process<Wish = W>, J: Judge<P>>(
         &self,
     ) -> Result<Option<&'static str>, String> {
@@ -237,7 +246,7 @@ impl<W: Clone> Story<W> {
         expect.map(|name| named("law", name, known())).transpose()
     }
 
-    /// The simulated cluster before the first event.
+    /// Creates the simulated cluster as it is before the first event. An unknown fault is an error.
     pub fn begin<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         (members, plan): (usize, P::Plan),
@@ -247,12 +256,14 @@ impl<W: Clone> Story<W> {
             driver: self.driver,
         };
         let mut world = World::with(members, plan, self.seed, host_config, self.is_timeless);
-        let is_lie = |line: &(Moment, Decision<W>)| {
+
+        // Forged packets mean Byzantine peers, under which only the local invariants must hold.
+        let is_forged = |line: &(Moment, Decision<W>)| {
             matches!(line.1, Decision::Lie(..)) && line.1.injection().is_none()
         };
-        if self.lines.iter().any(is_lie) {
-            let own = laws::<P, J>().into_iter().filter(|law| law.is_own);
-            world.court.only = own.map(|law| law.name).collect();
+        if self.lines.iter().any(is_forged) {
+            let local = laws::<P, J>().into_iter().filter(|law| law.is_own);
+            world.court.only = local.map(|law| law.name).collect();
         }
         Ok(world)
     }
@@ -283,6 +294,7 @@ pub(crate) fn play_events<P: Process, J: Judge<P>>(
                 break;
             }
         }
+
         if world.is_calm && world.court.breach.is_none() {
             world.settle();
         }

@@ -1,5 +1,5 @@
-//! A live trace of a simulation run: each decision, followed by what the nodes report to clients
-//! and checkers.
+//! A live trace of a simulation run: each decision, followed by the facts that the nodes report to
+//! clients and checkers.
 
 use core::mem::take;
 
@@ -11,33 +11,37 @@ use crate::process::Process;
 use crate::storm::{Options, Storm};
 use crate::world::World;
 
-/// Simulates a seed, and passes each line of the live trace to `say`.
+/// Simulates a seed, and passes each line of the live trace to the output function `say`.
 pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str)) {
     let options = Options {
         keeps_story: true,
         ..options
     };
-    // A normal run of the seed reports a panic.
+
+    // A panic only ends the output here. A normal run of the seed reports it.
     let _ = panics::catch(|| {
         let mut storm = Storm::<P, J>::new(seed, options);
-        let (members, plan) = (storm.world.hosts.len(), storm.world.plan.clone());
+        let members = storm.world.hosts.len();
+        let plan = storm.world.plan.clone();
         say(&format!("{plan:#?}"));
+
         // A second cluster repeats the events, with a checker that records the facts.
-        let mut other = World::<P, Listener>::new(members, plan, seed, options.fault);
+        let mut mirror = World::<P, Listener>::new(members, plan, seed, options.fault);
         while !storm.is_over() {
             storm.step();
-            let decided = storm.world.story.iter_mut();
-            for (at, decision) in decided.flat_map(|lines| lines.drain(..)) {
+            let recorded = storm.world.story.iter_mut();
+            for (at, decision) in recorded.flat_map(|lines| lines.drain(..)) {
                 say(&format!("{at}  {decision}"));
-                other.pass(at);
-                other.perform(decision);
-                let told = take(&mut other.judge.0);
-                told.iter().for_each(|fact| say(fact));
+                mirror.pass(at);
+                mirror.perform(decision);
+                let facts = take(&mut mirror.judge.0);
+                facts.iter().for_each(|fact| say(fact));
             }
         }
     });
 }
 
+/// A checker that only formats the facts that nodes report.
 #[derive(Clone, Default)]
 struct Listener(Vec<String>);
 

@@ -1,6 +1,12 @@
-//! The simulated cluster: hosts, network and time. Every event goes through [`World::perform`].
+//! The simulated cluster: hosts, network and time.
+//!
+//! A [`World`] makes no random choices. Its caller, which is a simulation or the replay of a trace,
+//! passes each event to [`World::perform`] as a [`Decision`]. The cluster steps the node concerned,
+//! shows its output to the checker, and puts its packets in flight. The same decisions therefore
+//! always give the same run.
 
 mod inject;
+mod network;
 
 use core::cell::Cell;
 
@@ -8,9 +14,9 @@ use clocks::{Duration, Instant};
 
 use self::inject::Timers;
 use crate::clock::{HostClock, Moment};
-use crate::decision::{Decision, Members, Which};
-use crate::group::{Event, Group, known};
-use crate::host::{Driver, Host, HostConfig, Watch};
+use crate::decision::{Decision, Members};
+use crate::group::{Event, Group, visible_cuts};
+use crate::host::{Clock, Driver, Host, HostConfig};
 use crate::law::{Court, ENDS, Fault, Judge};
 use crate::packets::Packets;
 use crate::process::{Input, Out, Process};
@@ -19,7 +25,7 @@ use crate::search::space::mix;
 /// The coverage counter for packets sent into a cut link.
 pub(crate) const CUT: &str = "packets into a cut link";
 
-/// Times that a node may be woken at one moment.
+/// How often a node's timer may fire at one moment, before the node counts as spinning.
 pub(crate) const WAKES_MAX: u32 = 1_000;
 
 /// The maximum number of nodes in a simulation.
@@ -28,15 +34,15 @@ const MEMBERS_MAX: usize = 64;
 /// The minimum initial reading of a clock, in microseconds.
 pub(crate) const CLOCKS_BEGIN: u64 = 1 << 40;
 
-/// The identity mapping for `Group::places`: in a simulation, node `n` is host `n`.
-const PLACES: [u32; MEMBERS_MAX] = {
-    let mut places = [0; MEMBERS_MAX];
-    let mut place = 0;
-    while place < MEMBERS_MAX {
-        places[place] = place as u32;
-        place += 1;
+/// The identity mapping for `Group::host_indexes`: in a simulation, node `n` is host `n`.
+const HOST_INDEXES: [u32; MEMBERS_MAX] = {
+    let mut indexes = [0; MEMBERS_MAX];
+    let mut node = 0;
+    while node < MEMBERS_MAX {
+        indexes[node] = node as u32;
+        node += 1;
     }
-    places
+    indexes
 };
 
 /// A simulated cluster, with its network, disks and clocks.
@@ -50,13 +56,17 @@ pub struct World<P: Process, J> {
     pub(crate) seed: u64,
     pub(crate) hosts: Vec<Host<P>>,
     pub(crate) packets: Packets,
+    /// For each sender, the receivers that it cannot reach.
     pub(crate) cut: Vec<Members>,
+    /// Whether the recovery phase has begun.
     pub(crate) is_calm: bool,
+    /// Whether an overload measures throughput with a slow member, instead of fairness.
     pub(crate) has_slow_member: bool,
     /// The invariant checker.
     pub judge: J,
     /// The violation and the coverage counters.
     pub court: Court,
+    /// The output of the current step. It is reused to save allocations.
     out: Out<P::Fact>,
     /// The nodes that have changed since the scheduler last cleared this set.
     pub(crate) dirty: Members,
@@ -90,7 +100,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         Self::with(members, plan, seed, host_config, false)
     }
 
-    /// With `is_timeless`, all clocks read `Instant::MAX`, so any timer may fire at any moment.
+    /// Like `new`, with a choice of driver. With `is_timeless`, all clocks read `Instant::MAX`, so
+    /// any timer may fire at any moment.
     pub(crate) fn with(
         members: usize,
         plan: P::Plan,
@@ -98,25 +109,27 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         host_config: HostConfig,
         is_timeless: bool,
     ) -> Self {
-        let watch = |me: usize| {
+        let new_clock = |me: usize| {
             // As in model checking, clocks start far from zero, so that earlier instants exist.
             let offset = CLOCKS_BEGIN + mix(seed ^ me as u64) % 1_000_000_000;
             let offset = Duration::from_micros(offset);
-            match is_timeless {
-                true => Watch::Stands(Instant::MAX, 0),
-                false => Watch::Runs(HostClock::new(offset, 0)),
+            if is_timeless {
+                Clock::Stepped(Instant::MAX, 0)
+            } else {
+                Clock::Running(HostClock::new(offset, 0))
             }
         };
         assert!(
             (1..=MEMBERS_MAX).contains(&members),
             "a group has 1 to {MEMBERS_MAX} members, not {members}"
         );
+
         let mut world = World {
             now: Moment::default(),
             plan,
             host_config,
             seed,
-            hosts: (0..members).map(|me| Host::new(watch(me))).collect(),
+            hosts: (0..members).map(|me| Host::new(new_clock(me))).collect(),
             packets: Packets::default(),
             cut: vec![Members::default(); members],
             is_calm: false,
@@ -127,6 +140,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             dirty: Members::default(),
             story: None,
         };
+
         for me in 0..members {
             world.start(me, Timers::Prompt);
         }
@@ -137,9 +151,9 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     pub fn group(&self) -> Group<'_, P> {
         Group {
             hosts: &self.hosts,
-            places: &PLACES[..self.hosts.len()],
+            host_indexes: &HOST_INDEXES[..self.hosts.len()],
             now: self.now,
-            cut: known(&self.cut, self.is_calm, self.host_config.fault),
+            cut: visible_cuts(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -154,27 +168,32 @@ impl<P: Process, J: Judge<P>> World<P, J> {
 
     /// Performs an event now. Returns false if it does not apply, and then nothing has changed.
     pub fn perform(&mut self, decision: Decision<P::Wish>) -> bool {
-        let told = self.story.is_some().then(|| self.named(decision.clone()));
-        // It is recorded first, so that the trace of a panic ends with its cause.
-        if let (Some(story), Some(told)) = (&mut self.story, told) {
-            story.push((self.now, told));
+        let is_recording = self.story.is_some();
+        let line = is_recording.then(|| self.with_packet_description(decision.clone()));
+        // The event is recorded first, so that the trace of a panic ends with its cause.
+        if let (Some(story), Some(line)) = (&mut self.story, line) {
+            story.push((self.now, line));
         }
-        let did = match decision.injection() {
+
+        let applied = match decision.injection() {
             Some((me, injection)) => self.inject(me, injection),
             None => self.carry_out(decision),
         };
-        if !did && let Some(story) = &mut self.story {
+
+        // A trace holds only the events that applied.
+        if !applied && let Some(story) = &mut self.story {
             story.pop();
         }
-        did
+        applied
     }
 
+    /// Performs a decision that is not an injection, and returns whether it applied.
     fn carry_out(&mut self, decision: Decision<P::Wish>) -> bool {
         match decision {
-            Decision::Deliver(which, stays) => self.deliver(&which, stays),
+            Decision::Deliver(which, is_duplicated) => self.deliver(&which, is_duplicated),
             Decision::Lose(which) => {
-                let place = self.find(&which);
-                place.is_some_and(|place| self.packets.remove(place))
+                let slot = self.find(&which);
+                slot.is_some_and(|slot| self.packets.remove(slot))
             }
             Decision::Wake(me) => self.wake(me),
             Decision::Idle(me) => self.set_idle(me, true),
@@ -185,40 +204,43 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 let host = self.hosts.get_mut(me);
                 match host.and_then(|host| host.end_write(file, fate, fault)) {
                     None => false,
+                    // The write was acknowledged early, so the node gets no second report.
                     Some(None) => self.drive(me, None),
                     Some(Some(is_stored)) => self.drive(me, Some(Input::Written(file, is_stored))),
                 }
             }
             Decision::Crash(me, kept) => {
                 let host = self.hosts.get_mut(me);
-                let did = host.is_some_and(|host| host.crash(kept));
-                if did {
-                    self.look(&Event::Crashed(me));
+                let applied = host.is_some_and(|host| host.crash(kept));
+                if applied {
+                    self.observe(&Event::Crashed(me));
                 }
-                did
+                applied
             }
             Decision::Start(me) => me < self.hosts.len() && self.start(me, Timers::Prompt),
-            Decision::Ask(me, wish) => {
+            Decision::Ask(me, request) => {
                 let is_up = self.group().member(me).is_some();
                 if is_up {
-                    self.look(&Event::Asked(me, &wish));
-                    self.drive(me, Some(Input::Wish(&wish)));
+                    self.observe(&Event::Asked(me, &request));
+                    self.drive(me, Some(Input::Wish(&request)));
                 }
                 is_up
             }
             Decision::Lie(from, to, bytes) => self.drive(to, Some(Input::Packet(from, &bytes))),
-            Decision::Cut(from, to) => self.link(from, to, |cut, to| cut.0 |= to.0),
-            Decision::Mend(from, to) => self.link(from, to, |cut, to| cut.0 &= !to.0),
+            Decision::Cut(from, to) => self.change_links(from, to, |cut, to| cut.0 |= to.0),
+            Decision::Mend(from, to) => self.change_links(from, to, |cut, to| cut.0 &= !to.0),
             Decision::Rate(me, rate) => self.set_rate(me, rate),
-            Decision::Calm => self.calm(),
+            Decision::Calm => self.begin_recovery(),
         }
     }
 
-    /// A timer fires. One that is due again and again at one moment would stop the simulation.
+    /// Fires a node's timer. A timer that is due again and again at one moment would keep time from
+    /// advancing, so that is reported as a violation of liveness.
     fn wake(&mut self, me: usize) -> bool {
         if !self.drive(me, Some(Input::Time)) {
             return false;
         }
+
         let now = self.now;
         let (at, times) = &mut self.hosts[me].woken;
         *times = if *at == now { *times + 1 } else { 1 };
@@ -231,67 +253,22 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         true
     }
 
-    /// Replaces a packet's slot with its description, for the trace.
-    fn named(&self, decision: Decision<P::Wish>) -> Decision<P::Wish> {
-        let name = |which: Which| match which {
-            Which::Place(place) => self.packets.name::<P>(place).unwrap_or(which),
-            named => named,
-        };
-        match decision {
-            Decision::Deliver(which, stays) => Decision::Deliver(name(which), stays),
-            Decision::Lose(which) => Decision::Lose(name(which)),
-            other => other,
-        }
-    }
-
-    pub(crate) fn find(&self, which: &Which) -> Option<u32> {
-        match which {
-            Which::Place(place) => Some(*place),
-            Which::Named { from, to, words } => self.packets.find::<P>(*from, *to, words),
-        }
-    }
-
-    fn deliver(&mut self, which: &Which, stays: bool) -> bool {
-        let Some(place) = self.find(which) else {
-            return false;
-        };
-        let Some((from, to, number, mut bytes)) = self.packets.take(place) else {
-            return false;
-        };
-        let claimed = match self.host_config.fault {
-            Fault::MixesUp if number.is_multiple_of(10) => to,
-            _ => from,
-        };
-        let did = if let Fault::Bends(_, bend) = self.host_config.fault {
-            let mut bent = bytes.clone();
-            !bend(&mut bent) || self.drive(to, Some(Input::Packet(claimed, &bent)))
-        } else {
-            self.drive(to, Some(Input::Packet(claimed, &bytes)))
-        };
-        if stays {
-            self.packets.put_back(place, bytes);
-        } else {
-            self.packets.remove(place);
-            bytes.clear();
-            self.out.spare.push(bytes);
-        }
-        did
-    }
-
+    /// Starts or restarts a node. Returns false if it is already up.
     fn start(&mut self, me: usize, timers: Timers) -> bool {
         let members = self.hosts.len();
         let seed = self.seed_of_start(me);
         let host = &mut self.hosts[me];
         let fault = self.host_config.fault;
-        let did = host.start((me, members), &self.plan, seed, self.now, fault);
-        if did {
+        let applied = host.start((me, members), &self.plan, seed, self.now, fault);
+        if applied {
             let first_input = host.first_input();
+            // The first input would fire a timer that is due at once, so a late start omits it.
             let is_late = timers == Timers::Late && self.deadline(me) == Some(self.now);
             let first_input = first_input.filter(|_| !is_late);
-            self.look(&Event::Started(me));
+            self.observe(&Event::Started(me));
             self.drive(me, first_input);
         }
-        did
+        applied
     }
 
     /// The seed for a node's next start, which is stable when lines are removed from a trace. Model
@@ -302,30 +279,38 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         if self.seed > 0 {
             return mix(self.seed ^ (u64::from(starts) << 8 | me as u64));
         }
-        let returns = self.hosts.iter().map(|host| host.starts.saturating_sub(1));
-        mix(u64::from(returns.sum::<u32>() + starts.min(1)))
+
+        // Every start but the first of a node is a restart, including the one that follows.
+        let restarts = self.hosts.iter().map(|host| host.starts.saturating_sub(1));
+        mix(u64::from(restarts.sum::<u32>() + starts.min(1)))
     }
 
+    /// Pauses or resumes the driver of a running node. Returns whether that changed anything.
     fn set_idle(&mut self, me: usize, is_idle: bool) -> bool {
         let host = self.hosts.get_mut(me);
         let host = host.filter(|host| host.process.is_some());
         host.is_some_and(|host| core::mem::replace(&mut host.is_idle, is_idle) != is_idle)
     }
 
+    /// Sets the drift of a node's clock, in ppm.
     fn set_rate(&mut self, me: usize, rate: i64) -> bool {
         let now = self.now;
         let Some(host) = self.hosts.get_mut(me) else {
             return false;
         };
+
         match &mut host.watch {
-            Watch::Runs(clock) => clock.set_rate(now, rate),
-            Watch::Stands(_, own) => *own = rate,
+            Clock::Running(clock) => clock.set_rate(now, rate),
+            Clock::Stepped(_, drift) => *drift = rate,
         }
+
+        // The node's next deadline now falls on another moment of true time.
         self.dirty.0 |= 1 << me;
         true
     }
 
-    fn calm(&mut self) -> bool {
+    /// Begins the recovery phase, and heals all links. Returns false if it has already begun.
+    fn begin_recovery(&mut self) -> bool {
         if !self.is_calm && !self.has_slow_member {
             self.check_fairness();
         }
@@ -335,28 +320,20 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         !core::mem::replace(&mut self.is_calm, true)
     }
 
-    fn link(&mut self, from: Members, to: Members, change: fn(&mut Members, Members)) -> bool {
-        let before = self.cut.clone();
-        for (me, cut) in self.cut.iter_mut().enumerate() {
-            if from.contains(me) {
-                change(cut, Members(to.0 & !(1 << me)));
-            }
-        }
-        self.cut != before
-    }
-
     fn serve_once(&mut self, me: usize, chore: u8) -> bool {
         let host = self.hosts.get_mut(me);
-        let did = host.is_some_and(|host| host.serve_once(chore, self.now, &mut self.out));
-        if did {
+        let applied = host.is_some_and(|host| host.serve_once(chore, self.now, &mut self.out));
+        if applied {
             self.dispatch_output(me);
         }
-        did
+        applied
     }
 
-    /// Steps a node, and passes its output to the checker and the network.
+    /// Steps a node, and passes its output to the checker and the network. Returns false if the
+    /// node is down.
     pub(crate) fn drive(&mut self, me: usize, input: Option<Input<'_, P::Wish>>) -> bool {
-        let (now, host_config) = (self.now, self.host_config);
+        let now = self.now;
+        let host_config = self.host_config;
         let host = self.hosts.get_mut(me);
         let is_up = host.is_some_and(|host| host.drive(now, input, host_config, &mut self.out));
         if is_up {
@@ -365,8 +342,12 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         is_up
     }
 
+    /// Shows the output of a node's step to the checker, and puts its packets in flight.
     fn dispatch_output(&mut self, me: usize) {
         self.dirty.0 |= 1 << me;
+
+        // The fields are borrowed one by one, because the view must coexist with changes to the
+        // checker and the network.
         let World {
             hosts,
             plan,
@@ -379,18 +360,20 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         } = self;
         let group = Group {
             hosts,
-            places: &PLACES[..hosts.len()],
+            host_indexes: &HOST_INDEXES[..hosts.len()],
             now: self.now,
-            cut: known(cut, self.is_calm, self.host_config.fault),
+            cut: visible_cuts(cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
             plan,
         };
+
         for fact in out.facts.drain(..) {
             judge.look(&group, &Event::Told(me, &fact), court);
         }
         for (to, bytes) in out.packets.drain(..) {
+            // The checker sees every packet, even one that is lost in a cut link.
             judge.look(&group, &Event::Sent(me, to, &bytes), court);
             if cut[me].contains(to) {
                 court.meet(CUT, 1);
@@ -399,6 +382,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 packets.add(me, to, bytes);
             }
         }
+
         judge.look(&group, &Event::Served(me), court);
         self.check_hazard(me);
     }
@@ -408,9 +392,9 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     fn parts(&mut self) -> (Group<'_, P>, &mut J, &mut Court) {
         let group = Group {
             hosts: &self.hosts,
-            places: &PLACES[..self.hosts.len()],
+            host_indexes: &HOST_INDEXES[..self.hosts.len()],
             now: self.now,
-            cut: known(&self.cut, self.is_calm, self.host_config.fault),
+            cut: visible_cuts(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -419,8 +403,9 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         (group, &mut self.judge, &mut self.court)
     }
 
+    /// Shows an event to the checker.
     #[inline]
-    fn look(&mut self, event: &Event<'_, P>) {
+    fn observe(&mut self, event: &Event<'_, P>) {
         let (group, judge, court) = self.parts();
         judge.look(&group, event, court);
     }
@@ -430,7 +415,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.hosts.iter().all(|host| host.process.is_some()) && self.judge.is_well(&self.group())
     }
 
-    /// Whether a member waits to be started again.
+    /// Whether a node has stopped by itself, and waits to be restarted.
     #[inline]
     pub(crate) fn has_stopped(&self, me: usize) -> bool {
         let process = &self.hosts[me].process;
@@ -443,15 +428,16 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         judge.close(&group, court);
     }
 
-    /// When a member wants to be woken, in true time.
+    /// When a node's next timer is due, in true time and not before now. It is `None` if the node
+    /// has no timer, is down or has halted, and in a timeless run.
     #[inline]
     pub(crate) fn deadline(&self, me: usize) -> Option<Moment> {
         let host = &self.hosts[me];
         let process = host.process.as_ref().filter(|_| !host.has_halted());
         let deadline = process?.poll_timeout()?;
         match &host.watch {
-            Watch::Runs(clock) => Some(clock.when(deadline).max(self.now)),
-            Watch::Stands(..) => None,
+            Clock::Running(clock) => Some(clock.when(deadline).max(self.now)),
+            Clock::Stepped(..) => None,
         }
     }
 }

@@ -18,23 +18,26 @@ use crate::story::Story;
 /// The default models, each with how often its time advances to the next timer. Without timeouts
 /// the same number of states reaches much deeper.
 const DEFAULTS: [(&str, u8); 2] = [("no-timeouts", 0), ("four-timeouts", 4)];
-/// The seeds among which the smallest cluster is chosen.
+/// The number of seeds among which the smallest cluster is chosen.
 const SEEDS: u64 = 64;
+/// The number of client requests in a default model.
 const REQUESTS: usize = 2;
-/// Default models need not be finite.
+/// Default models need not be finite, so their states and their memory are limited.
 const STATES_MAX: u64 = 2_000_000;
 const MEMORY_BYTES: u64 = 256 << 20;
 
+/// Checks the caller's models whose names have the prefix, or the default models if there are none.
 pub(super) fn search<P: Process, J: Judge<P>>(
     prefix: Option<&str>,
     models: &[SmallWorld<P>],
 ) -> Result<String, String> {
-    let is_meant = |name: &str| prefix.is_none_or(|prefix| name.starts_with(prefix));
+    let is_selected = |name: &str| prefix.is_none_or(|prefix| name.starts_with(prefix));
     if models.is_empty() {
-        return search_defaults::<P, J>(is_meant);
+        return search_defaults::<P, J>(is_selected);
     }
+
     let mut report = String::new();
-    for (name, group, bounds) in models.iter().filter(|(name, ..)| is_meant(name)) {
+    for (name, group, bounds) in models.iter().filter(|(name, ..)| is_selected(name)) {
         match check::<P, J>(group, bounds, Limits::default())? {
             Checked::Holds(extent) => _ = writeln!(report, "{name}: {extent}"),
             Checked::Violated(invariant, mut trace) => {
@@ -47,14 +50,17 @@ pub(super) fn search<P: Process, J: Judge<P>>(
     Ok(report + "models checked")
 }
 
+/// Checks the default models. A panic, or a violation that does not replay, gives no verdict
+/// instead of a failure.
 fn search_defaults<P: Process, J: Judge<P>>(
-    is_meant: impl Fn(&str) -> bool,
+    is_selected: impl Fn(&str) -> bool,
 ) -> Result<String, String> {
     let Some(seed) = smallest_cluster::<P>() else {
         return Ok(format!(
             "no model checked: `plan` drew no cluster of at most {MEMBERS_MAX} nodes"
         ));
     };
+
     let group = Story::new(seed).group::<P>();
     let wishes = requests::<P, J>(seed, group.0);
     let limits = Limits {
@@ -62,16 +68,18 @@ fn search_defaults<P: Process, J: Judge<P>>(
         memory_bytes: MEMORY_BYTES,
         ..Limits::default()
     };
+
     let mut report = String::new();
-    for (name, timeouts) in DEFAULTS.into_iter().filter(|(name, _)| is_meant(name)) {
+    for (name, timeouts) in DEFAULTS.into_iter().filter(|(name, _)| is_selected(name)) {
         let bounds = Bounds {
             wishes: wishes.clone(),
             crashes: 1,
             ..Bounds::in_time(timeouts, 0)
         };
+
         let checked = panics::catch(|| check::<P, J>(&group, &bounds, limits));
-        let extent = match checked.unwrap_or_else(|panic| Err(format!("a panic ({})", panic.what)))
-        {
+        let checked = checked.unwrap_or_else(|panic| Err(format!("a panic ({})", panic.what)));
+        let extent = match checked {
             Ok(Checked::Holds(extent)) => extent,
             Ok(Checked::Violated(invariant, trace)) => {
                 // The seed names the cluster, so `replay` and `draw` need no model.
@@ -118,12 +126,15 @@ fn requests<P: Process, J: Judge<P>>(seed: u64, nodes: usize) -> Vec<Vec<P::Wish
     requests
 }
 
+/// The result of checking one model.
 enum Checked<Request> {
     /// No violation, and how far the search went.
     Holds(String),
+    /// The name of the violated invariant, and the counterexample.
     Violated(&'static str, Story<Request>),
 }
 
+/// Explores one model, and turns a violation into a trace.
 fn check<P: Process, J: Judge<P>>(
     group: &(usize, P::Plan),
     bounds: &Bounds<P::Wish>,
@@ -137,7 +148,9 @@ fn check<P: Process, J: Judge<P>>(
         &mut Small::<P, J>::new(group.clone(), bounds.clone()),
         &limits,
     );
-    let (states, depth) = (report.states, report.depth);
+
+    let states = report.states;
+    let depth = report.depth;
     let speed = states as f64 / report.time.as_secs_f64() / 1e3;
     Ok(match report.end {
         End::Closed => Checked::Holds(format!(

@@ -39,6 +39,7 @@ enum Check {
     Determinism(Seeds),
 }
 
+/// Parses the argument of `--hazard`.
 fn hazard(name: &str) -> Result<Hazard, String> {
     let names: Vec<&str> = Hazard::every().map(Hazard::name).collect();
     Hazard::named(name).ok_or_else(|| format!("the hazards are {}", names.join(", ")))
@@ -53,7 +54,8 @@ pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
     };
     let checks = match Command::parse().check {
         Some(Check::Word(Word::Storms(seeds))) => {
-            // The two schedules share the time.
+            // `simulate` runs the standard schedule and then the one with restarts. They share the
+            // time.
             let seconds = seeds.seconds.map(|seconds| seconds.div_ceil(2));
             let seeds = Seeds { seconds, ..seeds };
             vec![Check::Word(Word::Storms(seeds)), Check::Restarts(seeds)]
@@ -75,10 +77,12 @@ pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
             },
         ],
     };
+
     panics::record_locations();
     if cfg!(debug_assertions) && checks.len() > 2 {
         eprintln!("All checks take minutes in a debug build. Use --release, or see --help.");
     }
+
     for check in checks {
         let result = panics::catch(|| check.run::<P, J>(&small));
         match result.unwrap_or_else(|panic| Err(format!("FAILED: {panic}"))) {
@@ -106,29 +110,35 @@ impl Check {
     }
 }
 
+/// Verifies the hazard `only`, or else each of [`Hazard::ALL`] for which a response is declared.
 fn hazards<P: Process, J: Judge<P>>(only: Option<Hazard>, seeds: &Seeds) -> Result<String, String> {
-    let (mut report, mut checked) = (String::new(), 0);
+    let mut report = String::new();
+    let mut checked = 0;
     for hazard in Hazard::every() {
-        // A `response` that ends in `_ => Survives` may be older than the hazards of speed.
-        let is_usual = Hazard::ALL.contains(&hazard) && P::response(hazard).is_some();
-        if only.map_or(is_usual, |only| only == hazard) {
+        // The hazards of speed run only on request: a `response` that ends in `_ => Survives` may
+        // have been written before they existed.
+        let is_default = Hazard::ALL.contains(&hazard) && P::response(hazard).is_some();
+        if only.map_or(is_default, |only| only == hazard) {
             let verdict = hazard::check_one::<P, J>(hazard, seeds);
             let verdict = verdict.map_err(|error| report.clone() + &error)?;
             report += &format!("{verdict}\n");
             checked += usize::from(verdict.struck > 0);
         }
     }
+
     let all = Hazard::ALL.len();
     Ok(format!(
         "{report}{checked} of {all} hazards checked against `Process::response`"
     ))
 }
 
-/// Writes the trace of a failure to a new temporary file, and says how to draw it.
+/// Writes the trace of a failure to a new temporary file, and prints the command that draws it.
 fn save(report: &str) {
+    // A report that has a trace ends with it, after an empty line.
     let Some(start) = report.find("\n\nseed ") else {
         return;
     };
+
     let path = std::env::temp_dir().join(format!("proof-kit-{}.txt", std::process::id()));
     let trace = report[start..].trim_start().as_bytes();
     let program = std::env::args().next().unwrap_or_default();

@@ -14,9 +14,9 @@ use crate::storm::{self, Options, Schedule};
 use crate::story::{self, Story};
 
 /// A trace and its cluster.
-type Told<P> = (Story<<P as Process>::Wish>, (usize, <P as Process>::Plan));
+type LoadedTrace<P> = (Story<<P as Process>::Wish>, (usize, <P as Process>::Plan));
 
-/// Ends a trace that does not lead to its violation again.
+/// The note after a trace whose replay does not show the violation.
 const NOT_REPLAYED: &str = "\
 # A replay of this trace does not show the violation; run the seed again to see it.
 # Does `wish` return requests after `calm`, which keep `is_well` false? Is the run deterministic?
@@ -24,15 +24,18 @@ const NOT_REPLAYED: &str = "\
 
 /// Shrinking a long trace can take hours, during which a failed check would seem to hang.
 const SHRINK_TIME_MAX: Duration = Duration::from_secs(120);
+/// The note after a trace whose shrinking ran out of time.
 const PARTLY_SHRUNK: &str =
     "# Shrinking took too long and was stopped; `shrink FILE` continues it.\n";
 
-/// Skipped lines that `replay` quotes.
+/// The maximum number of skipped lines that `replay` quotes.
 const QUOTED_MAX: usize = 3;
 
-/// Windows PowerShell saves redirected output as UTF-16.
+/// Decodes a trace file as UTF-8. UTF-16 gets its own error, because Windows PowerShell saves
+/// redirected output in it.
 fn decode(bytes: Vec<u8>) -> Result<String, &'static str> {
     match bytes.as_slice() {
+        // A byte order mark, or the zero byte of an ASCII character in a wide encoding.
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => {
             Err("it is encoded in UTF-16 or UTF-32; save it as UTF-8")
         }
@@ -40,25 +43,35 @@ fn decode(bytes: Vec<u8>) -> Result<String, &'static str> {
     }
 }
 
-pub(super) fn read<P: Process>(file: &Path, small: &[SmallWorld<P>]) -> Result<Told<P>, String> {
-    let wrong = |error: String| format!("{}: {error}", file.display());
-    let bytes = fs::read(file).map_err(|error| wrong(error.to_string()))?;
-    let text = decode(bytes).map_err(|why| wrong(why.into()))?;
+/// Reads a trace file, finds its cluster, and checks that the trace names only that cluster's
+/// nodes.
+pub(super) fn load_trace<P: Process>(
+    file: &Path,
+    small: &[SmallWorld<P>],
+) -> Result<LoadedTrace<P>, String> {
+    let in_file = |error: String| format!("{}: {error}", file.display());
+    let bytes = fs::read(file).map_err(|error| in_file(error.to_string()))?;
+    let text = decode(bytes).map_err(|why| in_file(why.into()))?;
     if text.trim_start_matches('\u{feff}').trim().is_empty() {
-        return Err(wrong("it is empty; a trace has one event per line".into()));
+        return Err(in_file(
+            "it is empty; a trace has one event per line".into(),
+        ));
     }
-    let story: Story<P::Wish> = text.parse().map_err(wrong)?;
+    let story: Story<P::Wish> = text.parse().map_err(in_file)?;
+
+    // The cluster is that of the named model. Otherwise the seed draws it.
     let name = story.world.as_deref();
     let group = match small.iter().find(|(known, ..)| Some(*known) == name) {
         Some((_, group, _)) => group.clone(),
         None if name.is_none_or(|name| Hazard::named(name).is_some()) => story.group::<P>(),
         None => {
-            return Err(wrong("there is no model or hazard of that name".into()));
+            return Err(in_file("there is no model or hazard of that name".into()));
         }
     };
+
     let mut lines = story.lines.iter().map(|(_, line)| line);
     match lines.find(|line| line.highest_node() >= Some(group.0)) {
-        Some(line) => Err(wrong(format!(
+        Some(line) => Err(in_file(format!(
             "`{line}`: this cluster has the nodes 0 to {}",
             group.0.saturating_sub(1)
         ))),
@@ -72,27 +85,32 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
     seed: u64,
     breach: Breach,
 ) -> String {
-    let whole = whole::<P, J>(schedule, seed, Options::default());
-    let group = whole.group::<P>();
+    // The failing run recorded no trace, so it is repeated.
+    let full = record_trace::<P, J>(schedule, seed, Options::default());
+    let group = full.group::<P>();
+
     let began = Instant::now();
     let has_time = || began.elapsed() < SHRINK_TIME_MAX;
-    let (story, note) = match whole.shrink_while::<P, J>(&group, &has_time) {
+    let (story, note) = match full.shrink_while::<P, J>(&group, &has_time) {
         Ok(story) if has_time() => (story, ""),
         Ok(story) => (story, PARTLY_SHRUNK),
-        Err(_) => (until_recovery(whole), NOT_REPLAYED),
+        Err(_) => (until_recovery(full), NOT_REPLAYED),
     };
     // The shrunk trace may violate the invariant with other numbers.
     let replayed = story.play::<P, J>(group).ok().flatten();
-    let breach = replayed.filter(|it| it.law == breach.law).unwrap_or(breach);
-    let under = match schedule {
+    let breach = replayed
+        .filter(|replayed| replayed.law == breach.law)
+        .unwrap_or(breach);
+
+    let condition = match schedule {
         Schedule::Standard => String::new(),
         Schedule::Restarts => " with restarts".into(),
         Schedule::Hazard(hazard) => format!(" with {}", hazard.name()),
     };
-    format!("FAILED seed {seed}{under}: {breach}\n\n{story}{note}")
+    format!("FAILED seed {seed}{condition}: {breach}\n\n{story}{note}")
 }
 
-/// The trace without what happened after the faults had stopped.
+/// Cuts a trace off after the line that begins the recovery phase.
 fn until_recovery<W>(mut story: Story<W>) -> Story<W> {
     let mut lines = story.lines.iter();
     if let Some(calm) = lines.position(|(_, line)| matches!(line, Decision::Calm)) {
@@ -101,7 +119,8 @@ fn until_recovery<W>(mut story: Story<W>) -> Story<W> {
     story
 }
 
-fn whole<P: Process, J: Judge<P>>(
+/// Simulates a seed, and returns its complete trace.
+fn record_trace<P: Process, J: Judge<P>>(
     schedule: Schedule,
     seed: u64,
     options: Options,
@@ -114,7 +133,8 @@ fn whole<P: Process, J: Judge<P>>(
     history.story.unwrap_or_else(|| Story::new(seed))
 }
 
-pub(super) fn tell<P: Process, J: Judge<P>>(
+/// The trace of a seed as text. A trace with a violation is shrunk, unless `is_whole`.
+pub(super) fn trace_of_seed<P: Process, J: Judge<P>>(
     seed: u64,
     fault: &str,
     is_whole: bool,
@@ -123,25 +143,30 @@ pub(super) fn tell<P: Process, J: Judge<P>>(
         fault: story::fault::<P, J>(fault)?,
         ..Options::default()
     };
-    let story = whole::<P, J>(Schedule::Standard, seed, options);
+    let story = record_trace::<P, J>(Schedule::Standard, seed, options);
     if is_whole || story.expect.is_none() {
         return Ok(story.to_string());
     }
     Ok(story.shrink::<P, J>(&story.group::<P>())?.to_string())
 }
 
-pub(super) fn replay<P: Process, J: Judge<P>>((story, group): Told<P>) -> Result<String, String> {
+/// Replays a trace. It succeeds if the trace violates exactly the invariant that it expects, or
+/// none if it expects none.
+pub(super) fn replay<P: Process, J: Judge<P>>(
+    (story, group): LoadedTrace<P>,
+) -> Result<String, String> {
     let breach = story.play::<P, J>(group.clone())?;
     let found = breach.as_ref().map(|breach| breach.law);
-    let said = breach.map_or("no invariant is violated".into(), |breach| {
+    let outcome = breach.map_or("no invariant is violated".into(), |breach| {
         breach.to_string()
     });
     let skipped = skipped::<P, J>(&story, group);
+
     match story.expected::<P, J>()? {
-        expected if found == expected => Ok(format!("{said}{skipped}")),
-        None => Err(format!("FAILED: {said}{skipped}")),
+        expected if found == expected => Ok(format!("{outcome}{skipped}")),
+        None => Err(format!("FAILED: {outcome}{skipped}")),
         Some(law) => Err(format!(
-            "FAILED: {said}, but the trace expects {law}{skipped}"
+            "FAILED: {outcome}, but the trace expects {law}{skipped}"
         )),
     }
 }
@@ -160,14 +185,16 @@ fn skipped<P: Process, J: Judge<P>>(story: &Story<P::Wish>, group: (usize, P::Pl
         }
         Some(())
     });
-    let (count, all) = (skipped.len(), story.lines.len());
+
+    let count = skipped.len();
+    let total = story.lines.len();
     if count > QUOTED_MAX {
         skipped.splice(QUOTED_MAX.., ["...".into()]);
     }
     match count {
         0 => String::new(),
         _ => format!(
-            "\n{count} of {all} events did not apply: {}",
+            "\n{count} of {total} events did not apply: {}",
             skipped.join(", ")
         ),
     }

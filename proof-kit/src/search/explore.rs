@@ -1,4 +1,7 @@
 //! Breadth-first state-space exploration, which finds the shortest counterexample first.
+//!
+//! Visited states are remembered only by their fingerprints. Whole states are kept only in the
+//! frontier, which holds those that still have to be expanded.
 
 use std::time::{Duration, Instant};
 
@@ -34,13 +37,13 @@ impl Default for Limits {
     }
 }
 
-/// An invariant violation that the model checker found.
+/// A counterexample: an invariant violation that the model checker found.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[doc(alias = "Counterexample")]
 pub struct Caught {
-    /// Its name.
+    /// The name of the violated invariant.
     pub invariant: &'static str,
-    /// The number of steps that lead to it.
+    /// The number of steps that lead to the violation.
     pub depth: u32,
     /// A description of each step, if [`Limits::keeps_parents`] is set.
     pub history: Vec<String>,
@@ -49,7 +52,7 @@ pub struct Caught {
 /// How an exploration ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
-    /// Every state within the bounds was visited.
+    /// Every state within the bounds was visited, and no invariant is violated.
     Closed,
     /// An invariant does not hold.
     Caught(Caught),
@@ -60,7 +63,7 @@ pub enum End {
 /// The result and statistics of an exploration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// How it ended.
+    /// How the exploration ended.
     pub end: End,
     /// The number of distinct states visited.
     pub states: u64,
@@ -72,7 +75,7 @@ pub struct Report {
     pub frontier: usize,
     /// The peak memory use, in bytes.
     pub bytes: u64,
-    /// How long it took.
+    /// How long the exploration took.
     pub time: Duration,
 }
 
@@ -84,6 +87,8 @@ impl Report {
 
     /// Returns N such that a fingerprint collision hid a state with probability at most 1/N.
     pub fn omission_odds(&self) -> u64 {
+        // The birthday bound: n² / 2 pairs of states, each of which collides with probability
+        // 2^-64.
         let pairs = u128::from(self.states) * u128::from(self.states);
         u64::try_from((1_u128 << 65) / pairs.max(1)).unwrap_or(u64::MAX)
     }
@@ -115,40 +120,48 @@ pub fn explore_with<S: Space>(space: &mut S, limits: &Limits, watch: Watch<'_, S
             bytes: 0,
             time: Duration::ZERO,
         },
-        waiting: Queue::new(),
+        frontier: Queue::new(),
     };
+
     search.report.end = match search.run(space, watch) {
         Ok(()) => End::Closed,
         Err(end) => end,
     };
+
     search.measure(space);
     search.report.states = search.seen.len() as u64;
     search.report.time = search.began.elapsed();
     search.report
 }
 
+/// The state of one breadth-first search.
 struct Search<T> {
     began: Instant,
     seen: Seen,
     limits: Limits,
     report: Report,
-    waiting: Queue<T>,
+    /// The states that were found, but not expanded yet.
+    frontier: Queue<T>,
 }
 
 impl<T: Copy> Search<T> {
+    /// Expands states until none is left. A violation or a limit ends the search with an error.
     fn run<S: Space<State = T>>(&mut self, space: &mut S, watch: Watch<'_, S>) -> Result<(), End> {
         let initial = space.initial();
         let root = space.fingerprint(&initial);
+        // The initial state is its own parent, which ends every chain of parents.
         self.seen.insert(root, root);
         if let Some(invariant) = space.broken(&initial) {
             return Err(self.caught(space, invariant, root, None));
         }
+
         let mut steps = Vec::new();
-        self.waiting.push(initial);
-        // The states left at this depth, and the total expanded.
-        let (mut left, mut expanded) = (1, 0_u64);
-        while let Some(state) = self.waiting.pop() {
+        self.frontier.push(initial);
+        let mut left_at_depth = 1;
+        let mut expanded = 0_u64;
+        while let Some(state) = self.frontier.pop() {
             expanded += 1;
+            // These limits are checked only now and then, so a search may overshoot them a little.
             if expanded % 1024 == 0 {
                 self.measure(space);
                 self.check_limits()?;
@@ -156,20 +169,25 @@ impl<T: Copy> Search<T> {
             if self.report.depth == self.limits.depth_max {
                 return Err(End::Stopped("depth"));
             }
+
             steps.clear();
             space.expand(&state, &mut steps);
             let from = space.fingerprint(&state);
             watch(space, &state, from, &steps);
             self.report.steps += steps.len() as u64;
-            // Do all lookups first, so that their cache misses overlap.
+
+            // Drop most steps to visited states first, so that the cache misses of the lookups
+            // overlap.
             steps.retain(|step| step.broken.is_some() || !self.seen.has_at_home(step.print));
             for step in &steps {
-                self.take(space, from, step)?;
+                self.visit(space, from, step)?;
             }
-            left -= 1;
-            if left == 0 {
-                left = self.waiting.len();
-                self.report.depth += u32::from(left > 0);
+
+            // When a depth is exhausted, the queue holds exactly the states of the next one.
+            left_at_depth -= 1;
+            if left_at_depth == 0 {
+                left_at_depth = self.frontier.len();
+                self.report.depth += u32::from(left_at_depth > 0);
             }
         }
         Ok(())
@@ -177,18 +195,20 @@ impl<T: Copy> Search<T> {
 
     /// Updates the peak memory and frontier size.
     fn measure<S: Space<State = T>>(&mut self, space: &S) {
-        let bytes = self.seen.bytes() + self.waiting.bytes() + space.bytes();
+        let bytes = self.seen.bytes() + self.frontier.bytes() + space.bytes();
         self.report.bytes = self.report.bytes.max(bytes);
-        self.report.frontier = self.report.frontier.max(self.waiting.len());
+        self.report.frontier = self.report.frontier.max(self.frontier.len());
     }
 
+    /// Checks the invariants of a step, and queues its state if that is new.
     #[inline]
-    fn take<S: Space<State = T>>(
+    fn visit<S: Space<State = T>>(
         &mut self,
         space: &mut S,
         from: u64,
         step: &Step<T, S::Action>,
     ) -> Result<(), End> {
+        // A step can violate an invariant even if it leads to a visited state.
         if let Some(invariant) = step.broken {
             return Err(self.caught(space, invariant, from, Some(step.action)));
         }
@@ -198,7 +218,7 @@ impl<T: Copy> Search<T> {
         if let Some(invariant) = space.broken(&step.state) {
             return Err(self.caught(space, invariant, from, Some(step.action)));
         }
-        self.waiting.push(step.state);
+        self.frontier.push(step.state);
         Ok(())
     }
 
@@ -216,6 +236,8 @@ impl<T: Copy> Search<T> {
         Ok(())
     }
 
+    /// Builds the counterexample that ends with `action` in the state with the fingerprint `from`.
+    /// Without an action, that state itself violates the invariant.
     fn caught<S: Space<State = T>>(
         &self,
         space: &mut S,
@@ -243,39 +265,44 @@ impl<T: Copy> Search<T> {
         from: u64,
         last: Option<S::Action>,
     ) -> Vec<String> {
-        let mut way = vec![from];
-        while let Some(parent) = self.seen.parent(way[way.len() - 1]) {
-            if parent == way[way.len() - 1] {
+        // Follow the parents back to the initial state, which is then dropped from the path.
+        let mut path = vec![from];
+        while let Some(parent) = self.seen.parent(path[path.len() - 1]) {
+            if parent == path[path.len() - 1] {
                 break;
             }
-            way.push(parent);
+            path.push(parent);
         }
-        way.pop();
+        path.pop();
+
+        // Only fingerprints were kept, so the steps are found by expanding the states again.
         let mut state = space.initial();
-        let (mut words, mut steps) = (Vec::new(), Vec::new());
-        while let Some(fingerprint) = way.pop() {
+        let mut descriptions = Vec::new();
+        let mut steps = Vec::new();
+        while let Some(fingerprint) = path.pop() {
             steps.clear();
             space.expand(&state, &mut steps);
             let found = steps
                 .iter()
                 .find(|step| step.broken.is_none() && step.print == fingerprint);
             let Some(step) = found else { break };
-            words.push(space.describe(&state, step.action));
+            descriptions.push(space.describe(&state, step.action));
             state = step.state;
         }
+
         steps.clear();
         space.expand(&state, &mut steps);
         if last.is_some() {
             // The violating step, or its symmetric equivalent.
-            let mut is_breaking = |step: &Step<T, S::Action>| {
+            let mut is_violating = |step: &Step<T, S::Action>| {
                 step.broken.is_some() || space.broken(&step.state).is_some()
             };
             let found = steps
                 .iter()
-                .find(|step| is_breaking(step))
-                .map(|s| s.action);
-            words.extend(found.map(|action| space.describe(&state, action)));
+                .find(|step| is_violating(step))
+                .map(|step| step.action);
+            descriptions.extend(found.map(|action| space.describe(&state, action)));
         }
-        words
+        descriptions
     }
 }

@@ -32,20 +32,23 @@ pub trait Liveness: Space {
 struct Node {
     /// The index of its first step in `Graph::steps`.
     first: u32,
-    /// A bit mask of the enabled kinds of step.
-    possible: u64,
+    /// A bit mask of the fairness classes that are enabled.
+    enabled: u64,
+    /// See [`Liveness::is_instant`].
     is_instant: bool,
+    /// See [`Liveness::is_cut`].
     is_cut: bool,
 }
 
+/// The waiting states and their steps, as adjacency lists in one vector.
 #[derive(Default)]
 struct Graph {
     nodes: Vec<Node>,
-    /// Fingerprint of the state after a step, and the kind of the step as a bit.
+    /// For each step, the fingerprint of the next state, and the fairness class as a bit (or 0).
     steps: Vec<(u64, u64)>,
 }
 
-/// The result of a liveness check.
+/// The result of a liveness check: the waiting states, and the lassos among them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Waiting {
     /// The number of states that wait for the goal.
@@ -56,14 +59,18 @@ pub struct Waiting {
 
 /// Explores a space, then looks for lassos.
 pub fn lasso<S: Liveness>(space: &mut S, limits: &Limits) -> (Report, Waiting) {
-    let (mut graph, mut numbers) = (Graph::default(), Table::default());
+    let mut graph = Graph::default();
+    // Maps the fingerprint of a waiting state to its node in the graph.
+    let mut node_ids = Table::default();
     let mut report = explore_with(space, limits, &mut |space: &S, state, print, steps| {
         if space.is_waiting(state) {
-            numbers.insert(print, graph.nodes.len() as u32);
+            node_ids.insert(print, graph.nodes.len() as u32);
             graph.add(space, state, steps);
         }
     });
-    let traps = graph.traps(&numbers);
+
+    let traps = graph.traps(&node_ids);
+    // A violation of safety, or a limit that was reached, stays the result.
     if traps > 0 && report.is_closed() {
         report.end = End::Caught(Caught {
             invariant: "liveness",
@@ -76,6 +83,7 @@ pub fn lasso<S: Liveness>(space: &mut S, limits: &Limits) -> (Report, Waiting) {
 }
 
 impl Graph {
+    /// Adds a waiting state and its steps.
     fn add<S: Liveness>(
         &mut self,
         space: &S,
@@ -83,15 +91,15 @@ impl Graph {
         steps: &[Step<S::State, S::Action>],
     ) {
         let first = self.steps.len() as u32;
-        let mut possible = 0;
+        let mut enabled = 0;
         for step in steps {
             let kind = space.kind(step.action).map_or(0, |kind| 1 << kind);
-            possible |= kind;
+            enabled |= kind;
             self.steps.push((step.print, kind));
         }
         self.nodes.push(Node {
             first,
-            possible,
+            enabled,
             is_instant: space.is_instant(state),
             is_cut: space.is_cut(state),
         });
@@ -104,8 +112,8 @@ impl Graph {
     }
 
     /// Counts the strongly connected components that violate liveness.
-    fn traps(&self, numbers: &Table) -> u64 {
-        let mut walk = Walk {
+    fn traps(&self, node_ids: &Table) -> u64 {
+        let mut tarjan = Tarjan {
             order: vec![0; self.nodes.len()],
             low_link: vec![0; self.nodes.len()],
             component: vec![0; self.nodes.len()],
@@ -113,73 +121,89 @@ impl Graph {
             calls: Vec::new(),
             clock: 0,
         };
-        let (mut components, mut traps) = (0, 0);
+        let mut components = 0;
+        let mut traps = 0;
         for root in 0..self.nodes.len() as u32 {
-            if walk.order[root as usize] == 0 {
-                walk.enter(root);
+            if tarjan.order[root as usize] == 0 {
+                tarjan.enter(root);
             }
-            while let Some((node, at)) = walk.calls.pop() {
-                if let Some((print, _)) = self.steps_of(node).get(at) {
-                    walk.calls.push((node, at + 1));
-                    match numbers.get(*print) {
-                        Some(to) if walk.order[to as usize] == 0 => walk.enter(to),
-                        Some(to) => walk.look(node, to),
+            // The depth-first search has an explicit stack, because paths can be very long.
+            while let Some((node, step_index)) = tarjan.calls.pop() {
+                if let Some((print, _)) = self.steps_of(node).get(step_index) {
+                    tarjan.calls.push((node, step_index + 1));
+                    match node_ids.get(*print) {
+                        Some(to) if tarjan.order[to as usize] == 0 => tarjan.enter(to),
+                        Some(to) => tarjan.follow_edge(node, to),
+                        // The step leaves the waiting states.
                         None => {}
                     }
-                } else if let Some(members) = walk.leave(node) {
+                } else if let Some(members) = tarjan.leave(node) {
                     components += 1;
                     for member in &members {
-                        walk.component[*member as usize] = components;
+                        tarjan.component[*member as usize] = components;
                     }
-                    traps += u64::from(self.is_trap(&members, &walk.component, numbers));
+                    traps += u64::from(self.is_trap(&members, &tarjan.component, node_ids));
                 }
             }
         }
         traps
     }
 
-    fn is_trap(&self, members: &[u32], component: &[u32], numbers: &Table) -> bool {
-        let me = component[members[0] as usize];
-        let (mut taken, mut always) = (0, u64::MAX);
-        let (mut stays, mut has_way, mut lasts) = (false, false, false);
+    /// Whether a component violates liveness: it is a dead end, or a fair path can stay in it for
+    /// ever.
+    fn is_trap(&self, members: &[u32], component: &[u32], node_ids: &Table) -> bool {
+        let id = component[members[0] as usize];
+        // The fairness classes that are taken inside the component, and those that are enabled in
+        // all of its states in which time passes.
+        let mut taken = 0_u64;
+        let mut always_enabled = u64::MAX;
+        let mut has_cycle = false;
+        let mut has_step = false;
+        let mut time_passes = false;
         for member in members {
             let node = &self.nodes[*member as usize];
             if !node.is_instant {
-                (always, lasts) = (always & node.possible, true);
+                always_enabled &= node.enabled;
+                time_passes = true;
             }
-            has_way |= node.is_cut;
+            has_step |= node.is_cut;
             for (print, kind) in self.steps_of(*member) {
-                has_way = true;
-                let to = numbers.get(*print);
-                if to.is_some_and(|to| component[to as usize] == me) {
-                    (taken, stays) = (taken | kind, true);
+                has_step = true;
+                let to = node_ids.get(*print);
+                if to.is_some_and(|to| component[to as usize] == id) {
+                    taken |= kind;
+                    has_cycle = true;
                 }
             }
         }
-        // A cycle in which no time passes is a violation too.
-        if stays {
-            !lasts || always & !taken == 0
+
+        // A cycle is fair if it takes every class that is always enabled. A cycle in which no time
+        // passes is a violation too.
+        if has_cycle {
+            !time_passes || always_enabled & !taken == 0
         } else {
-            !has_way
+            !has_step
         }
     }
 }
 
 /// The state of Tarjan's depth-first search.
-struct Walk {
+struct Tarjan {
     /// Each node's discovery index, or zero if it is unvisited.
     order: Vec<u32>,
     /// Each node's low-link value.
     low_link: Vec<u32>,
-    /// The component, once it is known.
+    /// Each node's component, numbered from 1, or zero while that is unknown.
     component: Vec<u32>,
+    /// The visited nodes that are not in a component yet.
     stack: Vec<u32>,
     /// The call stack: nodes, and the next step of each.
     calls: Vec<(u32, usize)>,
+    /// The latest discovery index.
     clock: u32,
 }
 
-impl Walk {
+impl Tarjan {
     fn enter(&mut self, node: u32) {
         self.clock += 1;
         self.order[node as usize] = self.clock;
@@ -189,7 +213,8 @@ impl Walk {
     }
 
     /// Handles an edge to a visited node.
-    fn look(&mut self, from: u32, to: u32) {
+    fn follow_edge(&mut self, from: u32, to: u32) {
+        // An edge into a finished component cannot close a cycle.
         if self.component[to as usize] == 0 {
             let low_link = &mut self.low_link[from as usize];
             *low_link = (*low_link).min(self.order[to as usize]);

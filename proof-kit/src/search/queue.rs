@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-/// States in a block.
+/// The number of states in a block.
 const BLOCK: usize = 1 << 12;
 
 /// A queue of states.
@@ -27,7 +27,7 @@ impl<T: Copy> Queue<T> {
         self.len
     }
 
-    /// How much memory it takes.
+    /// The memory that the blocks take.
     pub(super) fn bytes(&self) -> u64 {
         (self.blocks.len() * BLOCK * size_of::<T>()) as u64
     }

@@ -21,9 +21,11 @@ const SLOTS_MIN: usize = 16;
 pub(super) struct Seen {
     segments: Vec<Segment>,
     len: usize,
+    /// The number of slots in all tables.
     slots: usize,
 }
 
+/// One of the tables, with linear probing.
 struct Segment {
     /// Zero marks an empty slot.
     slots: Vec<u64>,
@@ -50,7 +52,7 @@ impl Seen {
         self.len
     }
 
-    /// How much memory the tables take.
+    /// The memory that the tables take.
     pub(super) fn bytes(&self) -> u64 {
         let has_parents = !self.segments[0].parents.is_empty();
         self.slots as u64 * if has_parents { 16 } else { 8 }
@@ -65,9 +67,10 @@ impl Seen {
         slots[home(mixed, slots.len())] == fingerprint
     }
 
-    /// Adds a fingerprint and says whether it is new.
+    /// Adds a fingerprint, and returns whether it is new.
     #[inline]
     pub(super) fn insert(&mut self, fingerprint: u64, parent: u64) -> bool {
+        // Zero marks an empty slot, so that fingerprint is stored as 1.
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
         let segment = &mut self.segments[segment(mixed)];
@@ -75,11 +78,13 @@ impl Seen {
         if segment.slots[slot] == fingerprint {
             return false;
         }
+
         // Probe sequences get long above a load factor of 4/5.
         if segment.len * 5 >= segment.slots.len() * 4 {
             self.slots += segment.grow();
             slot = find(&segment.slots, fingerprint, mixed);
         }
+
         segment.slots[slot] = fingerprint;
         if let Some(known) = segment.parents.get_mut(slot) {
             *known = parent;
@@ -89,7 +94,7 @@ impl Seen {
         true
     }
 
-    /// The state from which this one was first reached.
+    /// The fingerprint of the state from which a state was first reached, if parents are kept.
     pub(super) fn parent(&self, fingerprint: u64) -> Option<u64> {
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
@@ -105,12 +110,13 @@ impl Segment {
     #[cold]
     fn grow(&mut self) -> usize {
         let len = self.slots.len();
-        let more = if len < 1 << 12 { len } else { len / 4 };
-        let old = std::mem::replace(&mut self.slots, vec![0; len + more]);
+        let added = if len < 1 << 12 { len } else { len / 4 };
+        let old = std::mem::replace(&mut self.slots, vec![0; len + added]);
         let old_parents = std::mem::take(&mut self.parents);
         if !old_parents.is_empty() {
-            self.parents = vec![0; len + more];
+            self.parents = vec![0; len + added];
         }
+
         for (from, fingerprint) in old.into_iter().enumerate() {
             if fingerprint == 0 {
                 continue;
@@ -121,11 +127,11 @@ impl Segment {
                 *parent = old_parents[from];
             }
         }
-        more
+        added
     }
 }
 
-/// The table of a fingerprint: its first bits.
+/// The index of a fingerprint's table: the top bits of its hash.
 #[inline]
 fn segment(mixed: u64) -> usize {
     (mixed >> (64 - SEGMENT_BITS)) as usize

@@ -11,6 +11,8 @@
 mod action;
 mod bounds;
 mod cache;
+mod checker;
+mod reduction;
 
 pub use action::Action;
 pub use bounds::{Bounds, Timers};
@@ -21,9 +23,8 @@ use self::cache::{Cache, NOTHING};
 use super::space::{Space, Step, fold, mix};
 use super::table::Table;
 use crate::disk::Fate;
-use crate::fingerprint::Print;
-use crate::group::{Event, Group};
-use crate::host::{Driver, Host, HostConfig, Watch};
+use crate::group::Group;
+use crate::host::{Clock, Driver, Host, HostConfig};
 use crate::law::{Court, Judge};
 use crate::process::Process;
 use crate::world::CLOCKS_BEGIN;
@@ -38,30 +39,39 @@ const CHECKER_CACHE_LEN: usize = 1 << 15;
 /// A global state: the ids of the interned node and checker states, and the packets in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct State {
+    /// The id of each host state.
     hosts: [u32; MEMBERS_MAX],
+    /// The id of the checker state.
     judge: u32,
+    /// A bitmap of the packets in flight, by id. A delivery leaves its packet in flight.
     sent: [u64; WORDS],
+    /// The number of requests that each node has taken.
     asked: [u8; MEMBERS_MAX],
+    /// The number of crashes so far.
     crashes: u8,
+    /// The number of failed writes so far.
     failures: u8,
     /// How often time has advanced.
     moments: u8,
+    /// Whether the clocks' drift is settled. With drift, the first step chooses it.
     has_rates: bool,
 }
 
 impl State {
     /// Whether two states are equal apart from their counters.
-    fn is_like(&self, other: &Self) -> bool {
+    fn equals_ignoring_counters(&self, other: &Self) -> bool {
         self.hosts == other.hosts && self.judge == other.judge && self.sent == other.sent
     }
 }
 
-/// The state space of a small cluster.
+/// The state space of a small cluster, which [`explore`](super::explore::explore) can search.
 #[doc(alias = "StateSpace")]
 pub struct Small<P: Process, J> {
     cache: Cache<P>,
     bounds: Bounds<P::Wish>,
+    /// The interned checker states.
     judges: Vec<J>,
+    /// Maps a fingerprint to the id of its checker state.
     judge_ids: Table,
     /// The fingerprint of each checker state under each permutation.
     judge_prints: Vec<u64>,
@@ -69,6 +79,7 @@ pub struct Small<P: Process, J> {
     /// only if the checker inspected no node.
     checker_cache: Vec<(u64, u32)>,
     court: Court,
+    /// The number of steps that the bounds pruned.
     left_out: u64,
 }
 
@@ -101,39 +112,22 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         }
     }
 
-    /// The cluster and the checker in a state.
+    /// The checker's view of the cluster in a state, and the checker itself.
     pub fn look<'a>(&'a self, state: &'a State) -> (Group<'a, P>, &'a J) {
         (self.cache.group(state), &self.judges[state.judge as usize])
     }
 
-    fn judge_id(&mut self, judge: J) -> u32 {
-        let before = self.judge_prints.len();
-        for names in &self.cache.names {
-            let mut print = Print::new(Instant::ZERO, names);
-            judge.print(&mut print);
-            self.judge_prints.push(print.end());
-        }
-        let key = self.judge_prints[before];
-        if let Some(id) = self.judge_ids.get(key) {
-            self.judge_prints.truncate(before);
-            return id;
-        }
-        let id = self.judges.len() as u32;
-        self.judges.push(judge);
-        self.judge_ids.insert(key, id);
-        id
-    }
-
     /// Adds the step for an action, unless it has no effect.
-    fn follow(&mut self, before: &State, action: Action, steps: &mut Steps) {
-        let place = match action {
-            // Time passes first.
+    fn add_step(&mut self, before: &State, action: Action, steps: &mut Steps) {
+        let memoised = match action {
+            // These change the clocks first, so no transition of the present host state applies.
             Action::Rates(_) | Action::Wake(_, 1..) => None,
-            action => Some(self.cache.on_action(before.hosts[action.who()], action)),
+            action => Some(self.cache.on_action(before.hosts[action.node()], action)),
         };
-        if place == Some(NOTHING) {
+        if memoised == Some(NOTHING) {
             return;
         }
+
         let mut state = *before;
         let is_within = match action {
             Action::Rates(fast) => {
@@ -142,10 +136,11 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
                 state.has_rates = true;
                 true
             }
-            Action::Crash(who, _) => {
+            Action::Crash(node, _) => {
+                // The crash, the restart and the first input are one step.
                 state.crashes += 1;
-                let start = [Action::Start(who, state.crashes), Action::Greet(who)];
-                self.apply(&mut state, action, place)
+                let start = [Action::Start(node, state.crashes), Action::Greet(node)];
+                self.apply(&mut state, action, memoised)
                     && start.iter().all(|part| self.apply(&mut state, *part, None))
             }
             action => {
@@ -155,24 +150,26 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
                         state.moments += 1;
                     }
                     Action::Written(_, _, fate) => state.failures += u8::from(fate != Fate::Stored),
-                    Action::Ask(who, _) => state.asked[usize::from(who)] += 1,
+                    Action::Ask(node, _) => state.asked[usize::from(node)] += 1,
                     _ => {}
                 }
-                self.apply(&mut state, action, place)
+                self.apply(&mut state, action, memoised)
             }
         };
+
+        // A violation is always reported, even by a step that leaves the bounds or changes nothing.
         let broken = self.court.breach.take().map(|breach| breach.law);
         if broken.is_none() {
             if !is_within {
                 self.left_out += 1;
                 return;
             }
-            if state.is_like(before) {
+            if state.equals_ignoring_counters(before) {
                 return;
             }
             if self.bounds.is_reduced {
-                self.forget_idle(&mut state);
-                if state.is_like(before) {
+                self.drop_ineffective_packets(&mut state);
+                if state.equals_ignoring_counters(before) {
                     return;
                 }
             }
@@ -187,135 +184,46 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 
     /// Applies an action to a node, using the memoised transition if given. Returns false if the
     /// result is outside the bounds.
-    fn apply(&mut self, state: &mut State, action: Action, place: Option<u32>) -> bool {
-        let who = action.who();
-        let place = place.unwrap_or_else(|| self.cache.on_action(state.hosts[who], action));
-        if place == NOTHING {
+    fn apply(&mut self, state: &mut State, action: Action, memoised: Option<u32>) -> bool {
+        let node = action.node();
+        let index = memoised.unwrap_or_else(|| self.cache.on_action(state.hosts[node], action));
+        if index == NOTHING {
             return true;
         }
-        let transition = &self.cache.transitions[place as usize];
+
+        let transition = &self.cache.transitions[index as usize];
         let is_within = !transition.is_beyond;
-        let before = std::mem::replace(&mut state.hosts[who], transition.host);
+        let before = std::mem::replace(&mut state.hosts[node], transition.host);
         for id in &transition.sent {
             state.sent[usize::from(*id) / 64] |= 1 << (id % 64);
         }
-        state.judge = self.judge(state, before, action, place);
+        state.judge = self.next_checker(state, before, action, index);
         is_within
     }
 
-    /// The checker's state after a transition of the host state `before`.
-    fn judge(&mut self, state: &State, before: u32, action: Action, place: u32) -> u32 {
-        let key = u64::from(state.judge) << 32 | u64::from(place);
-        let remembered = mix(key) as usize % CHECKER_CACHE_LEN;
-        if self.checker_cache[remembered].0 == key {
-            return self.checker_cache[remembered].1;
-        }
-        let (judge, has_looked) = self.look_at(state, before, action, place);
-        if !has_looked && self.court.breach.is_none() {
-            self.checker_cache[remembered] = (key, judge);
-        }
-        judge
-    }
-
-    /// Gives the checker the same events as a [`World`](crate::World) would. Returns its new state,
-    /// and whether it inspected a node.
-    fn look_at(&mut self, state: &State, before: u32, action: Action, place: u32) -> (u32, bool) {
-        let (who, cache) = (action.who(), &self.cache);
-        let mut judge = self.judges[state.judge as usize].clone();
-        let mut has_looked = false;
-        let mut look = |state: &State, event: Event<'_, P>| {
-            let group = cache.group(state);
-            judge.look(&group, &event, &mut self.court);
-            has_looked |= group.has_looked.get();
-        };
-        match action {
-            Action::Ask(_, nth) => {
-                let (mut then, wish) = (*state, &cache.wishes[who][usize::from(nth)]);
-                then.hosts[who] = before;
-                look(&then, Event::Asked(who, wish));
-            }
-            Action::Crash(..) => look(state, Event::Crashed(who)),
-            Action::Start(..) => look(state, Event::Started(who)),
-            _ => {}
-        }
-        let transition = &cache.transitions[place as usize];
-        for fact in &transition.facts {
-            look(state, Event::Told(who, fact));
-        }
-        for id in &transition.sent {
-            let (from, to, bytes) = &cache.packets[usize::from(*id)];
-            look(state, Event::Sent(*from, *to, bytes));
-        }
-        if !matches!(action, Action::Crash(..) | Action::Start(..)) {
-            look(state, Event::Served(who));
-        }
-        (self.judge_id(judge), has_looked)
-    }
-
-    /// Drops packets whose delivery would change neither their receiver nor the packets in flight,
-    /// apart from replies that have no effect either.
-    fn forget_idle(&mut self, state: &mut State) {
-        for who in 0..self.cache.members {
-            let host = state.hosts[who];
-            if !self.cache.hosts[host as usize].writing.is_empty() {
-                continue;
-            }
-            for word in 0..self.cache.words() {
-                for bit in ones(state.sent[word] & self.cache.inboxes[who][word]) {
-                    if self.is_idle(state, who, word * 64 + bit) {
-                        state.sent[word] &= !(1 << bit);
-                    }
-                }
-            }
-        }
-    }
-
-    fn is_idle(&mut self, state: &State, who: usize, packet: usize) -> bool {
-        let host = state.hosts[who];
-        let place = self.cache.on_packet(host, who, packet);
-        let Some(transition) = self.cache.transitions.get(place as usize) else {
-            return true;
-        };
-        if transition.host != host {
-            return false;
-        }
-        if !transition.facts.is_empty() {
-            let action = Action::Deliver(who as u8, packet as u16);
-            let judge = self.judge(state, host, action, place);
-            if self.court.breach.take().is_some() || judge != state.judge {
-                return false;
-            }
-        }
-        let transition = &self.cache.transitions[place as usize];
-        (0..transition.sent.len()).all(|nth| {
-            let id = usize::from(self.cache.transitions[place as usize].sent[nth]);
-            let is_sent = state.sent[id / 64] & 1 << (id % 64) != 0;
-            is_sent || {
-                let to = self.cache.packets[id].1;
-                self.cache.on_packet(state.hosts[to], to, id) == NOTHING
-            }
-        })
-    }
-
     /// Adds the steps in which a node's write completes or fails, or the node crashes.
-    fn expand_disk(&mut self, state: &State, who: usize, steps: &mut Steps) {
-        let (me, host) = (who as u8, state.hosts[who] as usize);
+    fn expand_disk(&mut self, state: &State, node: usize, steps: &mut Steps) {
+        let me = node as u8;
+        let host = state.hosts[node] as usize;
         let count = self.cache.hosts[host].writing.len();
-        for place in 0..count {
+        for index in 0..count {
             let writing = &self.cache.hosts[host].writing;
-            let file = writing[place].file;
-            if writing[..place].iter().any(|write| write.file == file) {
+            let file = writing[index].file;
+            // Only the oldest pending write to each file can end.
+            if writing[..index].iter().any(|write| write.file == file) {
                 continue;
             }
-            self.follow(state, Action::Written(me, file, Fate::Stored), steps);
+            self.add_step(state, Action::Written(me, file, Fate::Stored), steps);
             if state.failures < self.bounds.failures {
                 for fate in [Fate::Failed, Fate::FailedYetStored] {
-                    self.follow(state, Action::Written(me, file, fate), steps);
+                    self.add_step(state, Action::Written(me, file, fate), steps);
                 }
             }
         }
+
+        // Any prefix of the pending writes may survive a crash.
         if state.crashes < self.bounds.crashes {
-            (0..=count).for_each(|kept| self.follow(state, Action::Crash(me, kept as u8), steps));
+            (0..=count).for_each(|kept| self.add_step(state, Action::Crash(me, kept as u8), steps));
         }
     }
 }
@@ -323,9 +231,10 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 /// The positions of the set bits in a word.
 fn ones(mut word: u64) -> impl Iterator<Item = usize> {
     core::iter::from_fn(move || {
-        let place = word.trailing_zeros() as usize;
+        let position = word.trailing_zeros() as usize;
+        // Clears the lowest set bit, or ends the iteration if there is none.
         word &= word.checked_sub(1)?;
-        Some(place)
+        Some(position)
     })
 }
 
@@ -334,6 +243,7 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
     type Action = Action;
 
     fn initial(&mut self) -> State {
+        // At `Instant::MAX` every timer is due, so it may fire at any moment.
         let now = match self.bounds.timers {
             Timers::InTime { .. } => Instant::from_micros(CLOCKS_BEGIN),
             Timers::Never | Timers::AtAnyMoment => Instant::MAX,
@@ -348,49 +258,59 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
             moments: 0,
             has_rates: self.bounds.timers.in_time().1 == 0,
         };
-        for who in 0..self.cache.members {
-            state.hosts[who] = self.cache.host_id(who, Host::new(Watch::Stands(now, 0)));
+
+        for node in 0..self.cache.members {
+            state.hosts[node] = self.cache.host_id(node, Host::new(Clock::Stepped(now, 0)));
         }
-        for who in 0..self.cache.members as u8 {
+        for node in 0..self.cache.members as u8 {
             // A violation at startup is reported with the first step.
-            self.apply(&mut state, Action::Start(who, 0), None);
-            self.apply(&mut state, Action::Greet(who), None);
+            self.apply(&mut state, Action::Start(node, 0), None);
+            self.apply(&mut state, Action::Greet(node), None);
         }
         state
     }
 
     fn expand(&mut self, state: &State, steps: &mut Steps) {
         let members = self.cache.members;
+        // The first step chooses which clocks are fast, in every combination.
         if !state.has_rates {
             return (0..1 << members)
-                .for_each(|fast| self.follow(state, Action::Rates(fast), steps));
+                .for_each(|fast| self.add_step(state, Action::Rates(fast), steps));
         }
-        let due_in = (0..members).filter_map(|who| self.cache.due_in(state, who));
-        // No time passes while a timer is due.
-        let next = due_in.min().filter(|micros| match self.bounds.timers {
+
+        // Only the earliest timers may fire, so no time passes while a timer is due. Waiting for a
+        // later one uses up one of the bounded advances of time.
+        let due_in = (0..members).filter_map(|node| self.cache.due_in(state, node));
+        let next_timer = due_in.min().filter(|micros| match self.bounds.timers {
             Timers::Never => false,
             _ => *micros == 0 || state.moments < self.bounds.timers.in_time().0,
         });
-        for who in 0..members {
-            let me = who as u8;
-            if let Some(micros) = next
-                && next == self.cache.due_in(state, who)
+
+        for node in 0..members {
+            let me = node as u8;
+            if let Some(micros) = next_timer
+                && next_timer == self.cache.due_in(state, node)
             {
-                self.follow(state, Action::Wake(me, micros), steps);
+                self.add_step(state, Action::Wake(me, micros), steps);
             }
-            self.expand_disk(state, who, steps);
-            let (asked, wishes) = (state.asked[who], self.cache.wishes.get(who));
-            if usize::from(asked) < wishes.map_or(0, Vec::len) {
-                self.follow(state, Action::Ask(me, asked), steps);
+
+            self.expand_disk(state, node, steps);
+
+            let asked = state.asked[node];
+            let requests = self.cache.requests.get(node);
+            if usize::from(asked) < requests.map_or(0, Vec::len) {
+                self.add_step(state, Action::Ask(me, asked), steps);
             }
             if self.bounds.driver == Driver::Lazy {
                 (0..P::CHORES)
-                    .for_each(|chore| self.follow(state, Action::Serve(me, chore), steps));
+                    .for_each(|chore| self.add_step(state, Action::Serve(me, chore), steps));
             }
-            for word in 0..self.cache.words() {
-                for bit in ones(state.sent[word] & self.cache.inboxes[who][word]) {
+
+            // Any packet in flight to this node may arrive.
+            for word in 0..self.cache.bitmap_words() {
+                for bit in ones(state.sent[word] & self.cache.inboxes[node][word]) {
                     let packet = (word * 64 + bit) as u16;
-                    self.follow(state, Action::Deliver(me, packet), steps);
+                    self.add_step(state, Action::Deliver(me, packet), steps);
                 }
             }
         }
@@ -400,7 +320,8 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
         let counts = [state.crashes, state.failures, state.moments];
         let join = |all: u64, count: &u8| all << 8 | u64::from(*count);
         let counts = counts.iter().fold(0, join);
-        let permutations = self.cache.names.len();
+
+        let permutations = self.cache.permutations.len();
         if permutations == 1 {
             // Without symmetry, ids are as good as fingerprints, and cheaper.
             let judge = u64::from(state.judge) << 32 | u64::from(state.hosts[0]);
@@ -411,29 +332,33 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
                     .fold(0, |all, host| all << 32 | u64::from(*host));
                 print = fold(print, hosts);
             }
-            for (place, word) in state.sent[..self.cache.words()].iter().enumerate() {
+            for (index, word) in state.sent[..self.cache.bitmap_words()].iter().enumerate() {
                 // Skip empty words, so that fingerprints stay stable as the bitmap grows.
                 if *word != 0 {
-                    print = fold(print, mix(*word) ^ place as u64);
+                    print = fold(print, mix(*word) ^ index as u64);
                 }
             }
             return print;
         }
-        let of = |names: usize| {
-            let mut sum = self.judge_prints[state.judge as usize * permutations + names];
-            for who in 0..self.cache.members {
-                let host = self.cache.host_prints[state.hosts[who] as usize * permutations + names];
-                sum = sum.wrapping_add(fold(host, u64::from(state.asked[who])));
+
+        // With symmetry, the fingerprint is the least one under all permutations. The parts are
+        // summed, so that their order does not matter.
+        let print_under = |permutation: usize| {
+            let mut sum = self.judge_prints[state.judge as usize * permutations + permutation];
+            for node in 0..self.cache.members {
+                let host =
+                    self.cache.host_prints[state.hosts[node] as usize * permutations + permutation];
+                sum = sum.wrapping_add(fold(host, u64::from(state.asked[node])));
             }
-            for word in 0..self.cache.words() {
+            for word in 0..self.cache.bitmap_words() {
                 for bit in ones(state.sent[word]) {
-                    let packet = (word * 64 + bit) * permutations + names;
+                    let packet = (word * 64 + bit) * permutations + permutation;
                     sum = sum.wrapping_add(self.cache.packet_prints[packet]);
                 }
             }
             fold(sum, counts)
         };
-        (0..permutations).map(of).min().unwrap_or(0)
+        (0..permutations).map(print_under).min().unwrap_or(0)
     }
 
     fn describe(&self, _: &State, action: Action) -> String {
@@ -442,7 +367,7 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
     }
 
     fn bytes(&self) -> u64 {
-        let judge = size_of::<J>() + 8 * self.cache.names.len() + 32;
+        let judge = size_of::<J>() + 8 * self.cache.permutations.len() + 32;
         (self.cache.bytes() + self.judges.len() * judge) as u64
     }
 

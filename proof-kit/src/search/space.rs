@@ -3,11 +3,11 @@
 /// A transition from a state.
 #[derive(Clone, Copy, Debug)]
 pub struct Step<S, A> {
-    /// What happens.
+    /// The event that causes the transition.
     pub action: A,
-    /// The state after it.
+    /// The state after the transition.
     pub state: S,
-    /// Its fingerprint.
+    /// The fingerprint of that state.
     pub print: u64,
     /// The invariant that this step violates, if any.
     pub broken: Option<&'static str>,
@@ -38,7 +38,7 @@ pub trait Space {
         None
     }
 
-    /// Describes a step.
+    /// Describes a step from the state `before`, as text for a counterexample.
     fn describe(&self, before: &Self::State, action: Self::Action) -> String;
 
     /// The approximate memory use of the space's caches, in bytes.

@@ -19,6 +19,7 @@ impl Default for Table {
 }
 
 impl Table {
+    /// Marks an empty slot.
     const NO_KEY: u64 = u64::MAX;
 
     /// The value of a key.
@@ -30,6 +31,7 @@ impl Table {
 
     /// Inserts or replaces the value of a key.
     pub fn insert(&mut self, key: u64, value: u32) {
+        // Double the table at a load factor of 3/4. Its size stays a power of two.
         if self.len * 4 >= self.slots.len() * 3 {
             let slots = vec![(Table::NO_KEY, 0); self.slots.len() * 2];
             for (key, value) in std::mem::replace(&mut self.slots, slots) {
@@ -39,11 +41,13 @@ impl Table {
                 }
             }
         }
+
         let slot = self.slot(key);
         self.len += usize::from(self.slots[slot].0 == Table::NO_KEY);
         self.slots[slot] = (key, value);
     }
 
+    /// The slot that holds a key, or the empty one where it would go (linear probing).
     #[inline]
     fn slot(&self, key: u64) -> usize {
         let mask = self.slots.len() - 1;

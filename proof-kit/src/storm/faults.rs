@@ -1,31 +1,37 @@
 //! The faults of every simulation run: crashes, cut links and clock drift.
 
-use super::{FAULT, KIND, MEND, START, Storm};
+use super::{FAULT, KIND_SHIFT, MEND, START, Storm};
 use crate::clock::Moment;
 use crate::decision::{Decision, Members};
 use crate::law::{Fault, Judge};
 use crate::process::Process;
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
+    /// Crashes a node, keeps a random prefix of its pending writes, and schedules its restart.
     pub(super) fn crash(&mut self, me: usize) -> bool {
+        // In the recovery phase, only a node that has stopped by itself is crashed.
         if self.world.is_calm && !self.world.has_stopped(me) {
             return false;
         }
-        let under_way = self.world.hosts[me].writing.len();
-        let kept = self.chance.index(under_way + 1);
+
+        let pending = self.world.hosts[me].writing.len();
+        let kept = self.rng.index(pending + 1);
         if !self.perform(Decision::Crash(me, kept)) {
             return false;
         }
-        self.meet("crashes");
+
+        self.count_case("crashes");
         // Nodes that never write should not get these counters.
-        if under_way > 0 {
+        if pending > 0 {
             self.world.court.meet("writes done in a crash", kept as u64);
-            let lost = under_way - kept;
+            let lost = pending - kept;
             self.world.court.meet("writes lost in a crash", lost as u64);
         }
-        let longest = self.chance.pick(&[1, 8]) * self.profile.patience;
-        let down = self.chance.below(longest);
-        self.after(down, START, me as u32);
+
+        // Short and long outages are equally likely.
+        let longest = self.rng.pick(&[1, 8]) * self.profile.timeout;
+        let downtime = self.rng.below(longest);
+        self.schedule_in(downtime, START, me as u32);
         true
     }
 
@@ -34,72 +40,80 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if self.world.is_calm {
             return false;
         }
-        let next = 1 + self.chance.below(2 * self.profile.fault_interval);
-        self.after(next, FAULT, 0);
+        let next = 1 + self.rng.below(2 * self.profile.fault_interval);
+        self.schedule_in(next, FAULT, 0);
+
         let members = self.world.hosts.len();
         // Target the leader half of the time, because its faults matter most.
-        let leader = self.leader().filter(|_| self.chance.chance(500));
-        let me = leader.unwrap_or_else(|| self.chance.index(members));
-        let did = if self.chance.chance(self.profile.wide) {
+        let leader = self.leader().filter(|_| self.rng.chance(500));
+        let me = leader.unwrap_or_else(|| self.rng.index(members));
+        let applied = if self.rng.chance(self.profile.wide_faults) {
             self.inject_wide_fault(me)
-        } else if self.chance.chance(self.profile.crashes) {
+        } else if self.rng.chance(self.profile.crashes) {
             self.crash(me)
         } else {
             self.cut(me)
         };
+
         self.drift(me);
         if self.world.host_config.fault == Fault::ClocksRunAway {
+            // The target's clock runs at half speed, and all others at double speed.
             (0..members).for_each(|other| _ = self.perform(Decision::Rate(other, 1_000_000)));
             self.perform(Decision::Rate(me, -500_000));
         }
-        did
+        applied
     }
 
     /// Sets a clock's drift to either extreme or to zero, which exposes margins that are too small.
     pub(super) fn drift(&mut self, me: usize) {
         let drift = self.profile.drift;
-        let rate = self.chance.pick(&[-drift, 0, drift]);
+        let rate = self.rng.pick(&[-drift, 0, drift]);
         self.perform(Decision::Rate(me, rate));
     }
 
     /// Cuts one link in one direction, or isolates a node in one or both directions.
-    fn cut(&mut self, one: usize) -> bool {
+    fn cut(&mut self, node: usize) -> bool {
         let members = self.world.hosts.len();
-        let longest = self.chance.pick(&[2, 20]) * self.profile.patience;
-        let takes = self.chance.below(longest);
-        let until = Moment::from_micros(self.world.now.as_micros() + takes);
-        let others = Members(Members::first(members).0 & !(1 << one));
-        let other = Members::one(self.chance.index(members));
-        let way = self.chance.below(4);
-        let cuts = match way {
-            0 => [(Members::one(one), other), Default::default()],
-            1 => [(Members::one(one), others), Default::default()],
-            2 => [(others, Members::one(one)), Default::default()],
-            _ => [(Members::one(one), others), (others, Members::one(one))],
+        let longest = self.rng.pick(&[2, 20]) * self.profile.timeout;
+        let duration = self.rng.below(longest);
+        let until = Moment::from_micros(self.world.now.as_micros() + duration);
+
+        let others = Members(Members::first(members).0 & !(1 << node));
+        let other = Members::one(self.rng.index(members));
+        let shape = self.rng.below(4);
+        let cuts = match shape {
+            0 => [(Members::one(node), other), Default::default()],
+            1 => [(Members::one(node), others), Default::default()],
+            2 => [(others, Members::one(node)), Default::default()],
+            _ => [(Members::one(node), others), (others, Members::one(node))],
         };
-        self.meet(if way == 0 {
+        self.count_case(if shape == 0 {
             "links cut"
         } else {
             "members cut off"
         });
-        self.cut_until[one] = self.cut_until[one].max(until);
-        self.queue.push(until, MEND << KIND | one as u32);
+
+        self.cut_until[node] = self.cut_until[node].max(until);
+        self.queue.push(until, MEND << KIND_SHIFT | node as u32);
         for (from, to) in cuts {
             self.perform(Decision::Cut(from, to));
         }
         true
     }
 
-    pub(super) fn mend(&mut self, one: usize) -> bool {
-        if self.cut_until[one] > self.world.now || self.world.is_calm {
+    /// Heals all links to and from a node, unless a later fault has extended the cut.
+    pub(super) fn mend(&mut self, node: usize) -> bool {
+        if self.cut_until[node] > self.world.now || self.world.is_calm {
             return false;
         }
-        let (one, all) = (Members::one(one), Members::first(self.world.hosts.len()));
-        let did = self.perform(Decision::Mend(one, all));
-        self.perform(Decision::Mend(all, one)) || did
+
+        let one = Members::one(node);
+        let all = Members::first(self.world.hosts.len());
+        let healed_outgoing = self.perform(Decision::Mend(one, all));
+        self.perform(Decision::Mend(all, one)) || healed_outgoing
     }
 
-    /// The first node that says it leads.
+    /// The first running node that considers itself a leader.
     pub(super) fn leader(&self) -> Option<usize> {
         let mut hosts = self.world.hosts.iter();
         hosts.position(|host| host.process.as_ref().is_some_and(P::is_leader))

@@ -10,9 +10,9 @@ use crate::process::Process;
 
 /// Requests in one burst of an overload. There are eight bursts per timeout.
 const BURST: usize = 32;
-/// Packets of another cluster that arrive in a row, at most.
+/// The maximum number of another cluster's packets that arrive in a row.
 const FOREIGN_MAX: usize = 30;
-/// Events for which the other cluster runs, at most.
+/// The maximum number of events for which the other cluster runs.
 const FOREIGN_EVENTS: u64 = 3_000;
 /// Seconds by which a clock jumps: a day, a year.
 const JUMPS: [u32; 2] = [86_400, 365 * 86_400];
@@ -26,15 +26,17 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.plan_next_step();
     }
 
+    /// Schedules the hazard's next step: at a fixed rate under load, and otherwise at random.
     fn plan_next_step(&mut self) {
         let wait = match self.schedule {
-            Schedule::Hazard(Hazard::Overload | Hazard::SlowMember) => self.profile.patience / 8,
-            _ => 1 + self.chance.below(self.profile.storm * 2 / 3),
+            Schedule::Hazard(Hazard::Overload | Hazard::SlowMember) => self.profile.timeout / 8,
+            _ => 1 + self.rng.below(self.profile.fault_phase * 2 / 3),
         };
-        self.after(wait, HAZARD, 0);
+        self.schedule_in(wait, HAZARD, 0);
     }
 
-    /// The next step of the run's hazard. It strikes one node, and may do so several times.
+    /// Performs the next step of the run's hazard. It strikes one node, and may do so several
+    /// times.
     pub(super) fn inject_hazard(&mut self) -> bool {
         let Schedule::Hazard(hazard) = self.schedule else {
             return false;
@@ -43,30 +45,34 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             return false;
         }
         self.plan_next_step();
-        let is_warm = self.world.now.as_micros() >= WARM_UP * self.profile.patience;
+
+        // A member is made slow only after the cluster has settled under its load.
+        let is_warm = self.world.now.as_micros() >= WARM_UP * self.profile.timeout;
         if hazard == Hazard::SlowMember && is_warm && !self.world.has_slow_member {
             return self.compare_with_slow_member();
         }
+
         let Some(me) = self.choose_victim(hazard) else {
             return false;
         };
         let host = &self.world.hosts[me];
         match hazard {
             Hazard::WipedDisk => self.restart_with(me, &Injection::Wipe),
+            // The first step takes a backup, and later ones restore it.
             Hazard::RolledBackDisk if host.backup.is_none() => self.back_up(me),
             Hazard::RolledBackDisk => self.restart_with(me, &Injection::Restore),
             Hazard::HungDisk if host.is_hung => {
-                self.chance.chance(200) && self.perform(Injection::ResumeDisk.at(me))
+                self.rng.chance(200) && self.perform(Injection::ResumeDisk.at(me))
             }
             Hazard::HungDisk => self.perform(Injection::HangDisk.at(me)),
             Hazard::DamagedRecord => {
-                let record = self.chance.index(host.disk.len());
+                let record = self.rng.index(host.disk.len());
                 self.restart_with(me, &Injection::Damage(record))
             }
             Hazard::DuplicateId => self.duplicate(me),
             Hazard::ForeignCluster => self.send_foreign(me),
             Hazard::ClockJump => {
-                let seconds = self.chance.pick(&JUMPS);
+                let seconds = self.rng.pick(&JUMPS);
                 self.perform(Injection::ClockJump(seconds).at(me))
             }
             Hazard::Overload | Hazard::SlowMember => self.burst(),
@@ -79,18 +85,21 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if let Some(me) = self.victim
             && self.world.hosts[me].twin.is_some()
             && !self.world.is_calm
-            && self.chance.chance(self.profile.swaps)
+            && self.rng.chance(self.profile.swaps)
         {
             self.perform(Injection::Swap.at(me));
+            // The process that was swapped in may be down.
             self.perform(Decision::Start(me));
         }
     }
 
+    /// The node that the hazard strikes. It is chosen once, among the nodes that are exposed to it.
     fn choose_victim(&mut self, hazard: Hazard) -> Option<usize> {
         // These strike the cluster as a whole, until a member is chosen to be slow.
         if matches!(hazard, Hazard::SlowMember | Hazard::Slowdown) {
             return Some(0);
         }
+
         if self.victim.is_none() {
             let exposed = 0..self.world.hosts.len();
             let exposed: Vec<usize> = exposed
@@ -98,69 +107,73 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
                     hazard == Hazard::Overload || P::is_exposed(&self.world.plan, hazard, *me)
                 })
                 .collect();
+            // An exposed leader is preferred half of the time.
             let leader = self.leader().filter(|leader| exposed.contains(leader));
-            let any = exposed.get(self.chance.index(exposed.len())).copied();
-            self.victim = leader.filter(|_| self.chance.chance(500)).or(any);
+            let any = exposed.get(self.rng.index(exposed.len())).copied();
+            self.victim = leader.filter(|_| self.rng.chance(500)).or(any);
         }
         self.victim
     }
 
     fn back_up(&mut self, me: usize) -> bool {
         // Half of the backups are restored soon, while packets from before are still in flight.
-        if self.chance.chance(500) {
-            let wait = self.chance.below(4 * self.profile.patience);
-            self.after(wait, HAZARD, 0);
+        if self.rng.chance(500) {
+            let wait = self.rng.below(4 * self.profile.timeout);
+            self.schedule_in(wait, HAZARD, 0);
         }
         self.perform(Injection::BackUp.at(me))
     }
 
     /// Stops a node, changes its disk, and starts it at once or a little later.
     fn restart_with(&mut self, me: usize, injection: &Injection) -> bool {
+        // The crash schedules a later restart.
         self.crash(me);
-        let did = self.perform(injection.at(me));
-        if self.chance.chance(500) {
+        let applied = self.perform(injection.at(me));
+        if self.rng.chance(500) {
             self.perform(Decision::Start(me));
         }
-        did
+        applied
     }
 
+    /// Starts a second process under a node's id, from a copy of its disk or from a blank one.
     fn duplicate(&mut self, me: usize) -> bool {
         if !self.perform(Injection::Duplicate.at(me)) {
             return false;
         }
-        if self.chance.chance(500) {
+        if self.rng.chance(500) {
             self.perform(Injection::Wipe.at(me));
         }
         self.perform(Decision::Start(me))
     }
 
-    /// Simulates another cluster, and delivers a stretch of what its node `me` was sent.
+    /// Simulates another cluster, and delivers a run of consecutive packets that were sent to its
+    /// node `me`.
     fn send_foreign(&mut self, me: usize) -> bool {
-        let group = (self.world.hosts.len(), P::foreign_plan(&self.world.plan));
-        let seed = self.chance.next_u64() >> 1;
-        let mut other = Self::of(group, seed, Options::default());
+        let cluster = (self.world.hosts.len(), P::foreign_plan(&self.world.plan));
+        let seed = self.rng.next_u64() >> 1;
+        let mut other = Self::with_cluster(cluster, seed, Options::default());
         other.world.packets.capture = Some(Vec::new());
         while !other.is_over() && other.events < FOREIGN_EVENTS {
             other.step();
         }
-        let mut heard = other.world.packets.capture.unwrap_or_default();
-        heard.retain(|(_, to, _)| *to == me);
-        let (first, count) = (
-            self.chance.index(heard.len()),
-            self.chance.index(FOREIGN_MAX),
-        );
-        let mut did = false;
-        for (from, _, bytes) in heard.into_iter().skip(first).take(1 + count) {
-            did |= self.perform(Injection::Foreign(from, bytes).at(me));
+
+        let mut packets = other.world.packets.capture.unwrap_or_default();
+        packets.retain(|(_, to, _)| *to == me);
+        let first = self.rng.index(packets.len());
+        let count = self.rng.index(FOREIGN_MAX);
+        let mut applied = false;
+        for (from, _, bytes) in packets.into_iter().skip(first).take(1 + count) {
+            applied |= self.perform(Injection::Foreign(from, bytes).at(me));
         }
-        did
+        applied
     }
 
+    /// Submits up to [`BURST`] client requests at the same moment.
     fn burst(&mut self) -> bool {
-        let mut did = false;
+        let mut applied = false;
         for _ in 0..BURST {
-            did |= self.wish().is_some_and(|ask| self.perform(ask));
+            applied |= self.next_request().is_some_and(|ask| self.perform(ask));
         }
-        did
+        applied
     }
 }

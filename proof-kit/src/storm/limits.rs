@@ -1,4 +1,4 @@
-//! When a run has gone on for too long.
+//! The limits after which a simulation run gives up, and reports a violation of liveness.
 
 use super::Storm;
 use crate::law::{ENDS, Judge};
@@ -11,15 +11,16 @@ const RECOVERY_EVENTS_MAX: u64 = 50_000;
 const RECOVERY_EVENTS_PER_LINK: u64 = 1_000;
 /// Events within which the faults must end.
 pub(super) const EVENTS_MAX: u64 = 1_000_000;
-/// Steps in a row in which nothing happens, after which nothing will.
+/// Steps in a row whose events do not apply, after which the run counts as stuck.
 const IDLE_STEPS_MAX: u32 = 1_000_000;
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     pub(super) fn is_too_long(&self) -> bool {
         let links = (self.world.hosts.len() as u64).pow(2);
-        let events_max = match self.world.is_calm {
-            true => self.recovery_start + RECOVERY_EVENTS_MAX.max(links * RECOVERY_EVENTS_PER_LINK),
-            false => EVENTS_MAX,
+        let events_max = if self.world.is_calm {
+            self.recovery_start + RECOVERY_EVENTS_MAX.max(links * RECOVERY_EVENTS_PER_LINK)
+        } else {
+            EVENTS_MAX
         };
         self.events > events_max || self.idle_steps > IDLE_STEPS_MAX
     }
@@ -28,10 +29,13 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     pub(super) fn give_up(&mut self) {
         self.is_stuck = true;
         let events = self.events - self.recovery_start;
-        let words = || match events > EVENTS_MAX && !self.world.is_calm {
-            true => format!("{events} events before the faults ended; do packets multiply?"),
-            false => format!("no recovery after {events} events without a fault"),
+        let describe = || {
+            if events > EVENTS_MAX && !self.world.is_calm {
+                format!("{events} events before the faults ended; do packets multiply?")
+            } else {
+                format!("no recovery after {events} events without a fault")
+            }
         };
-        self.world.court.must(ENDS.name, false, words);
+        self.world.court.must(ENDS.name, false, describe);
     }
 }

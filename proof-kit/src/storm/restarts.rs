@@ -1,7 +1,8 @@
-//! The faults of [`crate::restarts`]: immediate restarts, pauses, a crash of all, and partitions.
+//! The faults of [`crate::restarts`]: immediate restarts, pauses, crashes of all nodes, and
+//! partitions.
 
 use super::limits::EVENTS_MAX;
-use super::{KIND, MEND, Storm};
+use super::{KIND_SHIFT, MEND, Storm};
 use crate::clock::Moment;
 use crate::decision::{Decision, Members};
 use crate::injection::Injection;
@@ -16,25 +17,28 @@ const PENDING_MAX: usize = 1_000;
 const RESTART_EVENTS_MAX: u64 = EVENTS_MAX / 10;
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
-    /// Sometimes restarts a node at once, most often the one that has just done something.
+    /// Sometimes restarts a node at once, most often the one that has just taken a step.
     pub(super) fn maybe_restart_now(&mut self) {
-        if self.world.is_calm || !self.chance.chance(self.profile.quick_restarts) {
+        if self.world.is_calm || !self.rng.chance(self.profile.quick_restarts) {
             return;
         }
         if self.queue.len() > PENDING_MAX || self.events > RESTART_EVENTS_MAX {
             return;
         }
+
         let members = self.world.hosts.len();
         let me = match self.world.dirty.iter().next() {
-            Some(me) if self.chance.chance(700) => me,
-            _ => self.chance.index(members),
+            Some(me) if self.rng.chance(700) => me,
+            _ => self.rng.index(members),
         };
-        let kept = self.chance.index(self.world.hosts[me].writing.len() + 1);
+        let kept = self.rng.index(self.world.hosts[me].writing.len() + 1);
         if !self.perform(Decision::Crash(me, kept)) {
             return;
         }
-        self.meet("immediate restarts");
-        if self.chance.chance(self.profile.late_starts) {
+
+        self.count_case("immediate restarts");
+        if self.rng.chance(self.profile.late_starts) {
+            // Packets may reach the node before its first timer fires.
             self.timers_from[me] = self.within(2);
             self.perform(Injection::StartLate.at(me));
         } else {
@@ -42,40 +46,46 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         }
     }
 
-    /// Injects a pause, a crash of all or a partition.
+    /// Injects a pause of node `me`, a crash of all nodes, or a partition.
     pub(super) fn inject_wide_fault(&mut self, me: usize) -> bool {
         let members = self.world.hosts.len();
-        let longest = self.chance.pick(&[2, 20]);
+        let longest = self.rng.pick(&[2, 20]);
         let until = self.within(longest);
-        match self.chance.below(4) {
+
+        match self.rng.below(4) {
             0 => {
-                self.meet("crashes of all");
+                self.count_case("crashes of all");
                 (0..members).for_each(|me| _ = self.crash(me));
             }
             1 => {
-                self.meet("pauses");
+                self.count_case("pauses");
                 self.paused_until[me] = self.paused_until[me].max(until);
             }
             _ => {
+                // One side is a random set that contains `me`. The other side may be empty.
                 let all = Members::first(members);
-                let one = Members((self.chance.next_u64() | 1 << me) & all.0);
+                let one = Members((self.rng.next_u64() | 1 << me) & all.0);
                 let other = Members(all.0 & !one.0);
-                if self.perform(Decision::Cut(one, other)) | self.perform(Decision::Cut(other, one))
-                {
-                    self.meet("partitions");
+                let cut_outgoing = self.perform(Decision::Cut(one, other));
+                let cut_incoming = self.perform(Decision::Cut(other, one));
+                if cut_outgoing || cut_incoming {
+                    self.count_case("partitions");
                 }
+
+                // Healing the nodes of one side heals both directions.
                 for node in one.iter() {
                     self.cut_until[node] = self.cut_until[node].max(until);
-                    self.queue.push(until, MEND << KIND | node as u32);
+                    self.queue.push(until, MEND << KIND_SHIFT | node as u32);
                 }
             }
         }
         true
     }
 
-    /// A random moment at most `timeouts` timeouts from now, and not long after the faults end.
+    /// A random moment at most `timeouts` timeouts from now, and no later than the end of the
+    /// faults.
     fn within(&mut self, timeouts: u64) -> Moment {
-        let at = self.world.now.as_micros() + self.chance.below(timeouts * self.profile.patience);
-        Moment::from_micros(at.min(self.profile.storm))
+        let at = self.world.now.as_micros() + self.rng.below(timeouts * self.profile.timeout);
+        Moment::from_micros(at.min(self.profile.fault_phase))
     }
 }

@@ -7,9 +7,10 @@ use crate::injection::Injection;
 use crate::law::{Judge, THROUGHPUT};
 use crate::process::Process;
 
-/// Timeouts in which the cluster forms and settles under its load, before a member becomes slow.
+/// The number of timeouts in which the cluster forms and settles under its load, before a member
+/// becomes slow.
 pub(super) const WARM_UP: u64 = 30;
-/// Timeouts for which each throughput is measured.
+/// The number of timeouts for which each throughput is measured.
 pub(super) const MEASURED: u64 = 30;
 /// Fewer answers than this are too few to compare.
 const ANSWERS_MIN: u64 = 20;
@@ -21,24 +22,32 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.perform(Injection::Slowdown.at(0))
     }
 
-    /// Continues the run three times: as it is, with slow links to one member, and with a slow disk
-    /// on it. The last of them goes on to the recovery phase.
+    /// Continues the run three times from the same state: unchanged, with slow links to one member,
+    /// and with a slow disk on it. Compares their throughput. The last continuation goes on to the
+    /// recovery phase.
     pub(super) fn compare_with_slow_member(&mut self) -> bool {
+        // The slow member is a running node that does not lead.
         let is_candidate = |me: &usize| {
-            let follows = |node: &P| !node.is_leader();
+            let is_follower = |node: &P| !node.is_leader();
             P::is_exposed(&self.world.plan, Hazard::SlowMember, *me)
-                && self.world.hosts[*me].process.as_ref().is_some_and(follows)
+                && self.world.hosts[*me]
+                    .process
+                    .as_ref()
+                    .is_some_and(is_follower)
         };
         let candidates: Vec<usize> = (0..self.world.hosts.len()).filter(is_candidate).collect();
-        let victim = candidates.get(self.chance.index(candidates.len())).copied();
+        let victim = candidates.get(self.rng.index(candidates.len())).copied();
         self.perform(Injection::SlowMember.at(victim.unwrap_or(0)));
         let Some(me) = victim else {
             return false;
         };
         self.victim = victim;
-        // A member that answers within the timeout is never taken for dead, so both matter.
+
+        // A member that answers within the timeout is never taken for dead, unlike a slower one, so
+        // both factors matter.
         let factor = if self.seed.is_multiple_of(2) { 5 } else { 20 };
-        let start = self.clone();
+
+        let saved = self.clone();
         let healthy = self.count_answers();
         for (part, slowness) in [
             ("links", Slowness::links_of(me, factor)),
@@ -47,12 +56,13 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             if healthy < ANSWERS_MIN || self.world.court.breach.is_some() {
                 break;
             }
+            // Rewind to the saved state.
             *self = Storm {
                 slowness,
-                ..start.clone()
+                ..saved.clone()
             };
             let slow = self.count_answers();
-            self.meet(STRUCK);
+            self.count_case(STRUCK);
             self.world.court.must(THROUGHPUT.name, 3 * slow >= healthy, || {
                 format!(
                     "{slow} answers in place of {healthy}, with the {part} of node {me} {factor} \
@@ -60,6 +70,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
                 )
             });
         }
+
         self.slowness = Slowness::default();
         true
     }

@@ -4,18 +4,21 @@ use core::mem::{replace, swap};
 
 use super::World;
 use crate::hazard::{HALTED, Hazard, Response, STRUCK};
-use crate::host::{Host, Watch};
+use crate::host::{Clock, Host};
 use crate::injection::Injection;
 use crate::law::{ENDS, FAIR, Judge};
 use crate::process::{Input, Process};
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// Returns false if the injection does not apply, and then nothing has changed.
+    /// Applies an injection to a node. Returns false if it does not apply, and then nothing has
+    /// changed.
     pub(super) fn inject(&mut self, me: usize, injection: Injection) -> bool {
         let Some(host) = self.hosts.get_mut(me) else {
             return false;
         };
         let is_down = host.process.is_none();
+
+        // Injections that are not hazards themselves return early.
         let hazard = match injection {
             Injection::StartLate => return self.start(me, Timers::Late),
             Injection::BackUp => {
@@ -23,6 +26,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 return true;
             }
             Injection::ResumeDisk => {
+                // The scheduler must now complete the writes that hung.
                 self.dirty.0 |= 1 << me;
                 return replace(&mut host.is_hung, false);
             }
@@ -52,6 +56,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 let mut twin = Host::new(host.watch.clone());
                 twin.disk = host.disk.clone();
                 host.twin = Some(Box::new(twin));
+                // The original is set aside, and the duplicate takes its place. It is down until a
+                // later event starts it.
                 host.swap();
                 Hazard::DuplicateId
             }
@@ -62,21 +68,26 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             Injection::Slowdown if host.hazard.is_none() => Hazard::Slowdown,
             _ => return false,
         };
-        // A duplicate whose disk is wiped is still a duplicate.
+
+        // The first hazard is kept: a duplicate whose disk is wiped is still a duplicate.
         self.hosts[me].hazard.get_or_insert(hazard);
-        // These two count once there is a write that hangs, or a client.
+        // A hung disk counts as injected only once a write hangs (`check_hazard`), and an overload
+        // only if there are clients (`check_fairness`).
         if !matches!(hazard, Hazard::HungDisk | Hazard::Overload) {
             self.court.meet(STRUCK, 1);
         }
+
+        // Two hazards also give the node an input.
         match injection {
             Injection::Foreign(from, bytes) => {
                 _ = self.drive(me, Some(Input::Packet(from, &bytes)))
             }
             Injection::ClockJump(seconds) => {
-                // A driver reads its clock again to know how long it may sleep.
+                // The clock jumps ahead and back, and the node sees both readings, because a driver
+                // reads its clock again to know how long it may sleep.
                 let micros = i64::from(seconds) * 1_000_000;
                 for step in [micros, -micros] {
-                    if let Watch::Runs(clock) = &mut self.hosts[me].watch {
+                    if let Clock::Running(clock) = &mut self.hosts[me].watch {
                         clock.step(step);
                     }
                     self.drive(me, Some(Input::Time));
@@ -87,13 +98,15 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         true
     }
 
-    /// Looks at a node after its step. It may halt only where the protocol declares so.
+    /// Checks a node after its step. It may halt only under a hazard for which the protocol
+    /// declares [`Response::Stops`].
     #[inline]
     pub(super) fn check_hazard(&mut self, me: usize) {
         let host = &self.hosts[me];
         if host.is_hung && !host.writing.is_empty() {
             self.court.meet(STRUCK, 1);
         }
+
         if host.has_halted() {
             self.court.meet(HALTED, 1);
             let may_halt = host.hazard.and_then(P::response) == Some(Response::Stops);
@@ -108,11 +121,13 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         if !matches!(self.group().struck(), Some((Hazard::Overload, _))) {
             return;
         }
+
         let answered = self.judge.answered(&self.group());
         let clients = || answered.iter().copied().zip(0_usize..);
         let (Some((least, last)), Some((most, first))) = (clients().min(), clients().max()) else {
             return;
         };
+
         self.court.meet(STRUCK, 1);
         self.court
             .must(FAIR.name, least > 0 && most <= 2 * least, || {
@@ -121,17 +136,18 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 }
 
-/// When a starting node first hears the time.
+/// When a starting node gets its first [`Input::Time`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Timers {
-    /// Before anything else.
+    /// Before any other input.
     Prompt,
-    /// When its timer fires, if that is due at once.
+    /// If a timer is due at once, only when that timer fires, so that packets can arrive first.
     Late,
 }
 
 impl<P> Host<P> {
-    /// The duplicate runs in place of this node. They share the id, the clock and the links.
+    /// Exchanges the node with its duplicate, and returns false if it has none. The two share the
+    /// id, the clock and the links.
     fn swap(&mut self) -> bool {
         let Some(twin) = &mut self.twin else {
             return false;

@@ -5,7 +5,7 @@ use crate::decision::{Decision, Which};
 use crate::disk::Fate;
 use crate::process::Process;
 
-/// An event at a node, whose id is the first field.
+/// A transition of a model. Except in `Rates`, the first field is the id of the node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
     /// The clocks of the nodes in this bit mask run fast, and the others slow.
@@ -18,45 +18,47 @@ pub enum Action {
     Crash(u8, u8),
     /// The node starts, after this many crashes in the cluster. It is part of a `Crash` step.
     Start(u8, u8),
-    /// The node gets its first input. It is also part of a `Crash` step.
+    /// The node gets its first input after a start, which is the time. It is also part of a `Crash`
+    /// step.
     Greet(u8),
     /// The oldest pending write to a file completes.
     Written(u8, u8, Fate),
     /// The node gets its request with this index.
     Ask(u8, u8),
-    /// A packet arrives.
+    /// The packet with this id arrives.
     Deliver(u8, u16),
 }
 
 impl Action {
-    /// The node at which it happens.
-    pub(super) fn who(self) -> usize {
-        let (Action::Rates(who)
-        | Action::Wake(who, _)
-        | Action::Serve(who, _)
-        | Action::Crash(who, _)
-        | Action::Start(who, _)
-        | Action::Greet(who)
-        | Action::Written(who, ..)
-        | Action::Ask(who, _)
-        | Action::Deliver(who, _)) = self;
-        usize::from(who)
+    /// The node at which the action happens. The result is meaningless for `Rates`.
+    pub(super) fn node(self) -> usize {
+        let (Action::Rates(node)
+        | Action::Wake(node, _)
+        | Action::Serve(node, _)
+        | Action::Crash(node, _)
+        | Action::Start(node, _)
+        | Action::Greet(node)
+        | Action::Written(node, ..)
+        | Action::Ask(node, _)
+        | Action::Deliver(node, _)) = self;
+        usize::from(node)
     }
 
     /// A cache key for the action, which ignores the node and the elapsed time.
-    pub(super) fn code(self) -> u32 {
-        let (kind, what) = match self {
+    pub(super) fn cache_key(self) -> u32 {
+        let (kind, argument) = match self {
             Action::Rates(_) => (0, 0),
             Action::Wake(..) => (1, 0),
             Action::Serve(_, chore) => (2, chore.into()),
             Action::Crash(_, kept) => (3, kept.into()),
-            Action::Start(_, returns) => (4, returns.into()),
+            Action::Start(_, restarts) => (4, restarts.into()),
             Action::Greet(_) => (5, 0),
+            // The three outcomes of a write take the kinds 6 to 8.
             Action::Written(_, file, fate) => (6 + fate as u32, file.into()),
             Action::Ask(_, nth) => (9, nth.into()),
             Action::Deliver(_, packet) => (10, packet.into()),
         };
-        kind << 16 | what
+        kind << 16 | argument
     }
 
     /// The trace lines that replay this action in a [`World`](crate::World).
@@ -65,32 +67,41 @@ impl Action {
         (members, bounds): (usize, &Bounds<P::Wish>),
         packets: &[(usize, usize, Vec<u8>)],
     ) -> String {
-        let who = self.who();
+        let node = self.node();
         let decisions: Vec<Decision<P::Wish>> = match self {
             Action::Rates(fast) => {
                 let (_, drift) = bounds.timers.in_time();
-                let rate = |who: usize| if fast >> who & 1 == 1 { drift } else { -drift };
+                let rate = |node: usize| if fast >> node & 1 == 1 { drift } else { -drift };
                 (0..members)
-                    .map(|who| Decision::Rate(who, rate(who)))
+                    .map(|node| Decision::Rate(node, rate(node)))
                     .collect()
             }
-            Action::Wake(..) => vec![Decision::Wake(who)],
-            Action::Serve(_, chore) => vec![Decision::ServeOnce(who, chore)],
-            Action::Crash(_, kept) => vec![Decision::Crash(who, kept.into()), Decision::Start(who)],
+            Action::Wake(..) => vec![Decision::Wake(node)],
+            Action::Serve(_, chore) => vec![Decision::ServeOnce(node, chore)],
+            Action::Crash(_, kept) => {
+                vec![Decision::Crash(node, kept.into()), Decision::Start(node)]
+            }
+            // The lines of the `Crash` step cover these.
             Action::Start(..) | Action::Greet(_) => Vec::new(),
-            Action::Written(_, file, fate) => vec![Decision::Written(who, file, fate)],
+            Action::Written(_, file, fate) => vec![Decision::Written(node, file, fate)],
             Action::Ask(_, nth) => {
                 vec![Decision::Ask(
-                    who,
-                    bounds.wishes[who][usize::from(nth)].clone(),
+                    node,
+                    bounds.wishes[node][usize::from(nth)].clone(),
                 )]
             }
             Action::Deliver(_, packet) => {
                 let (from, to, bytes) = &packets[usize::from(packet)];
-                let (from, to, words) = (*from, *to, P::words(bytes));
-                vec![Decision::Deliver(Which::Named { from, to, words }, true)]
+                let which = Which::Named {
+                    from: *from,
+                    to: *to,
+                    words: P::words(bytes),
+                };
+                // In a model, a packet stays in flight after it has arrived.
+                vec![Decision::Deliver(which, true)]
             }
         };
+
         let lines: Vec<String> = decisions.iter().map(Decision::to_string).collect();
         match self {
             Action::Wake(_, micros @ 1..) => {

@@ -1,4 +1,4 @@
-//! The bounds of a model.
+//! The bounds of a model: the requests, timers and faults that the model checker explores.
 
 use serde::de::DeserializeOwned;
 

@@ -1,5 +1,8 @@
 //! The model checker's cache of node states, packets and transitions. The real code computes each
 //! transition once.
+//!
+//! Host states and packets are interned: each distinct one is stored once, and is known by its
+//! index. Two host states count as the same if their fingerprints are equal.
 
 use std::collections::HashMap;
 
@@ -11,7 +14,7 @@ use crate::clock::Moment;
 use crate::decision::Members;
 use crate::fingerprint::Print;
 use crate::group::Group;
-use crate::host::{Host, HostConfig, Watch};
+use crate::host::{Clock, Host, HostConfig};
 use crate::law::Fault;
 use crate::process::{Input, Out, Process};
 use crate::search::space::{fold, mix};
@@ -19,7 +22,9 @@ use crate::search::table::Table;
 
 /// The outcome of a node's transition.
 pub(super) struct Transition<F> {
+    /// The id of the host state after the transition.
     pub(super) host: u32,
+    /// The ids of the packets that the node sends.
     pub(super) sent: Vec<u16>,
     pub(super) facts: Vec<F>,
     /// Whether the new state is outside the bounds.
@@ -28,7 +33,7 @@ pub(super) struct Transition<F> {
 
 /// Marks a transition without any observable effect.
 pub(super) const NOTHING: u32 = u32::MAX;
-/// Not computed yet.
+/// Marks a transition that is not computed yet.
 const UNKNOWN: u32 = u32::MAX - 1;
 
 /// Cached data about an interned host state.
@@ -44,23 +49,27 @@ pub(super) struct Cache<P: Process> {
     pub(super) members: usize,
     plan: P::Plan,
     host_config: HostConfig,
-    pub(super) wishes: Vec<Vec<P::Wish>>,
-    /// The permutations of node ids, for symmetry reduction.
-    pub(super) names: Vec<[u8; MEMBERS_MAX]>,
+    /// Each node's client requests.
+    pub(super) requests: Vec<Vec<P::Wish>>,
+    /// The permutations of node ids, for symmetry reduction. The first is the identity.
+    pub(super) permutations: Vec<[u8; MEMBERS_MAX]>,
     pub(super) hosts: Vec<Host<P>>,
     host_info: Vec<HostInfo>,
+    /// Maps a fingerprint to the id of its host state.
     host_ids: Table,
+    /// The sender, receiver and bytes of each packet.
     pub(super) packets: Vec<(usize, usize, Vec<u8>)>,
     packet_ids: HashMap<(usize, usize, Vec<u8>), u16>,
     /// For each node, a bitmap of the packets addressed to it.
     pub(super) inboxes: [[u64; WORDS]; MEMBERS_MAX],
     pub(super) transitions: Vec<Transition<P::Fact>>,
-    /// The indexes of transitions other than deliveries.
-    places: Table,
+    /// Maps a host state and an action other than a delivery to the index of its transition.
+    transition_ids: Table,
     /// Maps a host state and an elapsed time to the later host state.
     later: Table,
-    /// The fingerprint of each host state (and, below, of each packet) under each permutation.
+    /// The fingerprint of each host state under each permutation.
     pub(super) host_prints: Vec<u64>,
+    /// The fingerprint of each packet under each permutation.
     pub(super) packet_prints: Vec<u64>,
     out: Out<P::Fact>,
 }
@@ -69,15 +78,15 @@ impl<P: Process> Cache<P> {
     pub(super) fn new(
         (members, plan): (usize, P::Plan),
         host_config: HostConfig,
-        wishes: Vec<Vec<P::Wish>>,
+        requests: Vec<Vec<P::Wish>>,
         alike: Members,
     ) -> Self {
         Cache {
             members,
             plan,
             host_config,
-            wishes,
-            names: permutations(members, alike),
+            requests,
+            permutations: permutations(members, alike),
             hosts: Vec::new(),
             host_info: Vec::new(),
             host_ids: Table::default(),
@@ -85,7 +94,7 @@ impl<P: Process> Cache<P> {
             packet_ids: HashMap::new(),
             inboxes: [[0; WORDS]; MEMBERS_MAX],
             transitions: Vec::new(),
-            places: Table::default(),
+            transition_ids: Table::default(),
             later: Table::default(),
             host_prints: Vec::new(),
             packet_prints: Vec::new(),
@@ -93,10 +102,11 @@ impl<P: Process> Cache<P> {
         }
     }
 
+    /// The checker's view of a state. A model has no cut links and no recovery phase.
     pub(super) fn group<'a>(&'a self, state: &'a State) -> Group<'a, P> {
         Group {
             hosts: &self.hosts,
-            places: &state.hosts[..self.members],
+            host_indexes: &state.hosts[..self.members],
             now: Moment::default(),
             cut: &[],
             is_calm: false,
@@ -107,41 +117,45 @@ impl<P: Process> Cache<P> {
     }
 
     /// The true time until a node's next timer, in microseconds.
-    pub(super) fn due_in(&self, state: &State, who: usize) -> Option<u64> {
-        self.host_info[state.hosts[who] as usize].due_in
+    pub(super) fn due_in(&self, state: &State, node: usize) -> Option<u64> {
+        self.host_info[state.hosts[node] as usize].due_in
     }
 
     /// The words of the packet bitmap that are in use.
     #[inline]
-    pub(super) fn words(&self) -> usize {
+    pub(super) fn bitmap_words(&self) -> usize {
         self.packets.len().div_ceil(64)
     }
 
-    /// About how much memory it takes.
+    /// An estimate of the memory that the cache takes.
     pub(super) fn bytes(&self) -> usize {
         let host = size_of::<Host<P>>() + size_of::<HostInfo>() + 4 * self.packets.len() + 512;
         self.hosts.len() * host + self.transitions.len() * (size_of::<Transition<P::Fact>>() + 64)
     }
 
-    pub(super) fn host_id(&mut self, who: usize, host: Host<P>) -> u32 {
+    /// Interns a host state, and returns its id.
+    pub(super) fn host_id(&mut self, node: usize, host: Host<P>) -> u32 {
         let now = host.watch.show(Moment::default());
         let before = self.host_prints.len();
-        for names in &self.names {
-            let mut print = Print::new(now, names);
-            print.member(who);
+        for permutation in &self.permutations {
+            let mut print = Print::new(now, permutation);
+            print.member(node);
             host.print(&mut print);
             self.host_prints.push(print.end());
         }
+
+        // The fingerprint under the identity is the key. A known state needs no second set.
         let key = self.host_prints[before];
         if let Some(id) = self.host_ids.get(key) {
             self.host_prints.truncate(before);
             return id;
         }
+
         let id = self.hosts.len() as u32;
         let deadline = host.process.as_ref().and_then(P::poll_timeout);
-        let own = deadline.map(|at| at.saturating_since(now).as_micros());
+        let local_micros = deadline.map(|at| at.saturating_since(now).as_micros());
         self.host_info.push(HostInfo {
-            due_in: own.map(|own| host.watch.takes(own)),
+            due_in: local_micros.map(|local_micros| host.watch.true_time_for(local_micros)),
             on_packet: Vec::new(),
         });
         self.hosts.push(host);
@@ -149,21 +163,24 @@ impl<P: Process> Cache<P> {
         id
     }
 
+    /// Interns a packet, and returns its id.
     fn packet_id(&mut self, from: usize, to: usize, bytes: Vec<u8>) -> u16 {
         let key = (from, to, bytes);
         if let Some(id) = self.packet_ids.get(&key) {
             return *id;
         }
+
         let next = self.packets.len();
         assert!(next < WORDS * 64, "more packets than a state has room for");
         self.inboxes[to][next / 64] |= 1 << (next % 64);
-        for names in &self.names {
-            let mut print = Print::new(Instant::ZERO, names);
+        for permutation in &self.permutations {
+            let mut print = Print::new(Instant::ZERO, permutation);
             print.member(from);
             print.member(to);
             P::print_packet(&key.2, &mut print);
             self.packet_prints.push(mix(print.end()));
         }
+
         self.packets.push(key.clone());
         self.packet_ids.insert(key, next as u16);
         next as u16
@@ -171,17 +188,17 @@ impl<P: Process> Cache<P> {
 
     /// The index of a host's transition on a packet.
     #[inline]
-    pub(super) fn on_packet(&mut self, host: u32, who: usize, packet: usize) -> u32 {
+    pub(super) fn on_packet(&mut self, host: u32, node: usize, packet: usize) -> u32 {
         let known = self.host_info[host as usize].on_packet.get(packet).copied();
         match known.unwrap_or(UNKNOWN) {
             UNKNOWN => {
-                let place = self.compute(host, Action::Deliver(who as u8, packet as u16));
+                let index = self.compute(host, Action::Deliver(node as u8, packet as u16));
                 let known = &mut self.host_info[host as usize].on_packet;
                 if known.len() <= packet {
                     known.resize(packet + 1, UNKNOWN);
                 }
-                known[packet] = place;
-                place
+                known[packet] = index;
+                index
             }
             known => known,
         }
@@ -189,50 +206,64 @@ impl<P: Process> Cache<P> {
 
     /// The index of a host's transition on any action.
     pub(super) fn on_action(&mut self, host: u32, action: Action) -> u32 {
-        if let Action::Deliver(who, packet) = action {
-            return self.on_packet(host, who.into(), packet.into());
+        if let Action::Deliver(node, packet) = action {
+            return self.on_packet(host, node.into(), packet.into());
         }
-        let key = u64::from(host) << 32 | u64::from(action.code());
-        self.places.get(key).unwrap_or_else(|| {
-            let place = self.compute(host, action);
-            self.places.insert(key, place);
-            place
+
+        let key = u64::from(host) << 32 | u64::from(action.cache_key());
+        self.transition_ids.get(key).unwrap_or_else(|| {
+            let index = self.compute(host, action);
+            self.transition_ids.insert(key, index);
+            index
         })
     }
 
+    /// Runs the real code on a copy of a host state. Returns the index of the transition, or
+    /// [`NOTHING`].
     #[cold]
     fn compute(&mut self, id: u32, action: Action) -> u32 {
         let mut host = self.hosts[id as usize].clone();
         let mut out = core::mem::take(&mut self.out);
-        let place = match self.apply(&mut host, action, &mut out) {
-            true => self.keep(id, action, host, &mut out),
-            false => NOTHING,
+        let index = if self.apply(&mut host, action, &mut out) {
+            self.record_transition(id, action, host, &mut out)
+        } else {
+            NOTHING
         };
+
         out.facts.clear();
         out.packets.clear();
         self.out = out;
-        place
+        index
     }
 
     /// Applies an action as a [`World`](crate::World) would. Returns false if it is not enabled.
     fn apply(&self, host: &mut Host<P>, action: Action, out: &mut Out<P::Fact>) -> bool {
-        let (who, now, host_config) = (action.who(), Moment::default(), self.host_config);
+        let node = action.node();
+        let now = Moment::default();
+        let host_config = self.host_config;
         let mut packet;
         let input = match action {
             Action::Rates(_) => return false,
             Action::Wake(..) => Some(Input::Time),
             Action::Serve(_, chore) => return host.serve_once(chore, now, out),
             Action::Crash(_, kept) => return host.crash(kept.into()),
-            Action::Start(_, returns) => {
-                let (seat, seed) = ((who, self.members), mix(returns.into()));
-                return host.start(seat, &self.plan, seed, now, host_config.fault);
+            Action::Start(_, restarts) => {
+                // This is the seed that `World::seed_of_start` gives the node in a replay.
+                let seed = mix(restarts.into());
+                return host.start(
+                    (node, self.members),
+                    &self.plan,
+                    seed,
+                    now,
+                    host_config.fault,
+                );
             }
             Action::Greet(_) => host.first_input(),
             Action::Written(_, file, fate) => match host.end_write(file, fate, host_config.fault) {
                 None => return false,
-                Some(told) => told.map(|is_stored| Input::Written(file, is_stored)),
+                Some(outcome) => outcome.map(|is_stored| Input::Written(file, is_stored)),
             },
-            Action::Ask(_, nth) => Some(Input::Wish(&self.wishes[who][usize::from(nth)])),
+            Action::Ask(_, nth) => Some(Input::Wish(&self.requests[node][usize::from(nth)])),
             Action::Deliver(_, id) => {
                 let (from, _, bytes) = &self.packets[usize::from(id)];
                 packet = bytes.clone();
@@ -247,25 +278,36 @@ impl<P: Process> Cache<P> {
         host.drive(now, input, host_config, out)
     }
 
-    fn keep(&mut self, id: u32, action: Action, after: Host<P>, out: &mut Out<P::Fact>) -> u32 {
+    /// Interns the outcome of a transition from the host state `id`. Returns its index, or
+    /// [`NOTHING`] if it has no effect.
+    fn record_transition(
+        &mut self,
+        id: u32,
+        action: Action,
+        after: Host<P>,
+        out: &mut Out<P::Fact>,
+    ) -> u32 {
         let before = &self.hosts[id as usize];
         if let Some(process) = before.process.as_ref()
             && !matches!(action, Action::Greet(_))
         {
             // Facts that follow from the previous disk state were already reported.
-            let mut told = Vec::new();
-            process.testify(&before.disk, &[], &mut told);
-            out.facts.retain(|fact| !told.contains(fact));
+            let mut reported = Vec::new();
+            process.testify(&before.disk, &[], &mut reported);
+            out.facts.retain(|fact| !reported.contains(fact));
         }
+
         let process = after.process.as_ref();
         let is_beyond = process.is_some_and(|process| process.is_beyond(&self.plan));
-        let host = self.host_id(action.who(), after);
+        let host = self.host_id(action.node(), after);
         let mut sent = Vec::new();
         for (to, bytes) in out.packets.drain(..) {
+            // A state outside the bounds is pruned, so its packets need not use up ids.
             if to < self.members && !is_beyond {
-                sent.push(self.packet_id(action.who(), to, bytes));
+                sent.push(self.packet_id(action.node(), to, bytes));
             }
         }
+
         if host == id && sent.is_empty() && out.facts.is_empty() {
             return NOTHING;
         }
@@ -280,12 +322,12 @@ impl<P: Process> Cache<P> {
 
     /// Advances every host by `micros` of true time.
     pub(super) fn pass(&mut self, hosts: &mut [u32; MEMBERS_MAX], micros: u64) {
-        for (who, id) in hosts.iter_mut().take(self.members).enumerate() {
-            let key = moment(*id, micros);
+        for (node, id) in hosts.iter_mut().take(self.members).enumerate() {
+            let key = elapsed_key(*id, micros);
             *id = self.later.get(key).unwrap_or_else(|| {
                 let mut host = self.hosts[*id as usize].clone();
                 host.watch.pass(micros);
-                let later = self.host_id(who, host);
+                let later = self.host_id(node, host);
                 self.later.insert(key, later);
                 later
             });
@@ -294,11 +336,11 @@ impl<P: Process> Cache<P> {
 
     /// Makes the clocks in the bit mask `fast` run fast, and the others slow.
     pub(super) fn set_rates(&mut self, hosts: &mut [u32; MEMBERS_MAX], fast: u8, drift: i64) {
-        for (who, id) in hosts.iter_mut().take(self.members).enumerate() {
+        for (node, id) in hosts.iter_mut().take(self.members).enumerate() {
             let mut host = self.hosts[*id as usize].clone();
-            let rate = if fast >> who & 1 == 1 { drift } else { -drift };
-            host.watch = Watch::Stands(host.watch.show(Moment::default()), rate);
-            *id = self.host_id(who, host);
+            let rate = if fast >> node & 1 == 1 { drift } else { -drift };
+            host.watch = Clock::Stepped(host.watch.show(Moment::default()), rate);
+            *id = self.host_id(node, host);
         }
     }
 }
@@ -306,15 +348,16 @@ impl<P: Process> Cache<P> {
 /// All permutations of the symmetric nodes, starting with the identity.
 fn permutations(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     let identity: [u8; MEMBERS_MAX] = core::array::from_fn(|me| me as u8);
-    let places: Vec<usize> = alike.iter().take_while(|me| *me < members).collect();
+    let symmetric: Vec<usize> = alike.iter().take_while(|me| *me < members).collect();
     let mut all = vec![identity];
-    for (nth, place) in places.iter().enumerate() {
+    // Each further node is swapped with each earlier one, in all permutations so far.
+    for (nth, node) in symmetric.iter().enumerate() {
         let known = all.clone();
-        for other in &places[..nth] {
-            all.extend(known.iter().map(|names| {
-                let mut names = *names;
-                names.swap(*place, *other);
-                names
+        for other in &symmetric[..nth] {
+            all.extend(known.iter().map(|permutation| {
+                let mut permutation = *permutation;
+                permutation.swap(*node, *other);
+                permutation
             }));
         }
     }
@@ -322,7 +365,7 @@ fn permutations(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
 }
 
 /// The cache key of a host state and an elapsed time.
-fn moment(id: u32, micros: u64) -> u64 {
+fn elapsed_key(id: u32, micros: u64) -> u64 {
     // Both numbers are small, so mix one first to keep pairs from colliding.
     fold(mix(id.into()), micros)
 }
@@ -331,12 +374,13 @@ fn moment(id: u32, micros: u64) -> u64 {
 mod tests {
     use std::collections::HashSet;
 
-    use super::moment;
+    use super::elapsed_key;
 
     #[test]
     fn cache_keys_of_host_and_time_do_not_collide() {
-        let (members, times) = (0..1 << 10, 0..1 << 10);
-        let moments = members.flat_map(|id| times.clone().map(move |micros| moment(id, micros)));
-        assert_eq!(moments.collect::<HashSet<_>>().len(), 1 << 20);
+        let hosts = 0..1 << 10;
+        let times = 0..1 << 10;
+        let keys = hosts.flat_map(|id| times.clone().map(move |micros| elapsed_key(id, micros)));
+        assert_eq!(keys.collect::<HashSet<_>>().len(), 1 << 20);
     }
 }
