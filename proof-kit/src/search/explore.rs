@@ -162,7 +162,7 @@ impl<T: Copy> Search<T> {
         while let Some(state) = self.frontier.pop() {
             expanded += 1;
             // These limits are checked only now and then, so a search may overshoot them a little.
-            if expanded % 1024 == 0 {
+            if expanded.is_multiple_of(1024) {
                 self.measure(space);
                 self.check_limits()?;
             }

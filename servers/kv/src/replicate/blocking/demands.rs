@@ -70,7 +70,7 @@ impl Demands {
                 // The stream or the group is gone. Retry, so that the consumer gets the error.
                 return true;
             };
-            let mut new_entries = stream.entries().behind(group.last);
+            let mut new_entries = stream.entries().after(group.last);
             let Some(requested) = by_source.get_mut(&source(key)) else {
                 return new_entries.next().is_some();
             };

@@ -207,7 +207,7 @@ impl Replica for Engine {
     }
 
     fn raft_facts(&self) -> RaftFacts {
-        self.part()
+        self.describe_node()
     }
 
     fn obstacle(&self) -> Option<String> {
