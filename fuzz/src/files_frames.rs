@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use files::Error;
 use files::chunk::{self, File, FileId};
-use files::names::Names;
+use files::metadata::Metadata;
 use files::wire::{Frame, Message, Request};
 use raft_driver::server::{Context, InMemory as _};
 
-/// The input is frames, each behind one byte with its length. Commands and queries go to the names.
+/// The input is frames, each behind one byte with its length. Commands and queries go to the
+/// metadata.
 ///
 /// # Panics
 ///
 /// If the server's code panics, or an invariant is violated.
 pub fn files_frames(mut data: &[u8]) {
-    let mut names = Names::default();
+    let mut metadata = Metadata::default();
     while let Some(len) = data.split_off_first()
         && let Some(frame) = data.split_off(..usize::from(*len))
     {
@@ -27,33 +28,36 @@ pub fn files_frames(mut data: &[u8]) {
         };
         match request {
             Request::Execute(command) => {
-                let (before, index) = (names.clone(), names.view.index + 1);
-                if names
+                let (before, index) = (metadata.clone(), metadata.view.index + 1);
+                if metadata
                     .apply(*command, &Context::new(index, Duration::from_secs(index)))
                     .is_err()
                 {
-                    assert!(names.buckets == before.buckets && names.chunks == before.chunks);
+                    assert!(metadata.buckets == before.buckets && metadata.chunks == before.chunks);
                 }
-                check(&names);
+                check(&metadata);
             }
-            Request::Query(query) => drop(names.query(&query)),
+            Request::Query(query) => drop(metadata.query(&query)),
             Request::Read(file, range) => drop(read(file, range, rest)),
             Request::Store(file) => change_a_byte(file, rest),
-            Request::Repair(..) | Request::Ping => drop(files::plan::plan(&names)),
+            Request::Repair(..) | Request::Ping => drop(files::plan::plan(&metadata)),
         }
     }
 }
 
-fn check(names: &Names) {
-    let objects = names.buckets.values().flat_map(|it| it.objects.values());
-    let objects = objects.chain(names.trash.values().map(|it| &it.object));
-    let parts = names.uploads.values().flat_map(|it| it.parts.values());
+fn check(metadata: &Metadata) {
+    let objects = metadata.buckets.values().flat_map(|it| it.objects.values());
+    let objects = objects.chain(metadata.trash.values().map(|it| &it.object));
+    let parts = metadata.uploads.values().flat_map(|it| it.parts.values());
     let contents = objects.map(|it| &it.content).chain(parts);
     let mut owned: Vec<_> = contents.flat_map(|it| &it.chunks).map(|it| it.0).collect();
     owned.sort();
-    assert!(names.chunks.keys().eq(&owned), "each chunk has one owner");
-    for (id, server) in &names.view.servers {
-        let copies = names.chunks.values().filter_map(|it| it.copy_on(*id));
+    assert!(
+        metadata.chunks.keys().eq(&owned),
+        "each chunk has one owner"
+    );
+    for (id, server) in &metadata.view.servers {
+        let copies = metadata.chunks.values().filter_map(|it| it.copy_on(*id));
         assert_eq!(copies.count() as u64, server.copies);
     }
 }

@@ -2,7 +2,7 @@
 //! [`Host`], so the simulation runs this same code.
 //!
 //! A file is *listed* if the metadata records it as a copy of a chunk. A *sweep* is a garbage
-//! collection pass over one server's files. The `names` module explains write sessions.
+//! collection pass over one server's files. The `metadata` module explains write sessions.
 //!
 //! These invariants keep writes, repair and garbage collection from interfering:
 //!
@@ -13,7 +13,7 @@
 //! 4. A sweep keeps an unlisted copy while its chunk lacks copies.
 
 mod read;
-mod shift;
+mod session;
 mod upkeep;
 mod write;
 
@@ -26,11 +26,11 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
 
 use crate::chunk::{ChunkId, File, FileId, ServerId};
-use crate::names::{Answer, Change, Command, Found, Query, View};
+use crate::metadata::{Answer, Change, Command, Query, QueryResult, View};
 use crate::wire::{Reply, Request, take};
 use crate::{Error, Result, lock};
 pub use read::{Reader, SEGMENT_BYTES};
-pub use shift::Lease;
+pub use session::Lease;
 
 /// After this time without an answer, the next server is asked as well.
 pub const HEDGE_DELAY: Duration = Duration::from_secs(2);
@@ -38,7 +38,7 @@ pub const HEDGE_DELAY: Duration = Duration::from_secs(2);
 /// The agent's I/O and clock. Every call completes, at the latest with a timeout.
 pub trait Host: Send + Sync {
     /// Executes a command or answers a query on the metadata, linearizably.
-    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>>;
+    fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>>;
 
     /// Stores or reads a copy on a server, which may be this one.
     fn call(
@@ -59,7 +59,7 @@ pub struct Agent {
     pub bad_copies: AtomicU64,
     host: Arc<dyn Host>,
     view: Mutex<Arc<View>>,
-    shifts: Mutex<shift::Shifts>,
+    sessions: Mutex<session::Sessions>,
     /// Held while a write session is being opened, so that concurrent requests open only one.
     opening: futures::lock::Mutex<()>,
 }
@@ -71,7 +71,7 @@ impl Agent {
             bad_copies: AtomicU64::new(0),
             host,
             view: Mutex::default(),
-            shifts: Mutex::default(),
+            sessions: Mutex::default(),
             opening: Default::default(),
         }
     }
@@ -83,7 +83,7 @@ impl Agent {
 
     /// Fetches the current view, caches it and returns it.
     pub async fn refresh(&self) -> Result<Arc<View>> {
-        let new = take!(Found::View, self.query(Query::View).await?);
+        let new = take!(QueryResult::View, self.query(Query::View).await?);
         let mut view = lock(&self.view);
         // Concurrent refreshes may finish out of order, and the cache must not go back.
         if new.index >= view.index {
@@ -92,15 +92,15 @@ impl Agent {
         Ok(Arc::clone(&view))
     }
 
-    pub async fn query(&self, query: Query) -> Result<Found> {
+    pub async fn query(&self, query: Query) -> Result<QueryResult> {
         let request = Request::Query(query);
-        Ok(take!(Reply::Found, self.host.ask_names(request).await?))
+        Ok(take!(Reply::Found, self.host.ask_metadata(request).await?))
     }
 
     /// Sends a command once. A change that must be retried goes through [`commit`](Self::commit).
     pub async fn execute(&self, command: Command) -> Result<Answer> {
         let request = Request::Execute(Box::new(command));
-        Ok(take!(Reply::Answer, self.host.ask_names(request).await?))
+        Ok(take!(Reply::Answer, self.host.ask_metadata(request).await?))
     }
 
     /// Commits a change that lists no new file, and so can use any write session.
@@ -113,13 +113,16 @@ impl Agent {
     /// `late` is a file on this disk that may have arrived after its write had ended. If it is
     /// intact, it saves the transfer.
     pub async fn repair(&self, id: ChunkId, late: Option<FileId>) -> Result<()> {
-        let located = take!(Found::Chunks, self.query(Query::Chunks(vec![id])).await?);
+        let located = take!(
+            QueryResult::Chunks,
+            self.query(Query::Chunks(vec![id])).await?
+        );
         let Some((_, chunk)) = located.first().cloned() else {
             // The chunk has been purged since the repair was planned.
             return Ok(());
         };
 
-        if let Some(file) = late.map(|FileId(_, shift)| chunk.file(id, shift)) {
+        if let Some(file) = late.map(|FileId(_, session)| chunk.file(id, session)) {
             let read = Request::Read(file, 0..file.len as usize);
             if let Ok((_, data)) = self.host.call(self.id, read, Bytes::new()).await {
                 return self.store_and_list(file, data).await;
@@ -138,7 +141,7 @@ impl Agent {
     /// `file` names, and lists that copy.
     async fn store_and_list(&self, mut file: File, data: Bytes) -> Result<()> {
         let lease = self.lease().await?;
-        file.id.1 = lease.shift();
+        file.id.1 = lease.session();
         self.host.call(self.id, Request::Store(file), data).await?;
         self.commit(&lease, Change::Copied(file.id.0))
             .await
@@ -154,7 +157,7 @@ impl Agent {
     /// not recorded as swept.
     pub async fn sweep(&self, files: Vec<FileId>) -> Result<Vec<FileId>> {
         let sweep = take!(
-            Found::Sweep,
+            QueryResult::Sweep,
             self.query(Query::Sweep(self.id, files)).await?
         );
         let is_restored = !sweep.strays.is_empty() && self.refresh().await?.is_restored;

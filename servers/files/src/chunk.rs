@@ -19,11 +19,11 @@ const FORMAT: &[u8; 8] = b"chunk 1\n";
 
 pub type ServerId = u64;
 /// The id of a write session. Later sessions have higher ids.
-pub type ShiftId = u64;
+pub type SessionId = u64;
 
 /// The write session in which a chunk was first written, and its number in that session.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct ChunkId(pub ShiftId, pub u64);
+pub struct ChunkId(pub SessionId, pub u64);
 
 impl ChunkId {
     pub fn to_bytes(self) -> [u8; 16] {
@@ -33,7 +33,7 @@ impl ChunkId {
 
 /// The name of a file: its chunk, and the write session in which this copy was written.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct FileId(pub ChunkId, pub ShiftId);
+pub struct FileId(pub ChunkId, pub SessionId);
 
 impl FileId {
     /// Parses a file name. Only the exact spelling that `Display` writes is accepted.

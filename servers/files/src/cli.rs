@@ -1,7 +1,7 @@
 //! The command line: parses the arguments, sets up logging and the runtime, and runs a subcommand.
 //!
-//! `serve` runs a server. Most other subcommands send a signed `Order` to a running server. `init`,
-//! `recover`, `restore` and `resume` work on a server's directory instead.
+//! `serve` runs a server. Most other subcommands send a signed `AdminRequest` to a running server.
+//! `init`, `recover`, `restore` and `resume` work on a server's directory instead.
 
 /// Like `println!`, but a closed pipe returns an error instead of panicking.
 macro_rules! say {

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 
-use crate::{Order, lock};
+use crate::{AdminRequest, lock};
 
 pub(crate) const REGION: &str = "us-east-1";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -304,7 +304,7 @@ impl Client {
     }
 
     /// Sends an administrative request, and parses its answer from JSON.
-    pub async fn order<T: DeserializeOwned>(&self, order: &Order) -> Result<T> {
+    pub async fn order<T: DeserializeOwned>(&self, order: &AdminRequest) -> Result<T> {
         let answer = self.call("POST /", &[], serde_json::to_vec(order)?).await?;
         serde_json::from_slice(&answer)
             .context("the endpoint is not a server of this release of files")

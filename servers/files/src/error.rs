@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The failure of an operation. A failed change had no effect, except that after `Unavailable` and
-/// `ShiftClosed` its outcome is unknown.
+/// `SessionClosed` its outcome is unknown.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Error {
     NoSuchBucket,
@@ -20,7 +20,8 @@ pub enum Error {
     InvalidPart,
     TooManyParts,
     /// The write session has been closed, so it accepts no more changes.
-    ShiftClosed,
+    #[serde(rename = "ShiftClosed")]
+    SessionClosed,
     /// A copy is missing or has a wrong checksum.
     Damaged,
     /// The receiver has no free buffer.
@@ -48,7 +49,7 @@ impl fmt::Display for Error {
             Self::InvalidWriteOffset => "the offset of an append must be the size of the object",
             Self::InvalidPart => "a part is missing, or has another ETag or checksum",
             Self::TooManyParts => "an object has at most 10,000 parts or appends; copy it first",
-            Self::ShiftClosed => "the server was cut off from its cluster; try again",
+            Self::SessionClosed => "the server was cut off from its cluster; try again",
             Self::Damaged => "the copy is missing or damaged",
             Self::Busy => "the server has no free buffer; slow down",
             Self::Refused(why) | Self::Unavailable(why) => why,

@@ -3,7 +3,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | [`names`] | the state in Raft: objects, chunks, shifts and servers |
+//! | [`metadata`] | the state in Raft: objects, chunks, write sessions and servers |
 //! | [`plan`] | where copies belong, and what to repair first |
 //! | [`agent`] | writing, reading and repairing, without I/O |
 //! | [`chunk`], [`wire`] | the formats of files and messages |
@@ -23,7 +23,7 @@ pub mod client;
 mod error;
 #[cfg(feature = "server")]
 pub mod local;
-pub mod names;
+pub mod metadata;
 pub mod plan;
 #[cfg(feature = "server")]
 mod s3;
@@ -37,7 +37,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use error::{Error, Result};
 #[cfg(feature = "server")]
-pub use server::admin::{Order, Status};
+pub use server::admin::{AdminRequest, Status};
 
 /// Locks a mutex and ignores poisoning: no mutex here guards an invariant that a panic could break.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

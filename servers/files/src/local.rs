@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 
 use crate::chunk::ServerId;
 use crate::client::{Client, Key};
-use crate::{Order, Status};
+use crate::{AdminRequest, Status};
 
 /// How long `Cluster::until` retries. Only a wait that would never end takes this long.
 const WAIT_MAX: Duration = Duration::from_secs(180);
@@ -75,7 +75,7 @@ impl Cluster {
         };
         for id in 1..=servers {
             let role = if id <= 3 {
-                Role::Names
+                Role::Metadata
             } else {
                 Role::ChunksOnly
             };
@@ -118,7 +118,7 @@ impl Cluster {
     /// Prepares a server's directory and starts it. The first server bootstraps the cluster.
     pub async fn add(&mut self, id: ServerId, zone: u64, role: Role) -> Result<()> {
         let role = match role {
-            Role::Names => format!("--raft {}", free_address()?),
+            Role::Metadata => format!("--raft {}", free_address()?),
             Role::ChunksOnly => "--chunks-only".into(),
         };
         let flags = format!(
@@ -210,7 +210,7 @@ impl Cluster {
 
     pub async fn status(&self) -> Result<Status> {
         let server = self.running().next().context("no server runs")?;
-        self.until(async || server.client.order(&Order::Status).await)
+        self.until(async || server.client.order(&AdminRequest::Status).await)
             .await
     }
 
@@ -238,7 +238,7 @@ impl Cluster {
                 // This request also refreshes the server's cached view.
                 server
                     .client
-                    .order::<serde_json::Value>(&Order::Keys)
+                    .order::<serde_json::Value>(&AdminRequest::Keys)
                     .await?;
             }
             Ok(status)
@@ -250,7 +250,7 @@ impl Cluster {
 /// Whether a server holds the metadata as well as chunks.
 #[derive(Clone, Copy)]
 pub enum Role {
-    Names,
+    Metadata,
     ChunksOnly,
 }
 

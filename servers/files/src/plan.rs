@@ -17,7 +17,7 @@ use hashring::{Key, Weighted};
 use serde::{Deserialize, Serialize};
 
 use crate::chunk::{ChunkId, ServerId};
-use crate::names::{COPIES, Chunk, Health, Names, Server, Servers};
+use crate::metadata::{COPIES, Chunk, Health, Metadata, Server, Servers};
 pub use queue::Queue;
 
 /// The most steps in one plan for each target server and number of live copies. The rest wait for
@@ -105,25 +105,25 @@ pub fn live_copies(servers: &Servers, chunk: &Chunk) -> usize {
 
 /// Examines every chunk, and returns the steps to take and a census. Chunks with the fewest live
 /// copies come first, except that those with none come last.
-pub fn plan(names: &Names) -> (Vec<Step>, Census) {
+pub fn plan(metadata: &Metadata) -> (Vec<Step>, Census) {
     // Indexed by the chunk's number of live copies.
     let mut steps = [const { Vec::new() }; COPIES + 1];
     let mut census = Census::default();
     let mut counts = BTreeMap::new();
 
-    for (id, chunk) in &names.chunks {
-        let live = live_copies(&names.view.servers, chunk).min(COPIES);
+    for (id, chunk) in &metadata.chunks {
+        let live = live_copies(&metadata.view.servers, chunk).min(COPIES);
         census.by_copies[live] += 1;
-        if let Some(step) = step(&names.view.servers, *id, chunk, live) {
+        if let Some(step) = step(&metadata.view.servers, *id, chunk, live) {
             census.pending += 1;
             // After a restore, a server that is still sweeping may have an unlisted copy of the
             // chunk, or lack a listed one.
             let is_early = match step {
-                Step::Copy { to, .. } => names.view.is_sweeping(to),
+                Step::Copy { to, .. } => metadata.view.is_sweeping(to),
                 Step::Unlist(..) => chunk
                     .copies
                     .iter()
-                    .any(|copy| names.view.is_sweeping(copy.server)),
+                    .any(|copy| metadata.view.is_sweeping(copy.server)),
             };
             let count = counts.entry((live, step.target())).or_insert(0);
             if !is_early && *count < STEPS_MAX {

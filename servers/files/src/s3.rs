@@ -13,9 +13,9 @@ mod cors;
 mod gate;
 mod headers;
 mod hosts;
-mod intake;
 mod lists;
 mod objects;
+mod request_body;
 mod rewrite;
 mod support;
 mod tags;
@@ -30,7 +30,7 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use crate::Error;
 use crate::server::Node;
-pub(crate) use gate::{Gate, Signed, Stall};
+pub(crate) use gate::{S3Handler, Signed, Stall};
 pub(crate) use hosts::Absences;
 
 type Reply<T> = S3Result<S3Response<T>>;
@@ -114,7 +114,7 @@ impl From<Error> for S3Error {
             Error::TooManyParts => return bad_request("TooManyParts", error),
             Error::Refused(_) => S3ErrorCode::InvalidRequest,
             Error::Busy => S3ErrorCode::SlowDown,
-            Error::ShiftClosed | Error::Damaged | Error::Unavailable(_) => {
+            Error::SessionClosed | Error::Damaged | Error::Unavailable(_) => {
                 S3ErrorCode::ServiceUnavailable
             }
         };
@@ -134,7 +134,7 @@ fn etag(text: &str) -> Option<ETag> {
 /// The name of the object that an input is about.
 macro_rules! name {
     ($input:expr) => {
-        $crate::names::Name {
+        $crate::metadata::Name {
             bucket: $input.bucket.clone(),
             key: $input.key.clone(),
         }

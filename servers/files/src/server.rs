@@ -8,8 +8,8 @@
 //! servers and the access keys.
 
 pub(crate) mod admin;
+mod background;
 pub(crate) mod buffers;
-mod chores;
 pub(crate) mod directory;
 pub(crate) mod disk;
 mod http;
@@ -42,12 +42,12 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, SEGMENT_BYTES};
-use crate::chunk::{CHUNK_BYTES_MAX, FileId, ShiftId};
-use crate::names::{Names, Profile, View};
+use crate::chunk::{CHUNK_BYTES_MAX, FileId, SessionId};
+use crate::metadata::{Metadata, Profile, View};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
-use buffers::{Buffers, charged};
-use directory::{Contacts, Directory, NAMES};
+use buffers::{Buffers, with_permit};
+use directory::{Contacts, Directory, METADATA_FOLDER};
 use disk::Disk;
 use io::Io;
 use network::Network;
@@ -79,7 +79,7 @@ pub(crate) struct Node {
     refreshed: Mutex<Option<Instant>>,
     /// The id of the newest write session, which `split` reads and other servers compare with
     /// theirs.
-    last_shift: Mutex<Option<ShiftId>>,
+    last_session: Mutex<Option<SessionId>>,
     complaints: Complaints,
 }
 
@@ -111,7 +111,7 @@ impl Node {
 
     /// Turns a result into an option, and logs an error as "cannot `what`". The same message is
     /// logged at most once a minute.
-    pub(crate) fn attempt<T>(
+    pub(crate) fn ok_or_log<T>(
         &self,
         what: &str,
         result: Result<T, impl std::fmt::Display>,
@@ -151,7 +151,10 @@ impl Node {
                     .peers
                     .try_take(range.len().max(SEGMENT_BYTES))?;
                 let data = self.io.disk.read(file, range).await?;
-                Ok((Reply::Data(crc32fast::hash(&data)), charged(data, permit)))
+                Ok((
+                    Reply::Data(crc32fast::hash(&data)),
+                    with_permit(data, permit),
+                ))
             }
             Request::Ping => {
                 let report = serde_json::to_vec(&metrics::Report::of(self));
@@ -193,9 +196,9 @@ impl Node {
 }
 
 /// Starts the Raft node, or returns `None` on a server that stores only chunks.
-fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<Handle<Names>>> {
+fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<Handle<Metadata>>> {
     let id = contacts.own.id;
-    let path = options.dir.join(NAMES);
+    let path = options.dir.join(METADATA_FOLDER);
     let Some(address) = &contacts.own.raft else {
         return Ok(None);
     };
@@ -216,7 +219,7 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
         .map(|(address, id)| (id, address))
         .collect();
     if !others.is_empty() {
-        return Ok(Some(builder.join(&others, Names::default())?));
+        return Ok(Some(builder.join(&others, Metadata::default())?));
     }
 
     // This is the only member. If its Raft directory is gone, bootstrapping would silently start
@@ -226,7 +229,9 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
         "{} was lost, and no other server holds the names; run `files recover` with a backup",
         path.display()
     );
-    Ok(Some(builder.bootstrap(&[(id, address)], Names::default())?))
+    Ok(Some(
+        builder.bootstrap(&[(id, address)], Metadata::default())?,
+    ))
 }
 
 /// Chooses the certificate of the S3 port: `--s3-cert` if given, or else the one for peers.
@@ -330,7 +335,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         folder,
         cluster,
         refreshed: Mutex::default(),
-        last_shift: Mutex::default(),
+        last_session: Mutex::default(),
         complaints: Complaints::default(),
     };
     Ok((Arc::new(node), listener, contacts))
@@ -404,11 +409,11 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         }));
     }
 
-    let gate = crate::s3::Gate::new(&node);
+    let s3_handler = crate::s3::S3Handler::new(&node);
     let ended = tokio::select! {
-        () = server.clone().serve(clients, move |request| gate.clone().answer(request)) => Ok(()),
+        () = server.clone().serve(clients, move |request| s3_handler.clone().answer(request)) => Ok(()),
         () = leader::run(&node) => Ok(()),
-        ended = chores::run(&node, contacts) => ended,
+        ended = background::run(&node, contacts) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),
         failure = node.failure() => Err(failure),
         failure = rescue::run(&node) => Err(failure),
@@ -423,7 +428,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         let _ = timeout(DRAIN_TIMEOUT, server.closing.closed()).await;
     }
     if let Some(raft) = node.io.raft().filter(|raft| raft.status().stop.is_none()) {
-        node.attempt(
+        node.ok_or_log(
             "stop cleanly",
             raft.shutdown().await.map_err(Error::unavailable),
         );

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Result;
 use crate::chunk::{ChunkId, File};
-use crate::names::{Answer, Command, Found, Query};
+use crate::metadata::{Answer, Command, Query, QueryResult};
 
 /// Servers name the version of this protocol in their handshake.
 pub const PROTOCOL: &[u8] = b"chunks 1";
@@ -31,7 +31,7 @@ pub enum Request {
 pub enum Reply {
     Done,
     Answer(Answer),
-    Found(Found),
+    Found(QueryResult),
     /// The CRC-32 of the data that follows.
     Data(u32),
     /// Whether the disk takes chunks. The data, if any, is a report in JSON.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use files::agent::{Agent, Host};
 use files::chunk::ChunkId;
 use files::local::{Cluster, Role, damage};
-use files::names::{Amount, Change, Command, Health, Names};
+use files::metadata::{Amount, Change, Command, Health, Metadata};
 use files::plan::{Queue, Step};
 use files::wire::{Reply, Request};
 use futures::future::BoxFuture;
@@ -23,19 +23,19 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-use crate::names::{self, apply, change, founded};
+use crate::metadata::{self, apply, change, founded};
 use crate::support::*;
 
-/// Names that change after every query.
-struct Busy(Mutex<Names>, fn(&mut Names));
+/// Metadata that changes after every query.
+struct Busy(Mutex<Metadata>, fn(&mut Metadata));
 
 impl Host for Busy {
-    fn ask_names(&self, request: Request) -> BoxFuture<'_, files::Result<Reply>> {
-        let (names, Request::Query(query)) = (&mut *self.0.lock().unwrap(), request) else {
+    fn ask_metadata(&self, request: Request) -> BoxFuture<'_, files::Result<Reply>> {
+        let (metadata, Request::Query(query)) = (&mut *self.0.lock().unwrap(), request) else {
             unreachable!()
         };
-        let found = names.query(&query).map(Reply::Found);
-        self.1(names);
+        let found = metadata.query(&query).map(Reply::Found);
+        self.1(metadata);
         Box::pin(async { found })
     }
 
@@ -49,18 +49,18 @@ impl Host for Busy {
 }
 
 #[tokio::test]
-async fn a_pass_does_not_follow_an_open_shift_that_keeps_growing() -> Result<()> {
-    let mut names = founded(3);
-    names::put(&mut names, "old", &Vec::from_iter(1..=1500))?;
-    apply(&mut names, Command::Open(2))?;
-    let write = |names: &mut Names| {
-        let next = names.chunks.size() as u64 + 1;
+async fn a_pass_does_not_follow_an_open_session_that_keeps_growing() -> Result<()> {
+    let mut metadata = founded(3);
+    metadata::put(&mut metadata, "old", &Vec::from_iter(1..=1500))?;
+    apply(&mut metadata, Command::Open(2))?;
+    let write = |metadata: &mut Metadata| {
+        let next = metadata.chunks.size() as u64 + 1;
         assert!(next < 1510, "the pass follows the writer");
-        names::put(names, "busy", &[next]).unwrap();
+        metadata::put(metadata, "busy", &[next]).unwrap();
     };
-    let agent = Agent::new(1, Arc::new(Busy(Mutex::new(names), write)));
+    let agent = Agent::new(1, Arc::new(Busy(Mutex::new(metadata), write)));
     let (horizon, mut after, mut seen) = (agent.horizon().await?, ChunkId::default(), Vec::new());
-    while let Some((files, last)) = agent.held(&horizon, after).await? {
+    while let Some((files, last)) = agent.next_copies(&horizon, after).await? {
         seen.extend(files.iter().map(|it| it.id.0.1));
         after = last;
     }
@@ -70,13 +70,13 @@ async fn a_pass_does_not_follow_an_open_shift_that_keeps_growing() -> Result<()>
 
 #[tokio::test]
 async fn only_trash_that_frees_this_disk_is_evicted_and_none_after_a_restore() -> Result<()> {
-    let mut names = founded(6);
+    let mut metadata = founded(6);
     for number in 1..=20 {
-        names::put(&mut names, "a", &[number])?;
+        metadata::put(&mut metadata, "a", &[number])?;
     }
-    let is_here = |number: &u64| names.chunks[&ChunkId(1, *number)].copy_on(1).is_some();
+    let is_here = |number: &u64| metadata.chunks[&ChunkId(1, *number)].copy_on(1).is_some();
     let here: Vec<_> = (1..20).filter(is_here).take(3).collect();
-    let agent = Agent::new(1, Arc::new(Busy(Mutex::new(names.clone()), |_| ())));
+    let agent = Agent::new(1, Arc::new(Busy(Mutex::new(metadata.clone()), |_| ())));
     for (bytes, files) in [(21, 0), (1, 3)] {
         let oldest = agent.oldest_trash(Amount { bytes, files }, |it| it.is_pinned);
         assert_eq!(
@@ -84,10 +84,10 @@ async fn only_trash_that_frees_this_disk_is_evicted_and_none_after_a_restore() -
             here
         );
     }
-    change(&mut names, Change::Evict(here))?;
-    assert_eq!((names.trash.size(), names.chunks.size()), (16, 17));
-    names.view.is_restored = true;
-    assert!(change(&mut names, Change::Evict(vec![19])).is_err());
+    change(&mut metadata, Change::Evict(here))?;
+    assert_eq!((metadata.trash.size(), metadata.chunks.size()), (16, 17));
+    metadata.view.is_restored = true;
+    assert!(change(&mut metadata, Change::Evict(vec![19])).is_err());
     Ok(())
 }
 
@@ -213,7 +213,8 @@ async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<
 }
 
 #[tokio::test]
-async fn a_server_may_stop_only_while_the_names_and_the_chunks_can_do_without_it() -> Result<()> {
+async fn a_server_may_stop_only_while_the_metadata_and_the_chunks_can_do_without_it() -> Result<()>
+{
     let mut cluster = start(4, "").await?;
     for key in 0..12 {
         put(&cluster.servers[&1], &key.to_string(), random(100_000)).await?;

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::support::{call, start};
 
-/// Runs a script of this folder against server 4, which holds no names.
+/// Runs a script of this folder against server 4, which holds no metadata.
 async fn run(cluster: &Cluster, interpreter: &str, script: &str, scheme: &str) -> Result<()> {
     let mut command = Command::new(interpreter);
     command

@@ -1,11 +1,11 @@
-//! Which names and directories the commands for a stopped server accept.
+//! Which metadata and directories the commands for a stopped server accept.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 
 use anyhow::{Context as _, Result};
 use files::local::Role;
-use files::names::Names;
+use files::metadata::Metadata;
 use loopback::free_address;
 use node_io::{Folder, file};
 use raft_driver::server::{Builder, inspect};
@@ -50,7 +50,7 @@ async fn recover_refuses_what_would_split_or_mix_clusters_and_changes_nothing() 
         "{said}"
     );
 
-    // Server 1 still takes server 2 for one without names.
+    // Server 1 still takes server 2 for one without metadata.
     let line = format!("recover --dir 2 --from saved --raft {}", free_address()?);
     cluster.run(&line).await?;
     cluster.serve(2)?;
@@ -65,13 +65,13 @@ async fn a_backup_without_a_cluster_id_is_recognised_by_its_chunks() -> Result<(
     cluster.add(2, 2, Role::ChunksOnly).await?;
     put(&cluster.servers[&1], "a", "bytes").await?;
     cluster.kill(1).await?;
-    // The driver saves the names as 14c6d6c0 did, since no `files backup` has stored the id.
+    // The driver saves the metadata as 14c6d6c0 did, since no `files backup` has stored the id.
     let root = cluster.root.path().to_owned();
     copy(&root.join("1/names"), &root.join("copy"))?;
     let builder = Builder::new("files", 1, root.join("copy")).listen(free_address()?);
-    let raft = builder.recover(inspect(root.join("copy"))?.group, Names::default())?;
+    let raft = builder.recover(inspect(root.join("copy"))?.group, Metadata::default())?;
     let raft = raft.with_timeout(std::time::Duration::from_secs(120));
-    assert_eq!(raft.read(|names| names.cluster).await?, None);
+    assert_eq!(raft.read(|metadata| metadata.cluster).await?, None);
     raft.backup(root.join("saved")).await?;
     raft.shutdown().await?;
     cluster.serve(1)?;

@@ -239,7 +239,7 @@ async fn appends_go_on_after_a_writer_has_died_and_without_a_spare_server() -> R
     append().await?;
     refused(append().await, "InvalidWriteOffset");
     assert_eq!(get(&cluster.servers[&2], "log").await?, "one two");
-    // The restart closes the dead writer's shift, and repair makes the third copy.
+    // The restart closes the dead writer's session, and repair makes the third copy.
     cluster.serve(3)?;
     cluster.settle().await?;
     cluster.run("purge").await?;

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Context as _, Result};
 use files::client::{Client, Key};
 use files::local::{Cluster, Role, damage};
-use files::names::{AccessKey, Rights};
+use files::metadata::{AccessKey, Rights};
 use harness::secrets::assert_hidden;
 use loopback::process::{Signal, signal};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -77,7 +77,7 @@ async fn a_backup_finds_its_chunks_after_they_have_moved_and_nothing_is_deleted_
     refused(cluster.run("backup 1.log").await, "is no backup");
     put(&cluster.servers[&1], "new", "not saved").await?;
     refused(cluster.run("drain 1").await, "let another join first");
-    cluster.add(4, 1, Role::Names).await?;
+    cluster.add(4, 1, Role::Metadata).await?;
     cluster.settle().await?;
     drain(&mut cluster, 1).await?;
     refused(
@@ -122,7 +122,7 @@ async fn a_restore_beside_a_running_server_does_not_split_the_cluster() -> Resul
     let mut cluster = start(1, "").await?;
     let directory = cluster.servers[&1].directory.clone();
     let alone = fs::read(directory.join("servers"))?;
-    cluster.add(2, 2, Role::Names).await?;
+    cluster.add(2, 2, Role::Metadata).await?;
     cluster.settle().await?;
     cluster
         .until(async || cluster.run("backup saved").await)
@@ -141,13 +141,13 @@ async fn a_restore_beside_a_running_server_does_not_split_the_cluster() -> Resul
 }
 
 #[tokio::test]
-async fn the_names_of_another_cluster_are_not_reported_as_a_taken_id() -> Result<()> {
+async fn the_metadata_of_another_cluster_is_not_reported_as_a_taken_id() -> Result<()> {
     let (mut ours, mut theirs) = (start(1, "").await?, start(1, "").await?);
     ours.kill(1).await?;
     theirs.kill(1).await?;
-    let names = ours.servers[&1].directory.join("names");
-    fs::remove_dir_all(&names)?;
-    fs::rename(theirs.servers[&1].directory.join("names"), names)?;
+    let folder = ours.servers[&1].directory.join("names");
+    fs::remove_dir_all(&folder)?;
+    fs::rename(theirs.servers[&1].directory.join("names"), folder)?;
     let serve = format!("serve --dir 1 --listen {}", ours.servers[&1].listen);
     refused(ours.run(&serve).await, "put the right folder back");
     Ok(())
@@ -313,7 +313,7 @@ fn debug_does_not_show_a_secret_key() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_s3_and_metrics_ports_were_not_held_to_loopback_without_tls() -> Result<()> {
+async fn the_s3_and_metrics_ports_are_held_to_loopback_without_tls() -> Result<()> {
     let mut cluster = start(2, "").await?;
     cluster.kill(2).await?;
     let line = "serve --dir 2 --listen 0.0.0.0:0";

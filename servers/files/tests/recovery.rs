@@ -13,8 +13,8 @@ use loopback::free_address;
 
 use crate::support::*;
 
-const MAJORITY: &str = "A majority of the servers with the names is lost.";
-const ALL_NAMES: &str = "The names are lost on every server.";
+const MAJORITY: &str = "A majority of the servers with the metadata is lost.";
+const ALL_METADATA: &str = "The metadata is lost on every server.";
 const CHUNK_SERVERS: &str = "Only chunk servers are left.";
 const OBJECTS: usize = 10;
 /// The id of the throwaway key in `specimens/key-1`.
@@ -63,10 +63,10 @@ rows! {
     "The last admin key is lost." => a_directory_suffices_for_a_new_key,
     "The wrong server is being drained." => a_cancelled_drain_gives_the_vote_back,
     "A disk is lost, and a majority runs." => a_lost_disk_is_replaced,
-    "One server's names are damaged, and a majority runs." => damaged_names_are_replaced,
+    "One server's metadata is damaged, and a majority runs." => damaged_metadata_is_replaced,
     MAJORITY => one_survivor_needs_no_backup,
-    ALL_NAMES => a_backup_replaces_all_names,
-    CHUNK_SERVERS => a_chunk_server_takes_the_names,
+    ALL_METADATA => a_backup_replaces_all_metadata,
+    CHUNK_SERVERS => a_chunk_server_takes_the_metadata,
     "All survivors have new addresses." => survivors_find_each_other_after_a_move,
 }
 
@@ -203,13 +203,13 @@ async fn a_lost_disk_is_replaced(row: &str) -> Result<()> {
     let mut cluster = filled(3).await?;
     cluster.kill(3).await?;
     run(&cluster, &command(row, 3)?).await?;
-    cluster.add(4, 0, Role::Names).await?;
+    cluster.add(4, 0, Role::Metadata).await?;
     assert_eq!(cluster.settle().await?.voters, [1, 2, 4]);
     refused(cluster.run("drain 3 --cancel").await, "has left already");
     await_files(&cluster, 3 * OBJECTS).await
 }
 
-async fn damaged_names_are_replaced(row: &str) -> Result<()> {
+async fn damaged_metadata_is_replaced(row: &str) -> Result<()> {
     let mut cluster = filled(3).await?;
     cluster.kill(3).await?;
     let before = stored(&cluster.servers[&3])?;
@@ -237,7 +237,7 @@ async fn recover(cluster: &mut Cluster, row: &str, survivors: &[u64]) -> Result<
         files.any(|it| it.ends_with(key.as_bytes()))
     };
     let (kept, gone): (Vec<_>, Vec<_>) = keys().partition(is_kept);
-    if row == ALL_NAMES {
+    if row == ALL_METADATA {
         fs::remove_dir_all(cluster.servers[&first].directory.join("names"))?;
     }
     let line = command(row, first)?.replace("HOST:PORT", &free_address()?.to_string());
@@ -258,7 +258,7 @@ async fn recover(cluster: &mut Cluster, row: &str, survivors: &[u64]) -> Result<
     for line in ["lost", "purge --after-restore"] {
         refused(cluster.run(line).await, "restore --follow");
     }
-    // Commands go to the first running server, and it has to hold the names.
+    // Commands go to the first running server, and it has to hold the metadata.
     let at = format!("--endpoint http://{}", cluster.servers[&first].listen);
     let servers = cluster.status().await?.servers;
     for id in servers.keys().filter(|it| !survivors.contains(it)) {
@@ -297,7 +297,7 @@ async fn ends_well(row: &str, servers: u64, survivors: &[u64]) -> Result<usize> 
         cluster.run(&format!("purge bucket {key}")).await?;
     }
     for id in [10, 11] {
-        cluster.add(id, id % 3, Role::Names).await?;
+        cluster.add(id, id % 3, Role::Metadata).await?;
     }
     let status = cluster.settle().await?;
     assert_eq!(status.voters, [survivors[0], 10, 11]);
@@ -310,11 +310,11 @@ async fn one_survivor_needs_no_backup(row: &str) -> Result<()> {
     holds(ends_well(row, 3, &[3]).await? == 0)
 }
 
-async fn a_backup_replaces_all_names(row: &str) -> Result<()> {
+async fn a_backup_replaces_all_metadata(row: &str) -> Result<()> {
     holds(ends_well(row, 3, &[2]).await? == 0)
 }
 
-async fn a_chunk_server_takes_the_names(row: &str) -> Result<()> {
+async fn a_chunk_server_takes_the_metadata(row: &str) -> Result<()> {
     holds((1..OBJECTS).contains(&ends_well(row, 4, &[4]).await?))
 }
 
@@ -335,7 +335,8 @@ async fn survivors_find_each_other_after_a_move(row: &str) -> Result<()> {
     holds(cluster.settle().await?.voters == [1, 2, 3])
 }
 
-/// Recovers from the same disks with each set of survivors. The first two servers hold the names.
+/// Recovers from the same disks with each set of survivors. The first two servers hold the
+/// metadata.
 async fn matrix(mut cluster: Cluster, [holder, other, a, b]: [u64; 4]) -> Result<()> {
     stop_all(&mut cluster).await?;
     let image = |server: &Server| server.directory.with_extension("image");
@@ -348,7 +349,7 @@ async fn matrix(mut cluster: Cluster, [holder, other, a, b]: [u64; 4]) -> Result
     let sets: [(_, &[u64]); 4] = [
         (MAJORITY, &[holder]),
         (MAJORITY, &[holder, a, b]),
-        (ALL_NAMES, &[holder, other]),
+        (ALL_METADATA, &[holder, other]),
         (CHUNK_SERVERS, &[a, b]),
     ];
     for (row, survivors) in sets {
@@ -371,7 +372,7 @@ async fn any_survivors_recover_when_nothing_has_changed() -> Result<()> {
 async fn any_survivors_recover_when_servers_were_replaced() -> Result<()> {
     let mut cluster = filled(5).await?;
     let old = cluster.status().await?.servers;
-    for (lost, new, role) in [(2, 6, Role::Names), (4, 7, Role::ChunksOnly)] {
+    for (lost, new, role) in [(2, 6, Role::Metadata), (4, 7, Role::ChunksOnly)] {
         cluster.kill(lost).await?;
         run(&cluster, &format!("drain {lost}")).await?;
         cluster.add(new, lost % 3, role).await?;

@@ -2,10 +2,10 @@
 
 use anyhow::Result;
 use files::client::Client;
-use files::names::{Answer, Change, Command, Names, TAGS};
+use files::metadata::{Answer, Change, Command, Metadata, TAGS};
 use hyper::HeaderMap;
 
-use crate::names::{change, founded, name};
+use crate::metadata::{change, founded, name};
 use crate::support::*;
 
 /// Like `call`, but it returns the status and the headers of any response.
@@ -126,7 +126,7 @@ async fn tags_beyond_the_limits_of_s3_change_nothing() -> Result<()> {
 
 #[test]
 fn a_change_of_tags_keeps_the_etag_and_the_time_and_is_not_undone_by_a_copy() {
-    let mut names = founded(3);
+    let mut metadata = founded(3);
     let put = Change::Put {
         name: name("a"),
         written: Default::default(),
@@ -135,24 +135,24 @@ fn a_change_of_tags_keeps_the_etag_and_the_time_and_is_not_undone_by_a_copy() {
         offset: None,
     };
     let command = Command::Change {
-        shift: 1,
+        session: 1,
         number: 0,
         settled: 0,
         change: put.clone(),
     };
     assert_eq!(command.version(), 1);
-    change(&mut names, put).unwrap();
-    let content = |names: &Names| names.buckets["bucket"].objects["a"].content.clone();
-    let before = content(&names);
-    let answer = change(&mut names, Change::Tag(name("a"), Some("a=2".into())));
+    change(&mut metadata, put).unwrap();
+    let content = |metadata: &Metadata| metadata.buckets["bucket"].objects["a"].content.clone();
+    let before = content(&metadata);
+    let answer = change(&mut metadata, Change::Tag(name("a"), Some("a=2".into())));
     assert_eq!(answer, Ok(Answer::Stored(before.summary())));
-    for (index, is_current) in [(before.index, false), (content(&names).index, true)] {
+    for (index, is_current) in [(before.index, false), (content(&metadata).index, true)] {
         let touch = Change::Touch {
             name: name("a"),
             index,
             headers: Vec::new(),
         };
-        assert_eq!(change(&mut names, touch).is_ok(), is_current);
+        assert_eq!(change(&mut metadata, touch).is_ok(), is_current);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The five invariants under proof-kit, on the names, agent and planner that the server runs.
+//! The five invariants under proof-kit, on the metadata, agent and planner that the server runs.
 //!
 //! Node 0 stands for the Raft group: it applies each command that reaches it, however late or
 //! often. Four servers in three zones crash, lose packets and writes, get flipped bytes, and are
@@ -9,7 +9,7 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use files::names::Health;
+use files::metadata::Health;
 use proof_kit::linear::{Timed, search};
 use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Random, law, noticed, storm};
 
@@ -158,7 +158,7 @@ impl Judge<Node> for Invariants {
     fn is_well(&self, group: &Group<'_, Node>) -> bool {
         let world = group.plan.lock().unwrap();
         let objects = world
-            .names
+            .metadata
             .buckets
             .values()
             .flat_map(|it| it.objects.values());

@@ -10,7 +10,7 @@ use raft_driver::server::inspect;
 use crate::recovery::stop_all;
 use crate::support::*;
 
-/// Waits until a server has exited because its names are superseded.
+/// Waits until a server has exited because its metadata is superseded.
 async fn superseded(cluster: &mut Cluster) -> Result<u64> {
     let find = async || {
         let mut servers = cluster.servers.iter();
@@ -32,7 +32,7 @@ async fn follow(cluster: &mut Cluster, id: u64) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_majority_with_names_from_before_a_recovery_stops() -> Result<()> {
+async fn a_majority_with_metadata_from_before_a_recovery_stops() -> Result<()> {
     let mut cluster = start(3, "").await?;
     stop_all(&mut cluster).await?;
     cluster.run("recover --dir 1").await?;
@@ -71,7 +71,7 @@ async fn of_two_recoveries_exactly_one_goes_on() -> Result<()> {
 }
 
 #[tokio::test]
-async fn names_that_were_set_aside_are_shown_and_come_back() -> Result<()> {
+async fn metadata_that_was_set_aside_is_shown_and_comes_back() -> Result<()> {
     let mut cluster = start(1, "").await?;
     stop_all(&mut cluster).await?;
     let dry_run = || {
@@ -80,9 +80,9 @@ async fn names_that_were_set_aside_are_shown_and_come_back() -> Result<()> {
         let output = command.current_dir(&cluster.root).output()?;
         anyhow::Ok(String::from_utf8(output.stderr)?)
     };
-    let names = cluster.servers[&1].directory.join("names");
+    let folder = cluster.servers[&1].directory.join("names");
     let shown_as = |number: u32| {
-        let last = inspect(&names)?.last;
+        let last = inspect(&folder)?.last;
         let (term, index) = (last.term, last.index);
         anyhow::Ok(format!("names.old-{number} (term {term}, index {index})"))
     };
@@ -99,9 +99,9 @@ async fn names_that_were_set_aside_are_shown_and_come_back() -> Result<()> {
     let said = cluster.run("restore --dir 1 --follow").await?;
     assert!(said.contains(&recovered), "{said}");
     refused(cluster.run("recover --dir 1").await, &recovered);
-    fs::remove_dir(&names)?;
+    fs::remove_dir(&folder)?;
     refused(cluster.run("recover --dir 1").await, "rename one of these");
-    fs::rename(names.with_extension("old-1"), &names)?;
+    fs::rename(folder.with_extension("old-1"), &folder)?;
     assert_eq!(dry_run()?, before);
     Ok(())
 }

@@ -22,7 +22,7 @@ async fn write_and_read(cluster: &Cluster, keys: &mut Vec<String>) -> Result<()>
     Ok(())
 }
 
-/// The servers 1 to 3 hold the names.
+/// The servers 1 to 3 hold the metadata.
 async fn upgrade(order: [u64; 4]) -> Result<()> {
     let released = std::env::var_os("FILES_RELEASED").context("FILES_RELEASED is not set")?;
     let has_tags = std::env::var_os("UPGRADE_ADDS_TAGS").is_none();
@@ -60,7 +60,7 @@ async fn upgrade(order: [u64; 4]) -> Result<()> {
 
 #[tokio::test]
 #[ignore = "needs the released program: cargo xtask upgrade"]
-async fn the_servers_with_the_names_go_first() -> Result<()> {
+async fn the_servers_with_the_metadata_go_first() -> Result<()> {
     upgrade([2, 3, 1, 4]).await
 }
 

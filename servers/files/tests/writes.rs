@@ -9,27 +9,27 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use files::agent::{Agent, HEDGE_DELAY, Host};
-use files::names::{Change, Health, Names};
+use files::metadata::{Change, Health, Metadata};
 use files::stall::unless_stalled;
 use files::wire::{Reply, Request};
 use files::{Error, Result};
 use futures::future::BoxFuture;
 
-use crate::names::{apply, change, founded};
+use crate::metadata::{apply, change, founded};
 
 /// The first calls to the other servers fail. The time for retries ends after five pauses.
 struct Broken {
-    names: Mutex<Names>,
+    metadata: Mutex<Metadata>,
     failures: AtomicUsize,
     pauses: AtomicUsize,
 }
 
 impl Host for Broken {
-    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
-        let names = &mut self.names.lock().unwrap();
+    fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
+        let metadata = &mut self.metadata.lock().unwrap();
         Box::pin(ready(match request {
-            Request::Execute(command) => apply(names, *command).map(Reply::Answer),
-            Request::Query(query) => names.query(&query).map(Reply::Found),
+            Request::Execute(command) => apply(metadata, *command).map(Reply::Answer),
+            Request::Query(query) => metadata.query(&query).map(Reply::Found),
             other => panic!("{other:?}"),
         }))
     }
@@ -66,12 +66,12 @@ impl Host for Broken {
 
 /// The number of copies, or the error.
 async fn store(health: Health, failures: usize) -> Result<usize> {
-    let mut names = founded(3);
+    let mut metadata = founded(3);
     for id in [2, 3] {
-        change(&mut names, Change::Health(id, health))?;
+        change(&mut metadata, Change::Health(id, health))?;
     }
     let host = Broken {
-        names: Mutex::new(names),
+        metadata: Mutex::new(metadata),
         failures: failures.into(),
         pauses: 0.into(),
     };

@@ -13,7 +13,7 @@ use futures::stream::FuturesUnordered;
 
 use super::Agent;
 use crate::chunk::{BLOCK_BYTES, ChunkId, ServerId};
-use crate::names::{Found, LOCATED_MAX, Located, Query};
+use crate::metadata::{LOCATED_MAX, Located, Query, QueryResult};
 use crate::wire::{Request, take};
 use crate::{Error, Result};
 
@@ -102,7 +102,7 @@ impl Reader {
             .take(LOCATED_MAX)
             .map(|(id, _)| *id)
             .collect();
-        self.located = take!(Found::Chunks, agent.query(Query::Chunks(ids)).await?);
+        self.located = take!(QueryResult::Chunks, agent.query(Query::Chunks(ids)).await?);
         Ok(())
     }
 
@@ -141,7 +141,7 @@ impl Reader {
         for turn in 0.. {
             let asked = chunk.copies.get(turn).copied();
             if let Some(copy) = asked {
-                let file = chunk.file(id, copy.shift);
+                let file = chunk.file(id, copy.session);
                 let call = agent.host.call(
                     copy.server,
                     Request::Read(file, range.clone()),

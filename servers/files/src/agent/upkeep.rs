@@ -9,17 +9,20 @@ use std::sync::atomic::Ordering;
 use super::Agent;
 use crate::Result;
 use crate::chunk::{ChunkId, File, FileId, ServerId};
-use crate::names::{Amount, Change, Found, Horizon, Occupant, Query};
+use crate::metadata::{Amount, Change, Horizon, Query, QueryResult, TrashUsage};
 use crate::wire::take;
 
 impl Agent {
     /// The end of a pass that starts now.
     pub async fn horizon(&self) -> Result<Horizon> {
-        Ok(take!(Found::Horizon, self.query(Query::Horizon).await?))
+        Ok(take!(
+            QueryResult::Horizon,
+            self.query(Query::Horizon).await?
+        ))
     }
 
     /// The next page of this server's good copies, and the cursor after it. `None` ends the pass.
-    pub async fn held(
+    pub async fn next_copies(
         &self,
         horizon: &Horizon,
         after: ChunkId,
@@ -27,7 +30,10 @@ impl Agent {
         let Some(after) = horizon.skip(after) else {
             return Ok(None);
         };
-        let (mut files, last) = take!(Found::Held, self.query(Query::Held(self.id, after)).await?);
+        let (mut files, last) = take!(
+            QueryResult::Held,
+            self.query(Query::Held(self.id, after)).await?
+        );
         files.retain(|file| horizon.includes(file.id.0));
         Ok(last.map(|last| (files, last)))
     }
@@ -36,11 +42,11 @@ impl Agent {
     /// Returns whether it was reported.
     pub async fn report(&self, server: ServerId, file: FileId) -> Result<bool> {
         let located = take!(
-            Found::Chunks,
+            QueryResult::Chunks,
             self.query(Query::Chunks(vec![file.0])).await?
         );
         let copy = located.first().and_then(|(_, chunk)| chunk.copy_on(server));
-        let is_listed_as_good = copy.is_some_and(|copy| copy.shift == file.1 && copy.is_good);
+        let is_listed_as_good = copy.is_some_and(|copy| copy.session == file.1 && copy.is_good);
         if is_listed_as_good {
             self.mark_damaged(server, vec![file]).await?;
         }
@@ -59,17 +65,17 @@ impl Agent {
     pub async fn oldest_trash(
         &self,
         mut wanted: Amount,
-        is_eligible: fn(&Occupant) -> bool,
-    ) -> Result<Vec<Occupant>> {
+        is_eligible: fn(&TrashUsage) -> bool,
+    ) -> Result<Vec<TrashUsage>> {
         let mut oldest = Vec::new();
         let mut cursor = Some(0);
         while let Some(after) = cursor.filter(|_| !wanted.is_zero()) {
             let found = self.query(Query::Occupants(self.id, after)).await?;
-            let (page, last) = take!(Found::Occupants, found);
-            for occupant in page.into_iter().filter(is_eligible) {
+            let (page, last) = take!(QueryResult::Occupants, found);
+            for usage in page.into_iter().filter(is_eligible) {
                 if !wanted.is_zero() {
-                    wanted.reduce(occupant.amount);
-                    oldest.push(occupant);
+                    wanted.reduce(usage.amount);
+                    oldest.push(usage);
                 }
             }
             cursor = last;

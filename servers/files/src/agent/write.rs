@@ -12,7 +12,7 @@ use futures::{FutureExt as _, StreamExt as _};
 
 use super::{Agent, Lease};
 use crate::chunk::{self, ChunkId, File, FileId, ServerId};
-use crate::names::{COPIES, COPIES_MIN, Chunk, Health, Replica, Server, Servers};
+use crate::metadata::{COPIES, COPIES_MIN, Chunk, Health, Replica, Server, Servers};
 use crate::plan::preferred;
 use crate::wire::Request;
 use crate::{Error, Result};
@@ -62,7 +62,7 @@ impl Agent {
             crc: chunk::crc(&data),
             copies: Vec::new(),
         };
-        let file = chunk.file(id, lease.shift());
+        let file = chunk.file(id, lease.session());
 
         let mut retry_timer = None;
         loop {
@@ -95,7 +95,7 @@ impl Agent {
     /// copies suffice.
     async fn ask_each_once(&self, file: File, data: &Bytes, chunk: &mut Chunk) -> String {
         let view = self.view();
-        let FileId(id, shift) = file.id;
+        let FileId(id, session) = file.id;
         let mut asked: Vec<ServerId> = chunk.copies.iter().map(|copy| copy.server).collect();
         // The asked servers that have failed or were slow. A late answer still counts.
         let mut skipped = Vec::new();
@@ -120,7 +120,7 @@ impl Agent {
                     match result {
                         Ok(_) => chunk.copies.push(Replica {
                             server,
-                            shift,
+                            session,
                             is_good: true,
                         }),
                         Err(error) => {

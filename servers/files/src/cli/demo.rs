@@ -133,7 +133,7 @@ async fn break_and_repair(cluster: &mut Cluster, files: &[File]) -> Result<()> {
     compare(cluster, files).await?;
 
     say!("5. Server 5 joins, and server {leader} is drained.");
-    cluster.add(5, leader % 3, Role::Names).await?;
+    cluster.add(5, leader % 3, Role::Metadata).await?;
     cluster
         .until(async || cluster.run(&format!("drain {leader}")).await)
         .await?;

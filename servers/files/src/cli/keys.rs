@@ -13,9 +13,9 @@ use clap::{ArgGroup, Args, Subcommand};
 use node_io::Folder;
 
 use super::Endpoint;
-use crate::Order;
+use crate::AdminRequest;
 use crate::client::Key;
-use crate::names::{AccessKey, Rights};
+use crate::metadata::{AccessKey, Rights};
 use crate::server::directory::{self, KEY_PREFIX, SERVERS};
 
 /// How long `key add --dir` waits for a running server.
@@ -84,12 +84,12 @@ impl Keys {
                 }
                 let key = Key::random()?;
                 let secret = key.secret.clone();
-                let order = Order::Key(key.id.clone(), Some(AccessKey { secret, rights }));
+                let order = AdminRequest::Key(key.id.clone(), Some(AccessKey { secret, rights }));
                 at.client()?.order::<()>(&order).await?;
                 say!("{}", key.exports());
             }
             KeyAction::List => {
-                let keys: Vec<(String, Rights)> = at.client()?.order(&Order::Keys).await?;
+                let keys: Vec<(String, Rights)> = at.client()?.order(&AdminRequest::Keys).await?;
                 for (id, rights) in keys {
                     if rights.is_admin {
                         say!("{id}  administers");
@@ -98,7 +98,7 @@ impl Keys {
                     }
                 }
             }
-            KeyAction::Remove { id } => at.client()?.order(&Order::Key(id, None)).await?,
+            KeyAction::Remove { id } => at.client()?.order(&AdminRequest::Key(id, None)).await?,
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The commands that operate a running cluster. Each sends signed `Order`s to one server.
+//! The commands that operate a running cluster. Each sends signed `AdminRequest`s to one server.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -15,8 +15,8 @@ use tokio::time::sleep;
 
 use super::progress;
 use crate::client::{Client, iso_time};
-use crate::names::{COPIES, Condition, Name, Summary};
-use crate::{Order, Status};
+use crate::metadata::{COPIES, Condition, Name, Summary};
+use crate::{AdminRequest, Status};
 
 /// `check` stops waiting for repairs that make no progress for this long.
 const STALL_TIME: Duration = Duration::from_secs(120);
@@ -30,7 +30,7 @@ pub(super) struct Show {
 
 impl Show {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
-        let status: Status = client.order(&Order::Status).await?;
+        let status: Status = client.order(&AdminRequest::Status).await?;
         if self.json {
             say!("{}", serde_json::to_string_pretty(&status)?);
         } else {
@@ -141,10 +141,10 @@ pub(super) async fn wait_with_progress(
     let bar = progress(what, 0);
     loop {
         let began = Instant::now();
-        let status = match client.order(&Order::Status).await {
+        let status = match client.order(&AdminRequest::Status).await {
             Ok(status) => status,
             // The request may have failed because of an election, so try once more.
-            Err(_) => client.order(&Order::Status).await?,
+            Err(_) => client.order(&AdminRequest::Status).await?,
         };
         let left = left(&status);
         if left == 0 {
@@ -163,8 +163,8 @@ pub(super) async fn wait_with_progress(
 /// `files check`: orders a scrub, waits for it and for the repairs, and fails if copies are
 /// lacking.
 pub(super) async fn check(client: &Client) -> Result<()> {
-    let before: Status = client.order(&Order::Status).await?;
-    client.order::<()>(&Order::Scrub).await?;
+    let before: Status = client.order(&AdminRequest::Status).await?;
+    client.order::<()>(&AdminRequest::Scrub).await?;
     eprintln!("Waiting for the servers to read all copies, and for the repairs.");
     wait_with_progress(client, "servers that have read all copies", |status| {
         status.scrubbing.len() as u64
@@ -212,7 +212,7 @@ pub(super) struct OkToStop {
 impl OkToStop {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let server = self.server;
-        let order = Order::OkToStop {
+        let order = AdminRequest::OkToStop {
             server,
             allows_outage: self.outage.allow_outage,
         };
@@ -239,9 +239,9 @@ impl Drain {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let id = self.server;
         if self.cancel {
-            return client.order(&Order::CancelDrain(id)).await;
+            return client.order(&AdminRequest::CancelDrain(id)).await;
         }
-        client.order::<()>(&Order::Drain(id)).await?;
+        client.order::<()>(&AdminRequest::Drain(id)).await?;
         say!("Server {id} is removed once three other servers have each of its chunks.");
         if self.wait {
             // An empty server counts as one copy, so that the wait lasts until it is removed.
@@ -279,7 +279,7 @@ impl Trash {
             bucket: self.bucket.clone(),
             key: prefix.clone(),
         };
-        let mut next = Some(Order::Trash(first, 0));
+        let mut next = Some(AdminRequest::Trash(first, 0));
 
         say!("     entry  written                      bytes  key");
         while let Some(order) = next.take() {
@@ -294,7 +294,7 @@ impl Trash {
                     object.size,
                     name.key
                 );
-                next = Some(Order::Trash(name, entry));
+                next = Some(AdminRequest::Trash(name, entry));
             }
         }
         Ok(())
@@ -327,7 +327,7 @@ impl Undelete {
             key: self.key,
         };
         client
-            .order(&Order::Undelete(name, self.entry, condition))
+            .order(&AdminRequest::Undelete(name, self.entry, condition))
             .await
     }
 }
@@ -347,9 +347,9 @@ pub(super) struct Purge {
 impl Purge {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let order = match self.bucket.zip(self.key) {
-            Some((bucket, key)) => Order::PurgeKey(Name { bucket, key }),
-            None if self.after_restore => Order::AllowDeletion,
-            None => Order::Purge,
+            Some((bucket, key)) => AdminRequest::PurgeKey(Name { bucket, key }),
+            None if self.after_restore => AdminRequest::AllowDeletion,
+            None => AdminRequest::Purge,
         };
         client.order(&order).await
     }
@@ -383,7 +383,11 @@ impl Backup {
         // The old backup stays in place until the new one is complete and synced.
         let mut file = tempfile::NamedTempFile::new_in(folder.path()).with_context(unwritable)?;
         let mut body = client
-            .open("POST /", &[], serde_json::to_vec(&Order::Backup)?.into())
+            .open(
+                "POST /",
+                &[],
+                serde_json::to_vec(&AdminRequest::Backup)?.into(),
+            )
             .await?;
         while let Some(frame) = body.frame().await {
             file.write_all(&frame?.into_data().unwrap_or_default())

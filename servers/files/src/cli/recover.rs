@@ -23,13 +23,13 @@ use tracing::subscriber::NoSubscriber;
 
 use super::keys::leave_key;
 use super::setup::{TIMEOUT, single_member_raft};
-use crate::chunk::{FileId, ShiftId};
+use crate::chunk::{FileId, SessionId};
 use crate::client::Client;
-use crate::names::{Command, Name, Names, Profile, Recovery, Rights};
-use crate::server::directory::{self, Directory, NAMES, SERVERS};
+use crate::metadata::{Command, Metadata, Name, Profile, Recovery, Rights};
+use crate::server::directory::{self, Directory, METADATA_FOLDER, SERVERS};
 use crate::server::disk::{Disk, FOLDERS};
 use crate::server::options::address;
-use crate::{Order, Status};
+use crate::{AdminRequest, Status};
 
 const NEXT_STEPS: &str = "\
 Run `files restore --follow` at every other server that holds the names, then start all.
@@ -128,7 +128,7 @@ pub(super) struct Resume {
 impl Resume {
     pub(super) fn run(self) -> Result<()> {
         let directory = Directory::open(&self.dir)?;
-        if resume(directory.folder.path().join(NAMES))? {
+        if resume(directory.folder.path().join(METADATA_FOLDER))? {
             say!("The server can be started. It stops again if it reaches the recovered names.");
         } else {
             say!("Nothing was changed: no stop is stored here, so the server can be started.");
@@ -164,7 +164,10 @@ pub(super) async fn lost(client: &Client) -> Result<()> {
     let mut next = Some(Name::default());
     let mut count = 0;
     while let Some(after) = next.take() {
-        for name in client.order::<Vec<Name>>(&Order::Lost(after)).await? {
+        for name in client
+            .order::<Vec<Name>>(&AdminRequest::Lost(after))
+            .await?
+        {
             say!("{} {:?}", name.bucket, name.key);
             next = Some(name);
             count += 1;
@@ -184,29 +187,29 @@ fn scratch_folder(directory: &Directory) -> Result<TempDir> {
 /// Puts the new metadata in place. If there was old metadata, returns a message that says where it
 /// has been moved.
 fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
-    let names = directory.folder.path().join(NAMES);
+    let folder = directory.folder.path().join(METADATA_FOLDER);
     let mut note = None;
-    if names.exists() {
+    if folder.exists() {
         let aside = (1..u32::MAX)
-            .map(|number| names.with_extension(format!("old-{number}")))
+            .map(|number| folder.with_extension(format!("old-{number}")))
             .find(|path| !path.exists());
         let aside = aside.context("there are too many folders of old names")?;
-        fs::rename(&names, &aside)?;
+        fs::rename(&folder, &aside)?;
         note = Some(format!(
             "The old names are in {}; delete them when all is well.",
             describe(&aside).unwrap_or_else(|| aside.display().to_string())
         ));
     }
 
-    fs::rename(new.keep(), names)?;
+    fs::rename(new.keep(), folder)?;
     directory.folder.sync_names()?;
     Ok(note)
 }
 
 /// The path of a metadata folder with the term and index of its last entry, if it can be read.
-fn describe(names: &Path) -> Option<String> {
-    let last = inspect(names).ok()?.last;
-    let path = names.display();
+fn describe(folder: &Path) -> Option<String> {
+    let last = inspect(folder).ok()?.last;
+    let path = folder.display();
     let term = last.term;
     let index = last.index;
     Some(format!("{path} (term {term}, index {index})"))
@@ -236,7 +239,7 @@ fn set_aside_advice(directory: &Directory) -> String {
 /// starts from `backup`, or else from a copy of the server's own metadata.
 async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir> {
     let own = &directory.contacts.own;
-    let old = directory.folder.path().join(NAMES);
+    let old = directory.folder.path().join(METADATA_FOLDER);
     ensure!(
         backup.is_some() || old.exists(),
         "server {} has no folder `names`; recover at a server that has one, or give a backup with \
@@ -257,21 +260,21 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
         Some(backup) => {
             ensure!(backup.is_file(), "{} is no file", backup.display());
             let advice = "A backup is binary: copy it again, or take another";
-            let restored = builder.restore(backup, Names::default());
+            let restored = builder.restore(backup, Metadata::default());
             restored.map_err(|error| explain(&error, advice))?
         }
         None => {
             let advice = "Recover at another server, or give a backup with --from";
             let advice = format!("{advice}{}", set_aside_advice(directory));
             let survivor =
-                copy_names(&old, new.path()).map_err(|error| explain(&error, &advice))?;
+                copy_metadata(&old, new.path()).map_err(|error| explain(&error, &advice))?;
             let term = survivor.last.term;
             let index = survivor.last.index;
             eprintln!(
                 "The names of server {} end at term {term}, index {index}.",
                 own.id
             );
-            let recovered = builder.recover(survivor.group, Names::default());
+            let recovered = builder.recover(survivor.group, Metadata::default());
             recovered.map_err(|error| explain(&error, &advice))?
         }
     };
@@ -315,7 +318,7 @@ fn explain(error: &std::io::Error, advice: &str) -> anyhow::Error {
 }
 
 /// Copies a metadata folder durably, and inspects the copy.
-fn copy_names(from: &Path, to: &Path) -> std::io::Result<Survivor> {
+fn copy_metadata(from: &Path, to: &Path) -> std::io::Result<Survivor> {
     for name in Folder::unlocked(from).names()? {
         fs::copy(from.join(&name), to.join(&name))?;
         fs::File::open(to.join(&name))?.sync_all()?;
@@ -326,18 +329,18 @@ fn copy_names(from: &Path, to: &Path) -> std::io::Result<Survivor> {
 
 /// Checks that the metadata belongs to this cluster, and commits `Command::Recovered`. Returns the
 /// log index that it had, and whether it came from a recovery that is not finished.
-async fn check_and_recover(directory: &Directory, raft: &Handle<Names>) -> Result<(u64, bool)> {
-    let names = raft.read(Names::clone).await?;
+async fn check_and_recover(directory: &Directory, raft: &Handle<Metadata>) -> Result<(u64, bool)> {
+    let metadata = raft.read(Metadata::clone).await?;
     let contacts = &directory.contacts;
-    let saved = names
+    let saved = metadata
         .view
         .servers
         .values()
         .map(|server| server.profile.clone());
     let mut saved: Vec<_> = saved.collect();
-    let (seen, has_chunk) = scan_disk(directory, &names).await?;
+    let (seen, has_chunk) = scan_disk(directory, &metadata).await?;
 
-    match names.cluster {
+    match metadata.cluster {
         Some(cluster) => ensure!(
             cluster == directory.cluster,
             "these are the names of another cluster, {cluster:016x}, and this server is of {:016x}; \
@@ -360,7 +363,7 @@ async fn check_and_recover(directory: &Directory, raft: &Handle<Names>) -> Resul
     // Wait until the log has recorded the current version. From that entry on, an earlier release
     // refuses the log instead of misreading it.
     let mut status = raft.status();
-    while status.common_version < Names::VERSION {
+    while status.common_version < Metadata::VERSION {
         status = raft.changed(&status).await?;
     }
 
@@ -374,20 +377,21 @@ async fn check_and_recover(directory: &Directory, raft: &Handle<Names>) -> Resul
         gap: (1 << 32) + (node_io::random()? >> 16),
     };
     raft.execute(&Command::Recovered(recovery)).await??;
-    Ok((names.view.index, names.view.is_restored))
+    Ok((metadata.view.index, metadata.view.is_restored))
 }
 
 /// Returns the highest write session among this disk's files, and whether one of them is an intact
 /// chunk of this metadata. Such a chunk identifies metadata from a release that stored no cluster
 /// id.
-async fn scan_disk(directory: &Directory, names: &Names) -> Result<(ShiftId, bool)> {
+async fn scan_disk(directory: &Directory, metadata: &Metadata) -> Result<(SessionId, bool)> {
     let disk = Disk::open(directory.folder.path(), directory.cluster)?;
     let mut seen = 0;
     let mut has_chunk = false;
     for folder in 0..FOLDERS {
         let files = disk.list(folder).await?;
         seen = files.iter().fold(seen, |seen, file| file.1.max(seen));
-        let listed = |&FileId(id, shift): &FileId| Some(names.chunks.get(&id)?.file(id, shift));
+        let listed =
+            |&FileId(id, session): &FileId| Some(metadata.chunks.get(&id)?.file(id, session));
         if let Some(file) = files.iter().find_map(listed).filter(|_| !has_chunk) {
             has_chunk = disk.verify(file).await.is_ok();
         }

@@ -7,10 +7,10 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use raft_driver::server::{Builder, Settings};
 
-use crate::Order;
+use crate::AdminRequest;
 use crate::client::{Client, Key};
-use crate::names::{AccessKey, Answer, Change, Command, Names, Profile, Rights};
-use crate::server::directory::{self, Contacts, Directory, NAMES};
+use crate::metadata::{AccessKey, Answer, Change, Command, Metadata, Profile, Rights};
+use crate::server::directory::{self, Contacts, Directory, METADATA_FOLDER};
 use crate::server::options::address;
 use crate::server::space::size_gib;
 use crate::wire::take;
@@ -120,14 +120,14 @@ impl NewServer {
     async fn init(self, key: &Key) -> Result<()> {
         let folder = Directory::claim(&self.dir)?;
         let own = self.profile()?;
-        let (builder, address) = single_member_raft(&own, &self.dir.join(NAMES))?;
+        let (builder, address) = single_member_raft(&own, &self.dir.join(METADATA_FOLDER))?;
         let raft = builder
-            .bootstrap(&[(own.id, address)], Names::default())?
+            .bootstrap(&[(own.id, address)], Metadata::default())?
             .with_timeout(TIMEOUT);
         raft.execute(&Command::Join(own.clone())).await??;
 
         // Adding a key is a change, and every change needs a write session.
-        let shift = take!(Answer::Id, raft.execute(&Command::Open(own.id)).await??);
+        let session = take!(Answer::Id, raft.execute(&Command::Open(own.id)).await??);
         let rights = Rights {
             is_admin: true,
             ..Rights::default()
@@ -140,7 +140,7 @@ impl NewServer {
             }),
         );
         raft.execute(&Command::Change {
-            shift,
+            session,
             number: 1,
             settled: 1,
             change,
@@ -160,7 +160,7 @@ impl NewServer {
     pub(super) async fn join(self, client: &Client) -> Result<()> {
         let folder = Directory::claim(&self.dir)?;
         let own = self.profile()?;
-        let (cluster, all) = client.order(&Order::Join(own.clone())).await?;
+        let (cluster, all) = client.order(&AdminRequest::Join(own.clone())).await?;
         Directory::create(folder, cluster, &Contacts { own, all })?;
         say!(
             "Server {} has joined cluster {cluster:016x}. Now run `files serve`.",

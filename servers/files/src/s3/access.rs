@@ -18,7 +18,7 @@ use s3s::{Body, S3Error, S3Request, S3Response, S3Result, s3_error};
 use super::headers::{parameters, text};
 use super::rewrite::{field, query_headers};
 use super::{Api, Reply, Signed, hosts, support, unsupported};
-use crate::names::Rights;
+use crate::metadata::Rights;
 use crate::server::{Node, admin};
 
 const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
@@ -173,7 +173,7 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
     }
 }
 
-/// The administrative requests of the command line: `POST /` with an `Order` in JSON.
+/// The administrative requests of the command line: `POST /` with an `AdminRequest` in JSON.
 #[async_trait::async_trait]
 impl S3Route for Api {
     fn is_match(&self, method: &Method, uri: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {

@@ -10,7 +10,7 @@ use super::checksums::{fields, fill};
 use super::lists::{check_bucket, limit, owner};
 use super::objects::find;
 use super::{Reply, etag, name, timestamp, unsupported};
-use crate::names::Object;
+use crate::metadata::Object;
 use crate::server::Node;
 
 /// A page of an object's parts: up to `limit` of those whose numbers are above `after`.

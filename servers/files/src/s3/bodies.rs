@@ -22,12 +22,12 @@ use tokio::time::timeout;
 
 use super::checksums::{Claims, Hashes};
 use super::headers::text;
-use super::intake::Intake;
+use super::request_body::RequestBody;
 use super::{bad_request, chunked};
 use crate::agent::{Lease, Reader, SEGMENT_BYTES};
 use crate::chunk::{BLOCK_BYTES, CHUNK_BYTES_MAX};
-use crate::names::{COPIES, Written};
-use crate::server::buffers::{Pool, charged};
+use crate::metadata::{COPIES, Written};
+use crate::server::buffers::{Pool, with_permit};
 use crate::server::{Node, blocking};
 use crate::{Result, lock};
 
@@ -82,12 +82,12 @@ fn body_error(error: StdError) -> S3Error {
 impl Source {
     /// The body that a client sends.
     pub(super) fn sent<T>(body: Option<StreamingBlob>, request: &S3Request<T>) -> S3Result<Self> {
-        let intake = Intake::of(request)?;
-        intake.stream();
+        let request_body = RequestBody::of(request)?;
+        request_body.stream();
         // `s3s` sets `trailing_headers` exactly if it has verified the head of an `aws-chunked`
         // body.
         let pieces = match request.trailing_headers {
-            Some(_) => chunked::decode(request, intake)?,
+            Some(_) => chunked::decode(request, request_body)?,
             None => stream::iter(body)
                 .flatten()
                 .map_err(body_error)
@@ -198,7 +198,7 @@ impl Source {
             return Err(wrong_length());
         }
         Ok((!data.is_empty()).then(|| match permit {
-            Some(permit) => charged(data, permit),
+            Some(permit) => with_permit(data, permit),
             None => data.into(),
         }))
     }
@@ -301,10 +301,10 @@ async fn next_segment(node: &Node, reader: &mut Reader) -> Result<Bytes> {
     };
     let permit = pool.take(reader.next_bytes()).await;
     let read = reader.next(&node.agent).await;
-    node.attempt("read an object", read.as_ref());
+    node.ok_or_log("read an object", read.as_ref());
     let bytes = read?.unwrap_or_default();
     lock(&node.counters).read_bytes += bytes.len() as u64;
-    Ok(charged(bytes, permit))
+    Ok(with_permit(bytes, permit))
 }
 
 /// Streams an object as the body of a response. A failure at the first segment becomes an error

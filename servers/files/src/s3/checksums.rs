@@ -11,10 +11,10 @@ use s3s::crypto::{Checksum as _, Md5};
 use s3s::{S3Request, S3Result, s3_error};
 
 use super::headers::{set, text};
-use super::intake::Intake;
+use super::request_body::RequestBody;
 use super::unsupported;
 use crate::client::hex;
-use crate::names::{Algorithm, Checksum, Content, Scope};
+use crate::metadata::{Algorithm, Checksum, Content, Scope};
 
 const ALL: [Algorithm; 5] = [
     Algorithm::Crc32,
@@ -27,7 +27,7 @@ const ALL: [Algorithm; 5] = [
 /// The five fields that many types of `s3s` have, by algorithm.
 macro_rules! fields {
     ($value:expr) => {{
-        use $crate::names::Algorithm::*;
+        use $crate::metadata::Algorithm::*;
         [
             (Crc32, &mut $value.checksum_crc32),
             (Crc32c, &mut $value.checksum_crc32c),
@@ -127,7 +127,7 @@ pub(super) fn by_header(header: &str) -> Option<Algorithm> {
 /// The XML of a request, after comparing its checksums.
 pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
     let claims = Claims::of(request)?;
-    let document = Intake::document(request)?;
+    let document = RequestBody::document(request)?;
     claims.check(&Hashes::new(claims.algorithm).with(&document).finish())?;
     Ok(document)
 }
@@ -140,7 +140,7 @@ pub(super) struct Claims {
     /// The checksum in an `x-amz-checksum-*` header.
     value: Option<String>,
     /// The body, if a trailer was announced. The trailer can be read only after the body has ended.
-    trailers: Option<Intake>,
+    trailers: Option<RequestBody>,
 }
 
 impl Claims {
@@ -196,7 +196,7 @@ impl Claims {
                 "Content-MD5 is 16 bytes in base64"
             )),
         });
-        let trailers = has_trailer.then_some(Intake::of(request)?);
+        let trailers = has_trailer.then_some(RequestBody::of(request)?);
         Ok(Self {
             algorithm: named.pop(),
             md5: md5.transpose()?,
@@ -229,7 +229,7 @@ impl Claims {
         let trailer = self
             .trailers
             .as_ref()
-            .map(|intake| intake.trailer(&algorithm.header()));
+            .map(|request_body| request_body.trailer(&algorithm.header()));
         if trailer
             .iter()
             .chain(&self.value)

@@ -14,7 +14,7 @@ use ring::digest::{Context, SHA256};
 use s3s::{S3Error, S3Request, S3Result, s3_error};
 
 use super::headers::{set, text};
-use super::intake::Intake;
+use super::request_body::RequestBody;
 use super::rewrite::{field, signature};
 use crate::client::{Key, hex, sha256};
 
@@ -71,7 +71,7 @@ impl Chain {
 /// The state of decoding one body. A chunk is a line with its size in hex and perhaps a signature,
 /// then its data and a line end. A chunk of size zero is followed by the trailers.
 struct Decoder {
-    intake: Intake,
+    request_body: RequestBody,
     /// The bytes that have arrived and are not decoded yet.
     input: Bytes,
     /// The number of data bytes that remain of the current chunk.
@@ -82,17 +82,17 @@ struct Decoder {
     pending: Option<(Context, String)>,
 }
 
-/// The data of a request whose head `s3s` has verified. At its end `intake` has the trailers.
+/// The data of a request whose head `s3s` has verified. At its end `request_body` has the trailers.
 pub(super) fn decode<T>(
     request: &S3Request<T>,
-    intake: Intake,
+    request_body: RequestBody,
 ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
     let chain = match text(&request.headers, "x-amz-content-sha256") {
         Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER") => None,
-        _ => Some(Chain::new(request, &intake.authorization()).ok_or_else(malformed)?),
+        _ => Some(Chain::new(request, &request_body.authorization()).ok_or_else(malformed)?),
     };
     let decoder = Decoder {
-        intake,
+        request_body,
         input: Bytes::new(),
         left: 0,
         chain,
@@ -108,7 +108,7 @@ impl Decoder {
     /// Waits until `input` has bytes. Returns `false` if the body has ended.
     async fn has_more(&mut self) -> S3Result<bool> {
         while self.input.is_empty() {
-            match self.intake.next_piece().await? {
+            match self.request_body.next_piece().await? {
                 Some(piece) => self.input = piece,
                 None => return Ok(false),
             }
@@ -182,7 +182,7 @@ impl Decoder {
     }
 
     /// Reads the rest of the body as trailers, verifies them if they are signed, and hands them to
-    /// `intake`.
+    /// `request_body`.
     async fn read_trailers(&mut self) -> S3Result {
         let mut trailers = HeaderMap::new();
         let mut stated = String::new();
@@ -212,7 +212,7 @@ impl Decoder {
                 &stated,
             )?;
         }
-        self.intake.set_trailers(trailers);
+        self.request_body.set_trailers(trailers);
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use super::headers::{set, text};
 use super::lists::{configure, setting};
 use super::{Reply, bad_request, checksums};
 use crate::Error;
-use crate::names::Setting;
+use crate::metadata::Setting;
 use crate::server::Node;
 
 /// Bounds the work of a preflight, which needs no signature, and each of whose headers is compared

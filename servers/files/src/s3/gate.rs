@@ -21,11 +21,11 @@ use tokio::time::{Sleep, sleep};
 
 use super::cors::{self, CrossOrigin};
 use super::headers::text;
-use super::intake::{FREE_BYTES, Intake, XML_BYTES_MAX};
+use super::request_body::{FREE_BYTES, RequestBody, XML_BYTES_MAX};
 use super::{Api, hosts, rewrite, unsupported};
 use crate::lock;
 use crate::server::Node;
-use crate::server::buffers::charged;
+use crate::server::buffers::with_permit;
 
 /// Notified when a connection has sent a valid signature, after which new connections no longer
 /// displace it.
@@ -64,12 +64,12 @@ impl Stall {
 
 /// The S3 service of one server.
 #[derive(Clone)]
-pub(crate) struct Gate {
+pub(crate) struct S3Handler {
     node: Arc<Node>,
     service: S3Service,
 }
 
-impl Gate {
+impl S3Handler {
     pub(crate) fn new(node: &Arc<Node>) -> Self {
         let api = Api(Arc::clone(node));
         let mut config = S3Config::default();
@@ -90,13 +90,13 @@ impl Gate {
     /// Answers one request. Every failure becomes an error response.
     pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
         let (head, body) = request.into_parts();
-        let intake = Intake::new(&self.node, &head, body);
+        let request_body = RequestBody::new(&self.node, &head, body);
         let method = head.method.clone();
         let uri = head.uri.clone();
-        let request = Request::from_parts(head, Body::http_body(intake.clone()));
+        let request = Request::from_parts(head, Body::http_body(request_body.clone()));
         // hyper sends no `100 Continue` for an empty body, and botocore then misreads its next
         // response.
-        let lacks_continue = intake.has_ended() && request.headers().contains_key(EXPECT);
+        let lacks_continue = request_body.has_ended() && request.headers().contains_key(EXPECT);
 
         let path = hosts::path(&self.node, request.headers(), &uri);
         let bucket = path.as_ref().ok().and_then(|path| path.get_bucket_name());
@@ -106,7 +106,7 @@ impl Gate {
             Ok(_) if method == Method::OPTIONS => {
                 cors::preflight(&self.node, cross_origin.take()).await
             }
-            Ok(_) => self.call(request, &intake).await,
+            Ok(_) => self.call(request, &request_body).await,
         };
         let mut response = response
             .or_else(S3Error::to_http_response)
@@ -121,7 +121,7 @@ impl Gate {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
         // An unread rest of the body must not be taken for the next request.
-        if lacks_continue || !intake.has_ended() {
+        if lacks_continue || !request_body.has_ended() {
             response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -139,7 +139,11 @@ impl Gate {
     }
 
     /// Passes a request through `s3s`, and corrects the XML of its response.
-    async fn call(&self, request: Request<Body>, intake: &Intake) -> S3Result<Response<Body>> {
+    async fn call(
+        &self,
+        request: Request<Body>,
+        request_body: &RequestBody,
+    ) -> S3Result<Response<Body>> {
         let method = request.method().clone();
         let pool = &self.node.buffers.documents;
         if method == Method::POST {
@@ -159,11 +163,11 @@ impl Gate {
         rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
         let mut request = Request::from_parts(head, body);
         let wants_attributes = request.headers().contains_key("x-amz-object-attributes");
-        request.extensions_mut().insert(intake.clone());
+        request.extensions_mut().insert(request_body.clone());
 
         let response = self.service.call(request).await;
         // `s3s` would report a failure to read the body as an internal error.
-        intake.take_failure()?;
+        request_body.take_failure()?;
         let mut response = response.map_err(|error| s3_error!(InternalError, "{error:?}"))?;
 
         // This skips stored XML objects: the body of an object is a stream, and has no `bytes`.
@@ -180,7 +184,7 @@ impl Gate {
             }
             // Large XML counts against the pool until it has been sent.
             *response.body_mut() = match pool.try_take(xml.len().saturating_sub(FREE_BYTES)) {
-                Ok(permit) => charged(xml, permit).into(),
+                Ok(permit) => with_permit(xml, permit).into(),
                 Err(busy) => return Err(busy.into()),
             };
         }

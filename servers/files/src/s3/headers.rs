@@ -10,7 +10,7 @@ use hyper::{HeaderMap, Uri};
 use s3s::{S3Result, s3_error};
 
 use super::tags;
-use crate::names::{Condition, Content, Headers, TAGS};
+use crate::metadata::{Condition, Content, Headers, TAGS};
 
 /// The prefix that `rewrite` adds to the name of a header that `s3s` would refuse to parse.
 pub(super) const HIDDEN: &str = "x-files-hidden-";
@@ -34,7 +34,7 @@ pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 /// Like `text`, but also finds a header that was hidden from `s3s`.
-fn either<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn text_or_hidden<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     text(headers, name).or_else(|| text(headers, &format!("{HIDDEN}{name}")))
 }
 
@@ -161,10 +161,14 @@ pub(super) fn condition(headers: &HeaderMap, prefix: &str) -> Condition {
 
 /// Evaluates the conditions of a read in the order of RFC 9110 §13.2.2. Returns `false` for "not
 /// modified", and an error for a failed precondition.
-pub(super) fn is_wanted(headers: &HeaderMap, prefix: &str, content: &Content) -> S3Result<bool> {
+pub(super) fn check_read_conditions(
+    headers: &HeaderMap,
+    prefix: &str,
+    content: &Content,
+) -> S3Result<bool> {
     let is_modified = |name| {
         // This reads all three date formats of HTTP. Any other date is ignored (§13.1.3).
-        let since = httpdate::parse_http_date(either(headers, &format!("{prefix}{name}"))?);
+        let since = httpdate::parse_http_date(text_or_hidden(headers, &format!("{prefix}{name}"))?);
         Some(UNIX_EPOCH + Duration::from_secs(content.modified / 1000) > since.ok()?)
     };
     let Condition {

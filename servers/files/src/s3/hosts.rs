@@ -23,7 +23,7 @@ use s3s::{S3ErrorCode, S3Result, s3_error};
 use super::headers::{parameters, text};
 use super::{Api, lists};
 use crate::lock;
-use crate::names::Rights;
+use crate::metadata::Rights;
 use crate::server::Node;
 
 /// How long reads may assume that a bucket still does not exist. This saves each of them a query.

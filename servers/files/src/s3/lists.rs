@@ -11,7 +11,7 @@ use super::uploads::{parse_id, show_id};
 use super::{Reply, access, etag, timestamp, unsupported};
 use crate::Error;
 use crate::client::encode_path;
-use crate::names::{Change, Found, Listing, PAGE_MAX, Page, Query, Setting, Summary};
+use crate::metadata::{Change, Listing, PAGE_MAX, Page, Query, QueryResult, Setting, Summary};
 use crate::server::Node;
 use crate::wire::take;
 
@@ -25,7 +25,7 @@ pub(super) fn owner() -> Option<dto::Owner> {
 
 async fn objects(node: &Node, listing: Listing) -> S3Result<Page<Summary>> {
     Ok(take!(
-        Found::Objects,
+        QueryResult::Objects,
         node.agent.query(Query::Objects(listing)).await?
     ))
 }
@@ -46,7 +46,7 @@ pub(super) async fn setting(
     setting: Setting,
 ) -> crate::Result<Option<String>> {
     let query = Query::Setting(bucket.to_owned(), setting);
-    Ok(take!(Found::Setting, node.agent.query(query).await?))
+    Ok(take!(QueryResult::Setting, node.agent.query(query).await?))
 }
 
 /// Replaces a setting of a bucket, or removes it if `value` is `None`.
@@ -152,7 +152,10 @@ pub(super) async fn list_buckets(
     let prefix = input.prefix.as_deref().unwrap_or("");
     let after = input.continuation_token.unwrap_or_default();
 
-    let mut buckets = take!(Found::Buckets, node.agent.query(Query::Buckets).await?);
+    let mut buckets = take!(
+        QueryResult::Buckets,
+        node.agent.query(Query::Buckets).await?
+    );
     buckets.retain(|(name, _)| rights.can_read(name) && name.starts_with(prefix) && *name > after);
 
     let limit = match input.max_buckets {
@@ -380,7 +383,7 @@ pub(super) async fn list_multipart_uploads(
         after.map_err(|_| s3_error!(InvalidArgument, "upload-id-marker is no id of an upload"))?;
 
     let query = Query::Uploads(listing.clone(), after);
-    let page = take!(Found::Uploads, node.agent.query(query).await?);
+    let page = take!(QueryResult::Uploads, node.agent.query(query).await?);
     Ok(S3Response::new(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         prefix: encoding.show(&listing.prefix),

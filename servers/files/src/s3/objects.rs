@@ -15,12 +15,13 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::bodies::{self, SMALL_BYTES, Source};
 use super::checksums::{self, Claims, fields, fill};
-use super::headers::{self, condition, http_date, is_wanted, set, text};
+use super::headers::{self, check_read_conditions, condition, http_date, set, text};
 use super::{Reply, access, etag, lists, name, tags, timestamp, unsupported};
 use crate::Error;
 use crate::agent::Reader;
-use crate::names::{
-    Answer, Change, Checksum, Condition, Expected, Found, Located, Name, Object, Query, Scope, TAGS,
+use crate::metadata::{
+    Answer, Change, Checksum, Condition, Expected, Located, Name, Object, Query, QueryResult,
+    Scope, TAGS,
 };
 use crate::server::Node;
 use crate::wire::take;
@@ -32,7 +33,7 @@ const DELETED_PER_COMMAND: usize = 100;
 /// Looks up an object, and the locations of its first chunks.
 pub(super) async fn find(node: &Node, name: Name) -> crate::Result<(Arc<Object>, Located)> {
     Ok(take!(
-        Found::Object,
+        QueryResult::Object,
         node.agent.query(Query::Object(name)).await?
     ))
 }
@@ -108,7 +109,7 @@ async fn open<T>(
     let content = &object.content;
     let size = object.content.size;
     let mut headers = headers::of_object(content, &object.headers, &request.uri)?;
-    if !is_wanted(&request.headers, "", content)? {
+    if !check_read_conditions(&request.headers, "", content)? {
         let mut unchanged = s3_error!(NotModified);
         unchanged.set_headers(headers);
         return Err(unchanged);
@@ -135,7 +136,7 @@ async fn open<T>(
 
     let len = bytes.end - bytes.start;
     set(&mut headers, "content-length", &len.to_string())?;
-    // `Gate` turns the status into 206 when it sees this header.
+    // `S3Handler` turns the status into 206 when it sees this header.
     if (range.is_some() || part.is_some()) && !bytes.is_empty() {
         let content_range = format!("bytes {}-{}/{size}", bytes.start, bytes.end - 1);
         set(&mut headers, "content-range", &content_range)?;
@@ -210,7 +211,7 @@ pub(super) async fn find_copy_source<T>(
     }
 
     let (object, located) = find(node, name.clone()).await?;
-    if is_wanted(&request.headers, "x-amz-copy-source-", &object.content)? {
+    if check_read_conditions(&request.headers, "x-amz-copy-source-", &object.content)? {
         Ok((name, object, located))
     } else {
         Err(Error::PreconditionFailed.into())

@@ -71,7 +71,7 @@ fn is_unreadable(name: &str, value: &HeaderValue, is_read: bool) -> bool {
     }
 }
 
-/// Renames the headers that `s3s` must not parse. `headers::either` finds them again.
+/// Renames the headers that `s3s` must not parse. `headers::text_or_hidden` finds them again.
 fn hide(headers: &mut HeaderMap, names: &[String]) -> S3Result {
     for name in names {
         let value = text(headers, name).unwrap_or_default().to_owned();

@@ -13,7 +13,7 @@ use super::headers::{pairs, text};
 use super::lists::{configure, setting};
 use super::objects::find;
 use super::{Reply, checksums, name};
-use crate::names::{Change, Headers, Setting, TAGS};
+use crate::metadata::{Change, Headers, Setting, TAGS};
 use crate::server::Node;
 
 const OBJECT_TAGS_MAX: usize = 10;

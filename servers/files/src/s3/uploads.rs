@@ -13,12 +13,12 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::bodies::{self, Source};
 use super::checksums::{self, Claims, Hashes, fields, fill, stated};
 use super::headers::{self, condition, text};
-use super::intake::Intake;
+use super::request_body::RequestBody;
 use super::{Reply, etag, lists, name, objects, timestamp};
 use crate::agent::Reader;
-use crate::names::{
-    Algorithm, Answer, Change, Checksum, Completion, Content, Found, Name, PARTS_MAX, Query, Scope,
-    Summary, Upload,
+use crate::metadata::{
+    Algorithm, Answer, Change, Checksum, Completion, Content, Name, PARTS_MAX, Query, QueryResult,
+    Scope, Summary, Upload,
 };
 use crate::server::{Node, blocking};
 use crate::wire::take;
@@ -50,7 +50,7 @@ fn part_number(number: i32) -> S3Result<u16> {
 /// Looks up an upload, with at most `parts` of its parts, beginning after part number `after`.
 async fn find(node: &Node, name: &Name, id: u64, after: u16, parts: usize) -> Result<Box<Upload>> {
     let query = Query::Upload(name.clone(), id, after, parts);
-    Ok(take!(Found::Upload, node.agent.query(query).await?))
+    Ok(take!(QueryResult::Upload, node.agent.query(query).await?))
 }
 
 pub(super) async fn create_multipart_upload(
@@ -303,7 +303,7 @@ pub(super) async fn complete_multipart_upload(
     // Only Content-MD5 is about the XML; the other checksums are about the object.
     Claims::of(&request)?.check(
         &Hashes::new(None)
-            .with(&Intake::document(&request)?)
+            .with(&RequestBody::document(&request)?)
             .finish(),
     )?;
 

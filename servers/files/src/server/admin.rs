@@ -1,5 +1,5 @@
-//! The administration API. The commands of `files` send a signed `POST /` with an [`Order`] in
-//! JSON, and get JSON back, or the file in the case of a backup.
+//! The administration API. The commands of `files` send a signed `POST /` with an
+//! [`AdminRequest`] in JSON, and get JSON back, or the file in the case of a backup.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -16,9 +16,9 @@ use super::io::within;
 use super::metrics::Report;
 use super::{Node, TICK, blocking, ok_to_stop};
 use crate::chunk::ServerId;
-use crate::names::{
-    AccessKey, Answer, Change, Command, Condition, Found, Name, Names, PAGE_MAX, Profile, Query,
-    Servers,
+use crate::metadata::{
+    AccessKey, Answer, Change, Command, Condition, Metadata, Name, PAGE_MAX, Profile, Query,
+    QueryResult, Servers,
 };
 use crate::plan::{Census, plan};
 use crate::wire::{Request, take};
@@ -26,7 +26,7 @@ use crate::{Error, Result};
 
 /// A request of an administrator.
 #[derive(Serialize, Deserialize)]
-pub enum Order {
+pub enum AdminRequest {
     Status,
     /// Answers with the cluster's id and its servers.
     Join(Profile),
@@ -94,7 +94,7 @@ fn json(value: &impl Serialize) -> Result<Body> {
 }
 
 /// Executes an order. The caller has checked that the access key may administer.
-pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
+pub(crate) async fn answer(node: &Node, order: AdminRequest) -> Result<Body> {
     let agent = &node.agent;
 
     // The advice is appended here because the state machine stores its refusals, so the text of a
@@ -108,15 +108,15 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
 
     // Orders that map to a single `Change` are executed below. All others return from their arm.
     let change = match order {
-        Order::Status => {
-            let names = node.io.names().await?;
+        AdminRequest::Status => {
+            let metadata = node.io.metadata().await?;
             let raft = node.io.member()?.status();
             let cluster = node.cluster;
-            let status = blocking(move || status(cluster, &names, &raft));
+            let status = blocking(move || status(cluster, &metadata, &raft));
             let (status, reports) = join(status, reports(node)).await;
             return json(&Status { reports, ..status });
         }
-        Order::Join(profile) => {
+        AdminRequest::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
             let view = node.refresh().await?;
             let profiles: Vec<_> = view
@@ -126,7 +126,7 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
                 .collect();
             return json(&(node.cluster, profiles));
         }
-        Order::Keys => {
+        AdminRequest::Keys => {
             let view = node.refresh().await?;
             let rights: Vec<_> = view
                 .keys
@@ -135,19 +135,24 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
                 .collect();
             return json(&rights);
         }
-        Order::Trash(name, entry) => {
+        AdminRequest::Trash(name, entry) => {
             return json(&take!(
-                Found::Trash,
+                QueryResult::Trash,
                 agent.query(Query::Trash(name, entry)).await?
             ));
         }
-        Order::Lost(after) => {
-            let names = node.io.names().await?;
-            names.view.ensure_all_counted().map_err(advise)?;
-            let page = move || names.unreadable(&after).take(PAGE_MAX).collect::<Vec<_>>();
+        AdminRequest::Lost(after) => {
+            let metadata = node.io.metadata().await?;
+            metadata.view.ensure_all_counted().map_err(advise)?;
+            let page = move || {
+                metadata
+                    .unreadable(&after)
+                    .take(PAGE_MAX)
+                    .collect::<Vec<_>>()
+            };
             return json(&blocking(page).await);
         }
-        Order::OkToStop {
+        AdminRequest::OkToStop {
             server,
             allows_outage,
         } => {
@@ -157,19 +162,19 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
             .small_groups();
             return json(&ok_to_stop::ask(node, server, small_groups).await?);
         }
-        Order::Backup => return backup(node).await.map_err(Error::unavailable),
-        Order::Key(id, key) => Change::Key(id, key),
-        Order::Drain(server) => Change::Drain(server),
-        Order::CancelDrain(server) => Change::CancelDrain(server),
-        Order::PurgeKey(name) => Change::PurgeKey(name),
-        Order::Scrub => Change::Scrub,
-        Order::Undelete(name, entry, condition) => Change::Undelete {
+        AdminRequest::Backup => return backup(node).await.map_err(Error::unavailable),
+        AdminRequest::Key(id, key) => Change::Key(id, key),
+        AdminRequest::Drain(server) => Change::Drain(server),
+        AdminRequest::CancelDrain(server) => Change::CancelDrain(server),
+        AdminRequest::PurgeKey(name) => Change::PurgeKey(name),
+        AdminRequest::Scrub => Change::Scrub,
+        AdminRequest::Undelete(name, entry, condition) => Change::Undelete {
             name,
             entry,
             condition,
         },
-        Order::Purge => Change::Purge,
-        Order::AllowDeletion => Change::AllowDeletion,
+        AdminRequest::Purge => Change::Purge,
+        AdminRequest::AllowDeletion => Change::AllowDeletion,
     };
 
     let explain = |error| match error {
@@ -204,16 +209,19 @@ async fn reports(node: &Node) -> BTreeMap<ServerId, Report> {
 }
 
 /// Computes the status without `reports`. It visits every chunk, so run it on a blocking thread.
-fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> Status {
-    let view = &names.view;
-    let chunks = plan(names).1;
+fn status(cluster: u64, metadata: &Metadata, raft: &raft_driver::server::Status) -> Status {
+    let view = &metadata.view;
+    let chunks = plan(metadata).1;
 
     // Search the objects only if some chunk has no live copy, and no running server may still find
     // one after a restore.
     let unreadable = if chunks.by_copies[0] == 0 || view.awaited().any(|server| server.answers()) {
         Vec::new()
     } else {
-        names.unreadable(&Name::default()).take(PAGE_MAX).collect()
+        metadata
+            .unreadable(&Name::default())
+            .take(PAGE_MAX)
+            .collect()
     };
     let scrubbing = view.servers.values().filter(|server| {
         server.answers()
@@ -230,21 +238,21 @@ fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> St
             .map(|member| member.id.value())
             .collect(),
         servers: view.servers.clone(),
-        buckets: names.buckets.size(),
-        objects: names
+        buckets: metadata.buckets.size(),
+        objects: metadata
             .buckets
             .values()
             .map(|bucket| bucket.objects.size())
             .sum(),
-        uploads: names.uploads.size(),
-        trash: names.trash.size(),
+        uploads: metadata.uploads.size(),
+        trash: metadata.trash.size(),
         chunks,
-        bad_copies: names.bad_copies,
+        bad_copies: metadata.bad_copies,
         unreadable,
         scrubbing: scrubbing.map(|server| server.profile.id).collect(),
         is_restored: view.is_restored,
         awaited: view.awaited().map(|server| server.profile.id).collect(),
-        trash_bytes: names.trash_bytes(),
+        trash_bytes: metadata.trash_bytes(),
         reports: BTreeMap::new(),
         health: Some(raft.health.to_string()),
     }
@@ -252,7 +260,7 @@ fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> St
 
 /// Streams a backup of the metadata, by way of a temporary file.
 async fn backup(node: &Node) -> anyhow::Result<Body> {
-    if node.io.names().await?.cluster.is_none() {
+    if node.io.metadata().await?.cluster.is_none() {
         // Store the cluster's id, so that the backup says which cluster it belongs to. During a
         // rolling upgrade this is refused, and the backup has no id.
         let _ = node.agent.change(Change::Identify(node.cluster)).await;

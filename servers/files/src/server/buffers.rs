@@ -85,7 +85,7 @@ impl Buffers {
 
 /// Attaches a permit to `bytes`. The permit is returned when the last queue or thread has dropped
 /// its reference to them.
-pub(crate) fn charged(bytes: impl Into<Bytes>, permit: Permit) -> Bytes {
+pub(crate) fn with_permit(bytes: impl Into<Bytes>, permit: Permit) -> Bytes {
     struct Charged {
         bytes: Bytes,
         _permit: Permit,

@@ -20,13 +20,13 @@ use raft_driver::server::{Builder, Settings};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::io::NAMES_TIMEOUT;
-use crate::names::Profile;
+use super::io::METADATA_TIMEOUT;
+use crate::metadata::Profile;
 
 /// The name that `raft-driver` derives for the cluster `files`. The port for chunks uses the same
 /// name, so that one certificate serves both ports.
 const PROGRAM: &str = "cluster-files";
-pub(crate) const NAMES: &str = "names";
+pub(crate) const METADATA_FOLDER: &str = "names";
 pub(crate) const SERVERS: &str = "servers";
 /// A file whose name is this prefix and an id holds an access key, which the server is to add to
 /// the metadata.
@@ -212,5 +212,5 @@ impl Peering {
 pub(crate) fn raft(id: u64, path: &Path, announce: &str, settings: Settings) -> Builder {
     Builder::new("files", id, path)
         .announce(announce)
-        .settings(settings.call_timeout(NAMES_TIMEOUT))
+        .settings(settings.call_timeout(METADATA_TIMEOUT))
 }

@@ -15,20 +15,20 @@ use super::disk::Disk;
 use super::network::Network;
 use crate::agent::Host;
 use crate::chunk::{BLOCK_BYTES, ServerId};
-use crate::names::{Names, Profile};
+use crate::metadata::{Metadata, Profile};
 use crate::stall::unless_stalled;
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
 /// The timeout of a command or a query in the Raft group.
-pub(crate) const NAMES_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of other requests, such as storing or reading a copy.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Io {
     pub(crate) id: ServerId,
     /// `None` on a server that stores only chunks. The node is replaced when a drain is cancelled.
-    pub(crate) raft: Mutex<Option<Handle<Names>>>,
+    pub(crate) raft: Mutex<Option<Handle<Metadata>>>,
     pub(crate) disk: Arc<Disk>,
     pub(crate) network: Arc<Network>,
     /// The other servers that hold the metadata, beginning with the one that answered last.
@@ -60,12 +60,12 @@ impl Io {
             .collect();
     }
 
-    pub(crate) fn raft(&self) -> Option<Handle<Names>> {
+    pub(crate) fn raft(&self) -> Option<Handle<Metadata>> {
         lock(&self.raft).clone()
     }
 
     /// The Raft node, unless it has yet to join or was removed.
-    pub(crate) fn member(&self) -> Result<Handle<Names>> {
+    pub(crate) fn member(&self) -> Result<Handle<Metadata>> {
         let member = self.raft().filter(|raft| {
             use Waiting::{Admission, AdmissionBlocked, Discovery, NotAdded, Removed};
             let status = raft.status();
@@ -84,9 +84,9 @@ impl Io {
     }
 
     /// A linearizable snapshot of the metadata. It is cheap, because the large maps are shared.
-    pub(crate) async fn names(&self) -> Result<Names> {
+    pub(crate) async fn metadata(&self) -> Result<Metadata> {
         self.member()?
-            .read(Names::clone)
+            .read(Metadata::clone)
             .await
             .map_err(Error::unavailable)
     }
@@ -107,7 +107,7 @@ impl Io {
             Ok(())
         };
 
-        let Ok(reached) = tokio::time::timeout(NAMES_TIMEOUT / 2, reached).await else {
+        let Ok(reached) = tokio::time::timeout(METADATA_TIMEOUT / 2, reached).await else {
             // Without a majority the version is unknown. This read then fails with `Unavailable`,
             // so that the caller retries instead of being told to upgrade.
             raft.read(|_| ()).await.map_err(Error::unavailable)?;
@@ -135,7 +135,7 @@ impl Io {
             let compared = has_compared.wait_for(|has| *has).await;
             compared.map(drop).map_err(Error::unavailable)
         };
-        within(NAMES_TIMEOUT, compared).await
+        within(METADATA_TIMEOUT, compared).await
     }
 
     /// Answers a request with this server's own Raft node or disk. It never calls another server's
@@ -149,7 +149,7 @@ impl Io {
                 Reply::Answer(answer.map_err(Error::unavailable)??)
             }
             Request::Query(query) => {
-                let found = self.member()?.read(move |names| names.query(&query));
+                let found = self.member()?.read(move |metadata| metadata.query(&query));
                 Reply::Found(found.await.map_err(Error::unavailable)??)
             }
             Request::Store(file) => self.disk.store(file, data).await.map(|()| Reply::Done)?,
@@ -175,7 +175,7 @@ impl Io {
 
         for holder in holders.iter().copied().chain(others) {
             let call = self.network.call(holder, request.clone(), Bytes::new());
-            match within(NAMES_TIMEOUT + Duration::from_secs(1), call).await {
+            match within(METADATA_TIMEOUT + Duration::from_secs(1), call).await {
                 // A server that is not known to hold the metadata is expected to fail.
                 Err(Error::Unavailable(_)) if !holders.contains(&holder) => {}
                 Err(Error::Unavailable(why)) => reasons += &format!("; server {holder}: {why}"),
@@ -195,7 +195,7 @@ impl Io {
 }
 
 impl Host for Io {
-    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
+    fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
             match self.member() {
                 Ok(_) => Ok(self.answer(request, Bytes::new()).await?.0),

@@ -26,7 +26,7 @@ use super::metrics::PlanSummary;
 use super::{Node, TICK, blocking};
 use crate::agent::Host as _;
 use crate::chunk::{ChunkId, ServerId};
-use crate::names::{Ages, Answer, Change, Health, Names, View};
+use crate::metadata::{Ages, Answer, Change, Health, Metadata, View};
 use crate::plan::{Queue, Step, plan};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
@@ -37,7 +37,7 @@ pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The age at which an unfinished multipart upload is aborted.
 const UPLOAD_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
 /// A write session is closed if it has not been renewed for this long.
-const SHIFT_SILENCE: Duration = Duration::from_secs(600);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
 /// Planning visits every chunk, so a large cluster plans less often, unless something changes.
 const PLAN_PAUSE_PER_CHUNK: Duration = Duration::from_micros(30);
 /// How far the repair may be ahead of its rate, since timers are too coarse for small chunks.
@@ -68,7 +68,7 @@ pub(super) async fn run(node: &Node) {
 }
 
 /// Waits until the node's status satisfies `holds`. Returns `false` if the node stops first.
-async fn until(raft: &Handle<Names>, holds: impl Fn(&Status) -> bool) -> bool {
+async fn until(raft: &Handle<Metadata>, holds: impl Fn(&Status) -> bool) -> bool {
     let mut status = raft.status();
     while status.stop.is_none() && !holds(&status) {
         status = raft
@@ -117,7 +117,7 @@ async fn keep_monitoring(node: &Node) {
                 };
                 if health != server.health {
                     tracing::info!("server {id} is {health}");
-                    node.attempt(
+                    node.ok_or_log(
                         "record a server's health",
                         node.agent.change(Change::Health(id, health)).await,
                     );
@@ -135,7 +135,7 @@ async fn keep_expiring(node: &Node) {
     let ages = Ages {
         trash: options.trash_time,
         upload: UPLOAD_AGE_MAX,
-        shift: SHIFT_SILENCE,
+        session: SESSION_TIMEOUT,
         suspicion: options.repair_after,
     };
     loop {
@@ -146,7 +146,7 @@ async fn keep_expiring(node: &Node) {
 
 /// Changes the Raft group until it consists of the servers that have a Raft address and are not
 /// being drained.
-async fn keep_members(node: &Node, raft: &Handle<Names>) {
+async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
     loop {
         if let Ok(view) = node.refresh().await {
             let staying = view
@@ -161,7 +161,7 @@ async fn keep_members(node: &Node, raft: &Handle<Names>) {
             for member in raft.status().members {
                 let id = member.id.value();
                 match wanted.get(&id) {
-                    None => _ = node.attempt("remove a member", raft.remove(id).await),
+                    None => _ = node.ok_or_log("remove a member", raft.remove(id).await),
                     Some(address) if member.address.as_ref() == Some(address) => {
                         wanted.remove(&id);
                     }
@@ -171,7 +171,7 @@ async fn keep_members(node: &Node, raft: &Handle<Names>) {
 
             for (id, address) in wanted {
                 if id == node.agent.id || node.io.network.is_reachable(id) {
-                    node.attempt("add a member", raft.add(id, address).await);
+                    node.ok_or_log("add a member", raft.add(id, address).await);
                 }
             }
         }
@@ -202,7 +202,7 @@ async fn keep_repairing(node: &Node) {
     let mut waiting = BTreeMap::new();
     let planning = async {
         loop {
-            node.attempt("plan repairs", replan(node, &repairs, &mut waiting).await);
+            node.ok_or_log("plan repairs", replan(node, &repairs, &mut waiting).await);
             sleep(TICK).await;
         }
     };
@@ -219,20 +219,20 @@ async fn replan(
     lock(&repairs.queue).begin_plan();
     *lock(&repairs.has_advanced) = false;
 
-    let names = node.io.names().await?;
+    let metadata = node.io.metadata().await?;
     let began = Instant::now();
-    let index = names.view.index;
-    let planned = server_states(&names.view);
-    let pause = PLAN_PAUSE_PER_CHUNK.mul_f64(names.chunks.size() as f64);
+    let index = metadata.view.index;
+    let planned = server_states(&metadata.view);
+    let pause = PLAN_PAUSE_PER_CHUNK.mul_f64(metadata.chunks.size() as f64);
 
     let before = std::mem::take(waiting);
     let make_plan = move || {
-        let (steps, census) = plan(&names);
+        let (steps, census) = plan(&metadata);
         let since = |chunk| (chunk, *before.get(&chunk).unwrap_or(&began));
         let waiting: BTreeMap<_, _> = steps.iter().map(|step| since(step.chunk())).collect();
         let plan_summary = PlanSummary {
             census,
-            trash_bytes: names.trash_bytes(),
+            trash_bytes: metadata.trash_bytes(),
             oldest_step: waiting.values().min().copied(),
         };
         (steps, waiting, plan_summary)
@@ -276,7 +276,7 @@ async fn execute_steps(node: &Node, repairs: &Repairs) {
         tokio::select! {
             Some((step, result)) = running.next() => {
                 lock(&repairs.queue).finish(step);
-                *lock(&repairs.has_advanced) |= node.attempt("repair a chunk", result).is_some();
+                *lock(&repairs.has_advanced) |= node.ok_or_log("repair a chunk", result).is_some();
             }
             () = sleep_until(due.into()), if is_early => {}
             () = repairs.planned.notified() => {}

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::space::Space;
 use super::{Node, ok_to_stop};
-use crate::chunk::ShiftId;
+use crate::chunk::SessionId;
 use crate::lock;
-use crate::names::{COPIES_MIN, Health, Server, Servers};
+use crate::metadata::{COPIES_MIN, Health, Server, Servers};
 use crate::plan::Census;
 
 #[derive(Default)]
@@ -53,7 +53,8 @@ pub struct Report {
     pub is_scrub_overdue: bool,
     /// The id of the newest write session in this server's metadata. `None` unless its Raft group
     /// has a majority, and the metadata bears this cluster's id. The module `split` compares these.
-    pub last_shift: Option<ShiftId>,
+    #[serde(rename = "last_shift")]
+    pub last_session: Option<SessionId>,
 }
 
 impl Report {
@@ -66,7 +67,7 @@ impl Report {
             space: node.io.disk.space(),
             scrub_age_seconds: age.as_secs(),
             is_scrub_overdue: age > node.options.scrub_time,
-            last_shift: *lock(&node.last_shift),
+            last_session: *lock(&node.last_session),
         }
     }
 }

@@ -16,7 +16,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::buffers::{Permit, Pool, charged};
+use super::buffers::{Permit, Pool, with_permit};
 use crate::chunk::{BLOCK_BYTES, CHUNK_BYTES_MAX, ChunkId, ServerId};
 use crate::wire::{Frame, Message, PROTOCOL, Reply, Request};
 use crate::{Error, Result, lock};
@@ -376,7 +376,7 @@ impl Network {
                     from,
                     number,
                     request,
-                    charged(Bytes::from_owner(data), permit),
+                    with_permit(Bytes::from_owner(data), permit),
                 ),
                 Message::Reply(number, reply) => {
                     if let Some(call) = lock(&self.state).calls.remove(&(from, number)) {

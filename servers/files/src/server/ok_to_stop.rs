@@ -18,7 +18,7 @@ use raft_driver::server::{Error as RaftError, Refusal, SmallGroups};
 use super::io::within;
 use super::{Node, TICK, blocking};
 use crate::chunk::ServerId;
-use crate::names::{COPIES_MIN, Chunk, Health, Names};
+use crate::metadata::{COPIES_MIN, Chunk, Health, Metadata};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result};
 
@@ -33,8 +33,8 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
     }
 
     // The recorded health may be out of date, so ping the other servers now.
-    let names = node.io.names().await?;
-    let others = names
+    let metadata = node.io.metadata().await?;
+    let others = metadata
         .view
         .servers
         .iter()
@@ -48,19 +48,19 @@ pub(super) async fn ask(node: &Node, id: ServerId, small_groups: SmallGroups) ->
     });
     let live = join_all(pings).await.into_iter().flatten().collect();
 
-    let verdict = blocking(move || check_chunks(&names, id, &live, small_groups));
+    let verdict = blocking(move || check_chunks(&metadata, id, &live, small_groups));
     verdict.await.map_err(Error::Refused)
 }
 
 /// Checks the conditions on chunks, and returns the reason if one fails. `live` has the other
 /// servers that have just answered, and are writable.
 fn check_chunks(
-    names: &Names,
+    metadata: &Metadata,
     id: ServerId,
     live: &BTreeSet<ServerId>,
     small_groups: SmallGroups,
 ) -> Result<(), String> {
-    let servers = &names.view.servers;
+    let servers = &metadata.view.servers;
     if !servers.contains_key(&id) {
         return Err(format!("there is no server {id}; see `files status`"));
     }
@@ -88,7 +88,7 @@ fn check_chunks(
             .filter(|copy| copy.is_good && live.contains(&copy.server));
         chunk.copy_on(id).is_some_and(|copy| copy.is_good) && remaining.count() < COPIES_MIN
     };
-    match names.chunks.values().filter(is_at_risk).count() {
+    match metadata.chunks.values().filter(is_at_risk).count() {
         0 => Ok(()),
         chunks => Err(format!(
             "{chunks} chunks would keep fewer than {COPIES_MIN} copies; wait for the repairs, which \

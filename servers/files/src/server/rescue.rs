@@ -14,14 +14,14 @@ use node_io::Directory as _;
 use raft_driver::server::Stop;
 use tokio::time::sleep;
 
-use super::directory::{self, Contacts, KEY_PREFIX, NAMES};
+use super::directory::{self, Contacts, KEY_PREFIX, METADATA_FOLDER};
 use super::{Node, TICK, blocking, start_raft};
-use crate::names::Change;
+use crate::metadata::Change;
 
 /// Checks for both cases periodically. Returns only with an error.
 pub(super) async fn run(node: &Node) -> anyhow::Error {
     loop {
-        node.attempt("add the key in its directory", add_keys(node).await);
+        node.ok_or_log("add the key in its directory", add_keys(node).await);
         if let Err(failure) = rejoin(node).await {
             return failure.context("cannot join the Raft group again");
         }
@@ -88,7 +88,10 @@ async fn rejoin(node: &Node) -> anyhow::Result<()> {
     // folder is deleted when it is dropped.
     let discard = move || {
         let aside = tempfile::tempdir_in(&directory)?;
-        fs::rename(directory.join(NAMES), aside.path().join(NAMES))
+        fs::rename(
+            directory.join(METADATA_FOLDER),
+            aside.path().join(METADATA_FOLDER),
+        )
     };
     blocking(discard).await?;
     *crate::lock(&node.io.raft) = start_raft(&node.options, &contacts)?;

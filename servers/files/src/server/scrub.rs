@@ -15,10 +15,10 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::chores::save;
+use super::background::save;
 use super::{Node, TICK, directory};
 use crate::chunk::{ChunkId, File};
-use crate::names::{Change, Horizon};
+use crate::metadata::{Change, Horizon};
 use crate::{Error, Result, lock};
 
 const SCRUB: &str = "scrub";
@@ -90,7 +90,7 @@ pub(super) async fn run(node: &Node, mut pass: Pass) {
             pass.horizon = None;
             pass.read = 0;
         }
-        node.attempt("scrub", scrub(node, &mut pass, order).await);
+        node.ok_or_log("scrub", scrub(node, &mut pass, order).await);
     }
 }
 
@@ -104,7 +104,7 @@ async fn scrub(node: &Node, pass: &mut Pass, order: u64) -> Result<()> {
         None => pass.horizon.insert(agent.horizon().await?).clone(),
     };
 
-    while let Some((files, last)) = agent.held(&horizon, pass.after).await? {
+    while let Some((files, last)) = agent.next_copies(&horizon, pass.after).await? {
         for file in files {
             let began = Instant::now();
             verify(node, file).await?;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::names::Amount;
+use crate::metadata::Amount;
 
 const RESERVED_INODES_MIN: u64 = 64;
 /// The margin is as large as the reserve, up to this.

@@ -22,8 +22,8 @@ use super::io::within;
 use super::leader::PING_TIMEOUT;
 use super::metrics::Report;
 use super::{Node, Options, TICK};
-use crate::chunk::{ServerId, ShiftId};
-use crate::names::Names;
+use crate::chunk::{ServerId, SessionId};
+use crate::metadata::Metadata;
 use crate::wire::Request;
 use crate::{Error, Result, lock};
 
@@ -48,7 +48,7 @@ pub(super) async fn run(node: &Node) -> anyhow::Error {
                 node.io.has_compared.send_replace(true);
                 ticks = 0;
             }
-            Err(_) => *lock(&node.last_shift) = None,
+            Err(_) => *lock(&node.last_session) = None,
         }
         sleep(TICK).await;
     }
@@ -76,10 +76,16 @@ fn superseded(options: &Options, successor: &str) -> anyhow::Error {
 /// Returns a server whose metadata supersedes ours, if one answers.
 async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
     let raft = node.io.member()?;
-    let extract = |names: &Names| (names.last_shift, names.cluster, names.view.servers.clone());
+    let extract = |metadata: &Metadata| {
+        (
+            metadata.last_session,
+            metadata.cluster,
+            metadata.view.servers.clone(),
+        )
+    };
     let (own, cluster, servers) = raft.read(extract).await.map_err(Error::unavailable)?;
     // Another cluster's metadata, put here by mistake, must not stop this cluster's servers.
-    *lock(&node.last_shift) = (cluster == Some(node.cluster)).then_some(own);
+    *lock(&node.last_session) = (cluster == Some(node.cluster)).then_some(own);
 
     let others = servers.into_keys().filter(|id| *id != node.agent.id);
     let reported = join_all(others.map(|id| ask(node, id))).await;
@@ -87,7 +93,7 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
         .into_iter()
         .flatten()
         .max()
-        .filter(|(shift, _)| *shift > own)
+        .filter(|(session, _)| *session > own)
     else {
         return Ok(None);
     };
@@ -98,9 +104,9 @@ async fn find_successor(node: &Node) -> Result<Option<ServerId>> {
 }
 
 /// Asks a server for its last session, and returns that with the server's id.
-async fn ask(node: &Node, id: ServerId) -> Option<(ShiftId, ServerId)> {
+async fn ask(node: &Node, id: ServerId) -> Option<(SessionId, ServerId)> {
     let ping = node.io.network.call(id, Request::Ping, Bytes::new());
     let (_, data) = within(PING_TIMEOUT, ping).await.ok()?;
     let report = serde_json::from_slice::<Report>(&data).ok()?;
-    Some((report.last_shift?, id))
+    Some((report.last_session?, id))
 }

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use files::agent::{Agent, Host};
 use files::chunk::{ChunkId, File, FileId};
-use files::names::{Change, Command, Condition, Names, Query};
+use files::metadata::{Change, Command, Condition, Metadata, Query};
 use files::wire::{Frame, Message, Reply, Request};
 use files::{Error, Result};
 use futures::channel::oneshot;
@@ -20,7 +20,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use proof_kit::{Duration, Input, Instant, Out, Print, Process, Random, Seat};
 
 use super::work::{Fact, Wish, Worker};
-use crate::names::{apply, founded};
+use crate::metadata::{apply, founded};
 
 pub(super) const SERVERS: u64 = 4;
 const CLUSTER: u64 = 7;
@@ -29,7 +29,7 @@ const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 /// What survives crashes, and what the checker has to know.
 #[derive(Debug, Default)]
 pub(super) struct World {
-    pub(super) names: Names,
+    pub(super) metadata: Metadata,
     pub(super) files: BTreeMap<(u64, FileId), Vec<u8>>,
     pub(super) written: BTreeMap<ChunkId, Vec<u8>>,
     pub(super) asked: BTreeSet<(ChunkId, u64)>,
@@ -45,18 +45,18 @@ impl World {
     }
 
     pub(super) fn listed(&self) -> impl Iterator<Item = (u64, File)> {
-        self.names.chunks.iter().flat_map(|(id, chunk)| {
+        self.metadata.chunks.iter().flat_map(|(id, chunk)| {
             chunk
                 .copies
                 .iter()
-                .map(|it| (it.server, chunk.file(*id, it.shift)))
+                .map(|it| (it.server, chunk.file(*id, it.session)))
         })
     }
 
     /// The servers whose listed copy has the bytes that were written.
     pub(super) fn intact(&self, id: ChunkId) -> impl Iterator<Item = u64> {
         let copies = self
-            .names
+            .metadata
             .chunks
             .get(&id)
             .into_iter()
@@ -67,7 +67,7 @@ impl World {
                 .is_some_and(|it| it.ends_with(&self.written[&id]))
         };
         copies
-            .filter(move |it| it.is_good && has((it.server, FileId(id, it.shift))))
+            .filter(move |it| it.is_good && has((it.server, FileId(id, it.session))))
             .map(|it| it.server)
     }
 
@@ -91,12 +91,12 @@ impl World {
                 },
             ) => *condition = Condition::default(),
             ("forgets-answers", _) => self
-                .names
-                .shifts
+                .metadata
+                .sessions
                 .values_mut()
                 .for_each(|it| it.answers.clear()),
             ("ignores-zones", _) => self
-                .names
+                .metadata
                 .view
                 .servers
                 .values_mut()
@@ -104,25 +104,25 @@ impl World {
             (
                 "reopens-shifts",
                 Command::Change {
-                    shift,
+                    session,
                     change: Change::Put { .. },
                     ..
                 },
             ) => {
-                self.names
-                    .shifts
-                    .entry(*shift)
-                    .or_insert(founded(1).shifts[&1].clone());
+                self.metadata
+                    .sessions
+                    .entry(*session)
+                    .or_insert(founded(1).sessions[&1].clone());
             }
             _ => {}
         }
-        apply(&mut self.names, command).map(Reply::Answer)
+        apply(&mut self.metadata, command).map(Reply::Answer)
     }
 
     fn query(&self, query: &Query, bug: &str) -> Result<Reply> {
-        let mut names = self.names.clone();
-        names.shifts.retain(|_, _| bug != "sweeps-open-shifts");
-        names.query(query).map(Reply::Found)
+        let mut metadata = self.metadata.clone();
+        metadata.sessions.retain(|_, _| bug != "sweeps-open-shifts");
+        metadata.query(query).map(Reply::Found)
     }
 }
 
@@ -162,7 +162,7 @@ impl Outside {
 }
 
 impl Host for Outside {
-    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
+    fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async { Ok(self.call(0, request, Bytes::new()).await?.0) })
     }
 
@@ -261,7 +261,7 @@ impl Process for Node {
         (
             SERVERS as usize + 1,
             Arc::new(Mutex::new(World {
-                names: founded(SERVERS),
+                metadata: founded(SERVERS),
                 ..World::default()
             })),
         )

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use files::agent::{Agent, Reader};
 use files::chunk::{ChunkId, FileId};
-use files::names::{Ages, Change, Condition, Found, Health, Query, Written};
+use files::metadata::{Ages, Change, Condition, Health, Query, QueryResult, Written};
 use files::plan::{Step, plan};
 use files::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::node::Outside;
+use crate::metadata::{NEVER, listing, name};
 use crate::model::{Operation, Write};
-use crate::names::{NEVER, listing, name};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Wish {
@@ -34,7 +34,7 @@ pub(super) enum Wish {
 pub(super) enum Fact {
     Began(u64, Option<Operation>),
     Ended(u64, Operation),
-    /// The names have applied a write, which its client may never hear.
+    /// The metadata has applied a write, which its client may never hear.
     Applied(u64),
     Read(Vec<ChunkId>, Vec<u8>),
     Stored(ChunkId, Vec<u64>),
@@ -57,7 +57,8 @@ impl Worker {
                 Operation::Read(key.clone(), self.read(&key).await?),
             )),
             Wish::List => {
-                let Found::Objects(page) = agent.query(Query::Objects(listing())).await? else {
+                let QueryResult::Objects(page) = agent.query(Query::Objects(listing())).await?
+                else {
                     unreachable!()
                 };
                 let sizes = page
@@ -74,16 +75,16 @@ impl Worker {
             Wish::CloseShifts => drop(
                 agent
                     .change(Change::Expire(Ages {
-                        shift: Duration::ZERO,
+                        session: Duration::ZERO,
                         ..NEVER
                     }))
                     .await,
             ),
-            Wish::NewShift => self.change_shift().await?,
+            Wish::NewShift => self.change_session().await?,
             Wish::Sweep => self.sweep().await?,
             Wish::Repair => self.repair().await?,
             Wish::Tidy => {
-                self.change_shift().await?;
+                self.change_session().await?;
                 agent.change(Change::Health(agent.id, Health::Up)).await?;
                 agent.change(Change::Purge).await?;
                 self.scrub().await?;
@@ -132,7 +133,7 @@ impl Worker {
             Some(Operation::Write(key.clone(), write.clone(), None)),
         ));
         match self.agent.commit(&lease, change).await {
-            Err(Error::Unavailable(_) | Error::ShiftClosed) => {}
+            Err(Error::Unavailable(_) | Error::SessionClosed) => {}
             answer => self.outside.tell(Fact::Ended(
                 id,
                 Operation::Write(key, write, Some(answer.is_ok())),
@@ -146,7 +147,7 @@ impl Worker {
             Err(Error::NoSuchKey) => return Ok(None),
             found => found?,
         };
-        let Found::Object((object, located)) = found else {
+        let QueryResult::Object((object, located)) = found else {
             unreachable!()
         };
         let (chunks, mut bytes) = (&object.content.chunks, Vec::new());
@@ -176,15 +177,15 @@ impl Worker {
         }
     }
 
-    async fn change_shift(&self) -> Result<()> {
-        self.agent.end_shift();
+    async fn change_session(&self) -> Result<()> {
+        self.agent.end_session();
         self.agent.renew().await?;
         self.agent.refresh().await.map(drop)
     }
 
     async fn scrub(&self) -> Result<()> {
         let me = self.agent.id;
-        let Found::Held((mut files, _)) = self
+        let QueryResult::Held((mut files, _)) = self
             .agent
             .query(Query::Held(me, ChunkId::default()))
             .await?
@@ -205,7 +206,7 @@ impl Worker {
 
     /// Every server plans for itself, so steps are as stale as those of a deposed leader.
     async fn repair(&self) -> Result<()> {
-        let (steps, _) = plan(&self.outside.world().names);
+        let (steps, _) = plan(&self.outside.world().metadata);
         for step in steps {
             self.outside.tell(Fact::Met(match step {
                 Step::Copy { chunk, to, .. } if to == self.agent.id => self

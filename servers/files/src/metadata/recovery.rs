@@ -16,9 +16,9 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Chunk, Health, Name, Names, Profile, Server, View, refused};
+use super::{Chunk, Health, Metadata, Name, Profile, Server, View, refused};
 use crate::Result;
-use crate::chunk::{FileId, ServerId, ShiftId};
+use crate::chunk::{FileId, ServerId, SessionId};
 use crate::plan::live_copies;
 
 /// The facts that a recovery takes from the directory of the first surviving server.
@@ -31,7 +31,7 @@ pub struct Recovery {
     /// saved.
     pub others: Vec<Profile>,
     /// The highest write session among the survivor's files.
-    pub seen: ShiftId,
+    pub seen: SessionId,
     /// Session ids continue this far above the metadata's last one or `seen`, whichever is higher.
     pub gap: u64,
 }
@@ -79,13 +79,13 @@ impl View {
     }
 }
 
-impl Names {
+impl Metadata {
     /// Closes all write sessions, suspends deletion, and requires a sweep from every server.
-    pub(super) fn note_restore(&mut self, seen: ShiftId, gap: u64) {
-        self.shifts.clear();
+    pub(super) fn note_restore(&mut self, seen: SessionId, gap: u64) {
+        self.sessions.clear();
         // Files on the disks may be newer than the metadata, so their session ids must not be
         // reused.
-        self.last_shift = self.last_shift.max(seen).saturating_add(gap);
+        self.last_session = self.last_session.max(seen).saturating_add(gap);
         self.view.is_restored = true;
         self.view.unswept = self.view.servers.keys().copied().collect();
     }
@@ -131,8 +131,8 @@ impl Names {
         if !self.view.is_restored {
             return refused("files may be deleted again, so none is listed in place");
         }
-        for &FileId(chunk, shift) in files {
-            self.list_copy(chunk, sender, shift);
+        for &FileId(chunk, session) in files {
+            self.list_copy(chunk, sender, session);
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use super::{
     AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Recovery,
     Scope, Setting, TAGS,
 };
-use crate::chunk::{ChunkId, FileId, ServerId, ShiftId};
+use crate::chunk::{ChunkId, FileId, ServerId, SessionId};
 use crate::{Error, Result};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,20 +25,21 @@ pub enum Command {
     /// `current`.
     Renew {
         server: ServerId,
-        current: ShiftId,
-        keep: Vec<ShiftId>,
+        current: SessionId,
+        keep: Vec<SessionId>,
     },
     /// Applies a change at most once for each write session and `number`. The sender no longer
     /// waits for the answers to numbers below `settled`.
     Change {
-        shift: ShiftId,
+        #[serde(rename = "shift")]
+        session: SessionId,
         number: u64,
         settled: u64,
         change: Change,
     },
     /// Records that the metadata comes from a backup. Session ids continue `gap` above the backup's
     /// last one or `seen`, whichever is higher.
-    Restored { seen: ShiftId, gap: u64 },
+    Restored { seen: SessionId, gap: u64 },
     /// Like `Restored`, with everything that the first surviving server knows.
     Recovered(Recovery),
 }
@@ -220,7 +221,8 @@ pub struct Ages {
     /// How long a multipart upload may stay unfinished.
     pub upload: Duration,
     /// The timeout of a write session that is not renewed.
-    pub shift: Duration,
+    #[serde(rename = "shift")]
+    pub session: Duration,
     /// How long a server is suspected before it counts as down.
     pub suspicion: Duration,
 }

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use super::Agent;
-use crate::chunk::{ChunkId, ShiftId};
-use crate::names::{Answer, Change, Command};
+use crate::chunk::{ChunkId, SessionId};
+use crate::metadata::{Answer, Change, Command};
 use crate::wire::take;
 use crate::{Error, Result, lock};
 
@@ -21,7 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The write sessions of this server.
 #[derive(Default)]
-pub(super) struct Shifts {
+pub(super) struct Sessions {
     /// The session that new requests use.
     current: Option<Lease>,
     /// The sessions to renew. Each stays in use until its last `Lease` is dropped.
@@ -30,7 +30,7 @@ pub(super) struct Shifts {
 
 /// An open write session, shared by its leases.
 struct Open {
-    id: ShiftId,
+    id: SessionId,
     numbers: Mutex<Numbers>,
 }
 
@@ -48,7 +48,7 @@ struct Numbers {
 pub struct Lease(Arc<Open>);
 
 impl Lease {
-    pub fn shift(&self) -> ShiftId {
+    pub fn session(&self) -> SessionId {
         self.0.id
     }
 
@@ -69,7 +69,7 @@ impl Lease {
         numbers.in_flight.insert(number);
 
         let command = Command::Change {
-            shift: self.0.id,
+            session: self.0.id,
             number,
             settled,
             change,
@@ -90,7 +90,7 @@ impl Drop for InFlight<'_> {
 impl Agent {
     /// A lease on the current write session, which is opened if there is none.
     pub async fn lease(&self) -> Result<Lease> {
-        let current = || lock(&self.shifts).current.clone();
+        let current = || lock(&self.sessions).current.clone();
         if let Some(lease) = current() {
             return Ok(lease);
         }
@@ -98,7 +98,7 @@ impl Agent {
         let Some(_opening) = self.opening.try_lock() else {
             // Another request is opening a session. Wait for it, and share its success or failure.
             drop(self.opening.lock().await);
-            return current().ok_or(Error::ShiftClosed);
+            return current().ok_or(Error::SessionClosed);
         };
 
         let id = take!(Answer::Id, self.execute(Command::Open(self.id)).await?);
@@ -106,22 +106,22 @@ impl Agent {
             id,
             numbers: Mutex::default(),
         }));
-        let mut shifts = lock(&self.shifts);
-        shifts.in_use.push(Arc::downgrade(&lease.0));
-        Ok(shifts.current.insert(lease).clone())
+        let mut sessions = lock(&self.sessions);
+        sessions.in_use.push(Arc::downgrade(&lease.0));
+        Ok(sessions.current.insert(lease).clone())
     }
 
     /// Makes later requests open a new write session. The old one stays open while it is in use.
-    pub fn end_shift(&self) {
-        lock(&self.shifts).current = None;
+    pub fn end_session(&self) {
+        lock(&self.sessions).current = None;
     }
 
     /// Renews the write sessions in use, and closes the others, including those from before a
     /// restart.
     pub async fn renew(&self) -> Result<()> {
-        let current = self.lease().await?.shift();
+        let current = self.lease().await?.session();
         let keep = {
-            let in_use = &mut lock(&self.shifts).in_use;
+            let in_use = &mut lock(&self.sessions).in_use;
             in_use.retain(|session| session.strong_count() > 0);
             in_use
                 .iter()
@@ -142,22 +142,22 @@ impl Agent {
     pub async fn commit(&self, lease: &Lease, change: Change) -> Result<Answer> {
         let (command, _in_flight) = lease.next_command(change);
         for _ in 1..ATTEMPTS {
-            match self.execute_in(lease.shift(), command.clone()).await {
+            match self.execute_in(lease.session(), command.clone()).await {
                 Err(Error::Unavailable(_)) => self.host.sleep(RETRY_DELAY).await,
                 answer => return answer,
             }
         }
-        self.execute_in(lease.shift(), command).await
+        self.execute_in(lease.session(), command).await
     }
 
-    /// Executes a command of the session `shift`. If that session turns out to be closed, later
+    /// Executes a command of `session`. If that session turns out to be closed, later
     /// requests no longer use it.
-    async fn execute_in(&self, shift: ShiftId, command: Command) -> Result<Answer> {
+    async fn execute_in(&self, session: SessionId, command: Command) -> Result<Answer> {
         let answer = self.execute(command).await;
-        if answer == Err(Error::ShiftClosed) {
-            lock(&self.shifts)
+        if answer == Err(Error::SessionClosed) {
+            lock(&self.sessions)
                 .current
-                .take_if(|lease| lease.shift() == shift);
+                .take_if(|lease| lease.session() == session);
         }
         answer
     }

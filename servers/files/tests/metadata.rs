@@ -1,10 +1,10 @@
-//! The names, the planner and the formats, without processes.
+//! The metadata, the planner and the formats, without processes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use files::chunk::{self, BLOCK_BYTES, ChunkId, File, FileId};
-use files::names::*;
+use files::metadata::*;
 use files::plan::{Step, plan, preferred};
 use files::{Error, Result};
 use proof_kit::{Random, random::Stream};
@@ -13,22 +13,22 @@ use raft_driver::server::{Context, Frozen, InMemory, SnapshotReader};
 pub(crate) const NEVER: Ages = Ages {
     trash: Duration::MAX,
     upload: Duration::MAX,
-    shift: Duration::MAX,
+    session: Duration::MAX,
     suspicion: Duration::MAX,
 };
 
 /// Each command takes a second.
-pub(crate) fn apply(names: &mut Names, command: Command) -> Result<Answer> {
-    let index = names.view.index + 1;
-    names.apply(command, &Context::new(index, Duration::from_secs(index)))
+pub(crate) fn apply(metadata: &mut Metadata, command: Command) -> Result<Answer> {
+    let index = metadata.view.index + 1;
+    metadata.apply(command, &Context::new(index, Duration::from_secs(index)))
 }
 
-pub(crate) fn change(names: &mut Names, change: Change) -> Result<Answer> {
-    let number = names.view.index;
+pub(crate) fn change(metadata: &mut Metadata, change: Change) -> Result<Answer> {
+    let number = metadata.view.index;
     apply(
-        names,
+        metadata,
         Command::Change {
-            shift: 1,
+            session: 1,
             number,
             settled: number,
             change,
@@ -36,9 +36,9 @@ pub(crate) fn change(names: &mut Names, change: Change) -> Result<Answer> {
     )
 }
 
-/// Servers that are up in three zones, a bucket, and the shift 1 of server 1.
-pub(crate) fn founded(servers: u64) -> Names {
-    let mut names = Names::default();
+/// Servers that are up in three zones, a bucket, and the write session 1 of server 1.
+pub(crate) fn founded(servers: u64) -> Metadata {
+    let mut metadata = Metadata::default();
     for id in 1..=servers {
         let (zone, peer, raft) = (
             (id % 3).to_string(),
@@ -46,7 +46,7 @@ pub(crate) fn founded(servers: u64) -> Names {
             Some(format!("raft:{id}")),
         );
         apply(
-            &mut names,
+            &mut metadata,
             Command::Join(Profile {
                 id,
                 zone,
@@ -57,12 +57,12 @@ pub(crate) fn founded(servers: u64) -> Names {
         )
         .unwrap();
     }
-    apply(&mut names, Command::Open(1)).unwrap();
+    apply(&mut metadata, Command::Open(1)).unwrap();
     for id in 1..=servers {
-        change(&mut names, Change::Health(id, Health::Up)).unwrap();
+        change(&mut metadata, Change::Health(id, Health::Up)).unwrap();
     }
-    change(&mut names, Change::CreateBucket("bucket".into())).unwrap();
-    names
+    change(&mut metadata, Change::CreateBucket("bucket".into())).unwrap();
+    metadata
 }
 
 pub(crate) fn name(key: &str) -> Name {
@@ -80,9 +80,9 @@ pub(crate) fn listing() -> Listing {
     }
 }
 
-fn written(names: &Names, numbers: &[u64]) -> Written {
+fn written(metadata: &Metadata, numbers: &[u64]) -> Written {
     let chunks = numbers.iter().map(|it| ChunkId(1, *it)).map(|id| {
-        let servers = preferred(&names.view.servers, id, |_| true).into_iter();
+        let servers = preferred(&metadata.view.servers, id, |_| true).into_iter();
         (
             id,
             Chunk {
@@ -91,7 +91,7 @@ fn written(names: &Names, numbers: &[u64]) -> Written {
                 copies: servers
                     .map(|server| Replica {
                         server,
-                        shift: 1,
+                        session: 1,
                         is_good: true,
                     })
                     .collect(),
@@ -105,10 +105,10 @@ fn written(names: &Names, numbers: &[u64]) -> Written {
     }
 }
 
-pub(crate) fn put(names: &mut Names, key: &str, chunks: &[u64]) -> Result<Answer> {
-    let (written, condition) = (written(names, chunks), Condition::default());
+pub(crate) fn put(metadata: &mut Metadata, key: &str, chunks: &[u64]) -> Result<Answer> {
+    let (written, condition) = (written(metadata, chunks), Condition::default());
     change(
-        names,
+        metadata,
         Change::Put {
             name: name(key),
             written,
@@ -119,8 +119,8 @@ pub(crate) fn put(names: &mut Names, key: &str, chunks: &[u64]) -> Result<Answer
     )
 }
 
-fn garbage(names: &Names, file: FileId) -> bool {
-    let Ok(Found::Sweep(sweep)) = names.query(&Query::Sweep(1, vec![file])) else {
+fn garbage(metadata: &Metadata, file: FileId) -> bool {
+    let Ok(QueryResult::Sweep(sweep)) = metadata.query(&Query::Sweep(1, vec![file])) else {
         panic!()
     };
     sweep.garbage == [file]
@@ -134,7 +134,7 @@ fn pages_of_a_list_equal_a_naive_filter() {
             .map(|_| chance.pick(&['a', '/', '0', '\u{d7ff}', char::MAX]))
             .collect()
     };
-    let (mut names, keys) = (
+    let (mut metadata, keys) = (
         founded(3),
         (0..150)
             .map(|_| text(4))
@@ -142,7 +142,7 @@ fn pages_of_a_list_equal_a_naive_filter() {
             .collect::<BTreeSet<_>>(),
     );
     for key in &keys {
-        put(&mut names, key, &[]).unwrap();
+        put(&mut metadata, key, &[]).unwrap();
     }
     for round in 0..500 {
         let mut asked = Listing {
@@ -171,7 +171,7 @@ fn pages_of_a_list_equal_a_naive_filter() {
                 .collect::<BTreeSet<_>>(),
             Vec::new(),
         );
-        while let Ok(Found::Objects(page)) = names.query(&Query::Objects(asked.clone())) {
+        while let Ok(QueryResult::Objects(page)) = metadata.query(&Query::Objects(asked.clone())) {
             found.extend(page.entries.into_iter().map(|it| (it.0, it.1.is_some())));
             if !page.is_truncated {
                 break;
@@ -183,49 +183,49 @@ fn pages_of_a_list_equal_a_naive_filter() {
 }
 
 #[test]
-fn only_an_unlisted_file_of_a_closed_shift_is_garbage() {
-    let mut names = founded(3);
-    put(&mut names, "a", &[1]).unwrap();
+fn only_an_unlisted_file_of_a_closed_session_is_garbage() {
+    let mut metadata = founded(3);
+    put(&mut metadata, "a", &[1]).unwrap();
     let [listed, unlisted, unknown] =
-        [(1, 1), (2, 1), (2, 99)].map(|(number, shift)| FileId(ChunkId(1, number), shift));
-    assert!(!garbage(&names, unlisted));
+        [(1, 1), (2, 1), (2, 99)].map(|(number, session)| FileId(ChunkId(1, number), session));
+    assert!(!garbage(&metadata, unlisted));
     change(
-        &mut names,
+        &mut metadata,
         Change::Expire(Ages {
-            shift: Duration::ZERO,
+            session: Duration::ZERO,
             ..NEVER
         }),
     )
     .unwrap();
     assert_eq!(
-        [listed, unlisted, unknown].map(|it| garbage(&names, it)),
+        [listed, unlisted, unknown].map(|it| garbage(&metadata, it)),
         [false, true, false]
     );
-    assert_eq!(put(&mut names, "b", &[2]), Err(Error::ShiftClosed));
+    assert_eq!(put(&mut metadata, "b", &[2]), Err(Error::SessionClosed));
     apply(
-        &mut names,
+        &mut metadata,
         Command::Restored {
             seen: 99,
             gap: 1000,
         },
     )
     .unwrap();
-    assert!(!garbage(&names, unlisted));
-    assert_eq!(apply(&mut names, Command::Open(1)), Ok(Answer::Id(1100)));
+    assert!(!garbage(&metadata, unlisted));
+    assert_eq!(apply(&mut metadata, Command::Open(1)), Ok(Answer::Id(1100)));
 }
 
 #[test]
 fn a_copy_that_moved_after_the_backup_is_kept_while_it_is_needed() {
-    let (mut names, id) = (founded(3), ChunkId(1, 1));
-    put(&mut names, "a", &[1]).unwrap();
-    apply(&mut names, Command::Restored { seen: 0, gap: 9 }).unwrap();
+    let (mut metadata, id) = (founded(3), ChunkId(1, 1));
+    put(&mut metadata, "a", &[1]).unwrap();
+    apply(&mut metadata, Command::Restored { seen: 0, gap: 9 }).unwrap();
     for server in 1..=3 {
-        apply(&mut names, Command::Open(server)).unwrap();
+        apply(&mut metadata, Command::Open(server)).unwrap();
         let mut send = |number, change| {
             apply(
-                &mut names,
+                &mut metadata,
                 Command::Change {
-                    shift: 10 + server,
+                    session: 10 + server,
                     number,
                     settled: 0,
                     change,
@@ -236,27 +236,27 @@ fn a_copy_that_moved_after_the_backup_is_kept_while_it_is_needed() {
         send(2, Change::Swept).unwrap();
         assert_eq!(send(3, Change::AllowDeletion).is_ok(), server == 3);
     }
-    assert!(!garbage(&names, FileId(id, 5)) && garbage(&names, FileId(ChunkId(1, 2), 5)));
+    assert!(!garbage(&metadata, FileId(id, 5)) && garbage(&metadata, FileId(ChunkId(1, 2), 5)));
 }
 
 #[test]
 fn a_suspect_is_waited_for_unless_one_copy_is_left_and_the_fewest_copies_come_first() {
-    let mut names = founded(6);
-    put(&mut names, "a", &Vec::from_iter(1..=40)).unwrap();
-    change(&mut names, Change::Health(1, Health::Suspect)).unwrap();
-    assert_eq!(plan(&names).0, []);
-    change(&mut names, Change::Health(2, Health::Suspect)).unwrap();
-    let (urgent, census) = plan(&names);
+    let mut metadata = founded(6);
+    put(&mut metadata, "a", &Vec::from_iter(1..=40)).unwrap();
+    change(&mut metadata, Change::Health(1, Health::Suspect)).unwrap();
+    assert_eq!(plan(&metadata).0, []);
+    change(&mut metadata, Change::Health(2, Health::Suspect)).unwrap();
+    let (urgent, census) = plan(&metadata);
     assert!(!urgent.is_empty() && urgent.len() as u64 == census.by_copies[1]);
     change(
-        &mut names,
+        &mut metadata,
         Change::Expire(Ages {
             suspicion: Duration::ZERO,
             ..NEVER
         }),
     )
     .unwrap();
-    let all = plan(&names).0;
+    let all = plan(&metadata).0;
     assert!(all.starts_with(&urgent) && all.len() as u64 == census.lacking() && all != urgent);
     assert!(
         all.iter()
@@ -267,26 +267,26 @@ fn a_suspect_is_waited_for_unless_one_copy_is_left_and_the_fewest_copies_come_fi
 
 #[test]
 fn a_copy_is_not_unlisted_before_its_replacement_even_if_it_is_damaged() {
-    let (mut names, id) = (founded(3), ChunkId(1, 1));
-    put(&mut names, "a", &[1]).unwrap();
+    let (mut metadata, id) = (founded(3), ChunkId(1, 1));
+    put(&mut metadata, "a", &[1]).unwrap();
     for server in 1..=3 {
-        change(&mut names, Change::Damaged(server, vec![FileId(id, 1)])).unwrap();
-        assert!(change(&mut names, Change::Unlist(id, server)).is_err());
+        change(&mut metadata, Change::Damaged(server, vec![FileId(id, 1)])).unwrap();
+        assert!(change(&mut metadata, Change::Unlist(id, server)).is_err());
     }
-    assert_eq!(names.chunks[&id].copies.len(), 3);
+    assert_eq!(metadata.chunks[&id].copies.len(), 3);
 }
 
 /// An object, one in the trash, and an upload with a part.
-fn sample() -> (Names, u64) {
-    let mut names = founded(3);
-    put(&mut names, "a", &[1]).unwrap();
-    put(&mut names, "a", &[2, 3]).unwrap();
+fn sample() -> (Metadata, u64) {
+    let mut metadata = founded(3);
+    put(&mut metadata, "a", &[1]).unwrap();
+    put(&mut metadata, "a", &[2, 3]).unwrap();
     let rights = Rights {
         is_admin: true,
         ..Rights::default()
     };
     change(
-        &mut names,
+        &mut metadata,
         Change::Key(
             "id".into(),
             Some(AccessKey {
@@ -301,12 +301,12 @@ fn sample() -> (Names, u64) {
         headers: vec![("content-type".into(), "text/plain".into())],
         checksum: Some((Algorithm::Crc32, Scope::Composite)),
     };
-    let Ok(Answer::Id(upload)) = change(&mut names, begin) else {
+    let Ok(Answer::Id(upload)) = change(&mut metadata, begin) else {
         panic!()
     };
-    let written = written(&names, &[4]);
+    let written = written(&metadata, &[4]);
     change(
-        &mut names,
+        &mut metadata,
         Change::Part {
             name: name("b"),
             upload,
@@ -315,15 +315,15 @@ fn sample() -> (Names, u64) {
         },
     )
     .unwrap();
-    (names, upload)
+    (metadata, upload)
 }
 
 #[test]
 fn an_object_without_data_is_not_undeleted() {
-    let (mut names, _) = sample();
+    let (mut metadata, _) = sample();
     for server in [1, 2, 3, 3] {
         change(
-            &mut names,
+            &mut metadata,
             Change::Damaged(server, vec![FileId(ChunkId(1, 1), 1)]),
         )
         .unwrap();
@@ -333,17 +333,17 @@ fn an_object_without_data_is_not_undeleted() {
         entry: None,
         condition: Condition::default(),
     };
-    assert!(change(&mut names, undelete).is_err());
-    assert_eq!((names.bad_copies, names.trash.size()), (3, 1));
+    assert!(change(&mut metadata, undelete).is_err());
+    assert_eq!((metadata.bad_copies, metadata.trash.size()), (3, 1));
 }
 
 #[test]
 fn the_trash_and_uploads_end_at_their_age() {
-    let (mut names, _) = sample();
+    let (mut metadata, _) = sample();
     for (seconds, chunks) in [(60, 4), (1, 2)] {
         let age = Duration::from_secs(seconds);
         change(
-            &mut names,
+            &mut metadata,
             Change::Expire(Ages {
                 trash: age,
                 upload: age,
@@ -352,7 +352,10 @@ fn the_trash_and_uploads_end_at_their_age() {
         )
         .unwrap();
         assert_eq!(
-            (names.chunks.size() as u64, names.view.servers[&1].copies),
+            (
+                metadata.chunks.size() as u64,
+                metadata.view.servers[&1].copies
+            ),
             (chunks, chunks)
         );
     }
@@ -360,10 +363,10 @@ fn the_trash_and_uploads_end_at_their_age() {
 
 #[test]
 fn a_part_that_is_replaced_after_its_etag_was_compared_is_not_published() {
-    let (mut names, upload) = sample();
-    let (seen, written) = (names.view.index, written(&names, &[5]));
+    let (mut metadata, upload) = sample();
+    let (seen, written) = (metadata.view.index, written(&metadata, &[5]));
     change(
-        &mut names,
+        &mut metadata,
         Change::Part {
             name: name("b"),
             upload,
@@ -383,8 +386,11 @@ fn a_part_that_is_replaced_after_its_etag_was_compared_is_not_published() {
             condition: Condition::default(),
         })
     };
-    assert_eq!(change(&mut names, complete(seen)), Err(Error::InvalidPart));
-    assert!(change(&mut names, complete(seen + 1)).is_ok());
+    assert_eq!(
+        change(&mut metadata, complete(seen)),
+        Err(Error::InvalidPart)
+    );
+    assert!(change(&mut metadata, complete(seen + 1)).is_ok());
 }
 
 fn chunk_file(data: &[u8]) -> (File, Vec<u8>) {
@@ -428,7 +434,7 @@ fn the_first_formats_are_still_read() {
     };
     assert_eq!(specimen("chunk-1"), chunk_file(b"specimen").1);
     assert_eq!(
-        Names::read(SnapshotReader::from_bytes(0, specimen("names-0"))).unwrap(),
+        Metadata::read(SnapshotReader::from_bytes(0, specimen("names-0"))).unwrap(),
         sample().0
     );
 }
@@ -437,22 +443,25 @@ fn the_first_formats_are_still_read() {
 #[test]
 fn the_first_frames_still_mean_the_same() {
     use files::wire::{Frame, Message, Request};
-    let (mut rest, mut names) = (&include_bytes!("specimens/frames-1")[..], Names::default());
+    let (mut rest, mut metadata) = (
+        &include_bytes!("specimens/frames-1")[..],
+        Metadata::default(),
+    );
     while let Some(len) = rest.split_off_first() {
         let bytes = rest.split_off(..usize::from(*len)).unwrap();
         let frame = Frame::decode(bytes).unwrap().0;
         assert_eq!(frame.encode(), bytes);
         if let Frame::Whole(Message::Request(_, Request::Execute(command))) = frame {
-            apply(&mut names, *command).unwrap();
+            apply(&mut metadata, *command).unwrap();
         }
     }
-    assert_eq!(names.buckets["b"].objects["a/b"].content.size, 8);
+    assert_eq!(metadata.buckets["b"].objects["a/b"].content.size, 8);
 }
 
 #[test]
 #[ignore = "takes gigabytes: cargo test --release -p files a_million -- --ignored --nocapture"]
 fn a_million_objects_with_two_million_chunks_are_planned_saved_and_loaded() {
-    let (mut names, mut began) = (founded(4), Instant::now());
+    let (mut metadata, mut began) = (founded(4), Instant::now());
     let mut lap = |what: &str| {
         println!(
             "{what}: {:.1?}",
@@ -461,7 +470,7 @@ fn a_million_objects_with_two_million_chunks_are_planned_saved_and_loaded() {
     };
     for number in 1..=1_000_000 {
         put(
-            &mut names,
+            &mut metadata,
             &format!("photos/2026/{number:07}.jpeg"),
             &[2 * number, 2 * number + 1],
         )
@@ -471,12 +480,12 @@ fn a_million_objects_with_two_million_chunks_are_planned_saved_and_loaded() {
         "applied, with {} MiB of memory",
         crate::support::peak_mib(std::process::id())
     ));
-    assert_eq!(plan(&names).1.by_copies, [0, 0, 0, 2_000_000]);
+    assert_eq!(plan(&metadata).1.by_copies, [0, 0, 0, 2_000_000]);
     lap("planned");
     let mut snapshot = Vec::new();
-    names.clone().write(&mut snapshot).unwrap();
+    metadata.clone().write(&mut snapshot).unwrap();
     lap(&format!("saved {} MiB", snapshot.len() >> 20));
-    let loaded = Names::read(SnapshotReader::from_bytes(0, snapshot)).unwrap();
+    let loaded = Metadata::read(SnapshotReader::from_bytes(0, snapshot)).unwrap();
     lap("loaded");
-    assert!(loaded == names);
+    assert!(loaded == metadata);
 }

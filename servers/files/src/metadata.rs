@@ -4,9 +4,11 @@
 //! Chunks are immutable. A write stores new ones as files on several servers, and then one command
 //! publishes them. A file is *listed* while the metadata records it as a copy of a chunk.
 //!
-//! Files are written in a *write session* ([`Shift`]), which one server leases. Only a command of
-//! that session can list a file, and a closed session never reopens. So an unlisted file of a
-//! closed session is garbage for ever, independently of any clock.
+//! Files are written in a *write session* ([`WriteSession`]), which one server leases. Only a
+//! command of that session can list a file, and a closed session never reopens. So an unlisted file
+//! of a closed session is garbage for ever, independently of any clock.
+//!
+//! Stored formats and the flag `--shift-time` call a write session a "shift".
 //!
 //! All large maps are persistent data structures, so a clone for a snapshot or a repair plan copies
 //! only their roots.
@@ -25,13 +27,13 @@ use std::time::Duration;
 use raft_driver::server::{Context, InMemory};
 use serde::{Deserialize, Serialize};
 
-use crate::chunk::{ChunkId, ServerId, ShiftId};
+use crate::chunk::{ChunkId, ServerId, SessionId};
 use crate::{Error, Result};
 pub use command::*;
 pub use model::*;
 pub use query::*;
 pub use recovery::Recovery;
-pub use walks::{Amount, Horizon, Occupant};
+pub use walks::{Amount, Horizon, TrashUsage};
 
 /// An ordered map that is cloned in constant time.
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
@@ -47,7 +49,7 @@ const KEYS_MAX: usize = 1000;
 
 /// The metadata of a cluster.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Names {
+pub struct Metadata {
     pub view: View,
     pub buckets: Map<String, Bucket>,
     pub chunks: Map<ChunkId, Chunk>,
@@ -61,9 +63,11 @@ pub struct Names {
     /// The last entry number that was given out.
     last_trashed: u64,
     /// The open write sessions.
-    pub shifts: BTreeMap<ShiftId, Shift>,
+    #[serde(rename = "shifts")]
+    pub sessions: BTreeMap<SessionId, WriteSession>,
     /// The last session id that was given out.
-    pub(crate) last_shift: ShiftId,
+    #[serde(rename = "last_shift")]
+    pub(crate) last_session: SessionId,
     /// Servers that were drained. Their ids are not used again.
     retired: BTreeSet<ServerId>,
     /// How many copies were ever found missing or damaged.
@@ -83,7 +87,7 @@ pub struct Names {
     elapsed: Duration,
 }
 
-impl InMemory for Names {
+impl InMemory for Metadata {
     type Command = Command;
     type Answer = Result<Answer>;
     const VERSION: u8 = 1;
@@ -102,22 +106,22 @@ impl InMemory for Names {
                 current,
                 keep,
             } => {
-                self.shifts.retain(|id, shift| {
+                self.sessions.retain(|id, session| {
                     if keep.contains(id) {
-                        shift.renewed = context.elapsed;
+                        session.renewed = context.elapsed;
                     }
                     // A session above `current` may have been opened after this command was sent.
-                    shift.server != server || *id >= current || keep.contains(id)
+                    session.server != server || *id >= current || keep.contains(id)
                 });
-                self.shifts.get(&current).ok_or(Error::ShiftClosed)?;
+                self.sessions.get(&current).ok_or(Error::SessionClosed)?;
             }
             Command::Change {
-                shift,
+                session,
                 number,
                 settled,
                 change,
             } => {
-                return self.change_once(shift, number, settled, change);
+                return self.change_once(session, number, settled, change);
             }
             Command::Restored { seen, gap } => self.note_restore(seen, gap),
             Command::Recovered(recovery) => self.recover(recovery),
@@ -130,54 +134,57 @@ fn refused<T>(why: impl Into<String>) -> Result<T> {
     Err(Error::Refused(why.into()))
 }
 
-impl Names {
+impl Metadata {
     /// Opens a write session for a known server, and answers with its id.
     fn open(&mut self, server: ServerId) -> Result<Answer> {
         self.server(server)?;
-        self.last_shift = self.last_shift.checked_add(1).ok_or(Error::ShiftClosed)?;
-        let shift = Shift {
+        self.last_session = self
+            .last_session
+            .checked_add(1)
+            .ok_or(Error::SessionClosed)?;
+        let session = WriteSession {
             server,
             renewed: self.elapsed,
             settled: 0,
             answers: BTreeMap::new(),
         };
-        self.shifts.insert(self.last_shift, shift);
-        Ok(Answer::Id(self.last_shift))
+        self.sessions.insert(self.last_session, session);
+        Ok(Answer::Id(self.last_session))
     }
 
     /// Applies a change of the session `id`, or repeats the stored answer if it is a retry.
     fn change_once(
         &mut self,
-        id: ShiftId,
+        id: SessionId,
         number: u64,
         settled: u64,
         change: Change,
     ) -> Result<Answer> {
-        let shift = self.shifts.get_mut(&id).ok_or(Error::ShiftClosed)?;
+        let session = self.sessions.get_mut(&id).ok_or(Error::SessionClosed)?;
 
         // Forget the answers that the sender no longer waits for. A delayed duplicate of such a
         // change must be refused, since it may have been applied already.
-        shift.settled = shift.settled.max(settled);
-        shift.answers = shift.answers.split_off(&shift.settled);
-        if number < shift.settled {
+        session.settled = session.settled.max(settled);
+        session.answers = session.answers.split_off(&session.settled);
+        if number < session.settled {
             return refused("the sender no longer waits for this change");
         }
-        if let Some(answer) = shift.answers.get(&number) {
+        if let Some(answer) = session.answers.get(&number) {
             return answer.clone();
         }
 
-        shift.renewed = self.elapsed;
-        let server = shift.server;
+        session.renewed = self.elapsed;
+        let server = session.server;
         let answer = self.change(server, id, change);
         // An `Expire` may have closed its own session.
-        if let Some(shift) = self.shifts.get_mut(&id) {
-            shift.answers.insert(number, answer.clone());
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.answers.insert(number, answer.clone());
         }
         answer
     }
 
-    /// Applies a change that the server `sender` has sent in the session `shift`.
-    fn change(&mut self, sender: ServerId, shift: ShiftId, change: Change) -> Result<Answer> {
+    /// Applies a change that the server `sender` has sent in `session`.
+    fn change(&mut self, sender: ServerId, session: SessionId, change: Change) -> Result<Answer> {
         match change {
             Change::CreateBucket(bucket) => self.create_bucket(bucket, None)?,
             Change::CreateBucketIn(bucket, location) => {
@@ -193,7 +200,7 @@ impl Names {
                 offset,
             } => {
                 self.check(&name, &condition)?;
-                return self.put(shift, name, written, headers, offset);
+                return self.put(session, name, written, headers, offset);
             }
             Change::Touch {
                 name,
@@ -220,7 +227,7 @@ impl Names {
                 written,
             } => {
                 self.upload(&name, upload)?;
-                return self.add_part(shift, upload, number, written);
+                return self.add_part(session, upload, number, written);
             }
             Change::Complete(completion) => return self.complete(completion),
             Change::Abort { name, upload } => {
@@ -242,7 +249,7 @@ impl Names {
                 let has_more = self.expire_trash(ages.trash) | self.expire_upload(ages.upload);
                 return Ok(Answer::HasMore(has_more));
             }
-            Change::Copied(chunk) => self.list_copy(chunk, sender, shift),
+            Change::Copied(chunk) => self.list_copy(chunk, sender, session),
             Change::Swept => self.view.unswept.retain(|id| *id != sender),
             Change::Damaged(server, files) => self.mark_damaged(server, &files),
             Change::Unlist(chunk, server) => self.unlist_copy(chunk, server)?,

@@ -5,9 +5,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Names, PAGE_MAX, refused};
+use super::{Metadata, PAGE_MAX, refused};
 use crate::Result;
-use crate::chunk::{ChunkId, ServerId, ShiftId};
+use crate::chunk::{ChunkId, ServerId, SessionId};
 
 /// The end of a pass over the chunks. It includes all chunks that were listed when it was taken.
 ///
@@ -15,15 +15,16 @@ use crate::chunk::{ChunkId, ServerId, ShiftId};
 /// own end.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Horizon {
-    last_shift: ShiftId,
+    #[serde(rename = "last_shift")]
+    last_session: SessionId,
     /// The number of the last listed chunk of each open write session.
-    open: BTreeMap<ShiftId, u64>,
+    open: BTreeMap<SessionId, u64>,
 }
 
 impl Horizon {
     /// Whether the pass covers this chunk.
-    pub fn includes(&self, ChunkId(shift, number): ChunkId) -> bool {
-        shift <= self.last_shift && self.open.get(&shift).is_none_or(|last| number <= *last)
+    pub fn includes(&self, ChunkId(session, number): ChunkId) -> bool {
+        session <= self.last_session && self.open.get(&session).is_none_or(|last| number <= *last)
     }
 
     /// Moves a cursor that is beyond its session's end past all chunks of that session. Returns
@@ -34,7 +35,7 @@ impl Horizon {
         } else {
             u64::MAX
         };
-        (cursor.0 <= self.last_shift).then_some(ChunkId(cursor.0, number))
+        (cursor.0 <= self.last_session).then_some(ChunkId(cursor.0, number))
     }
 }
 
@@ -59,24 +60,24 @@ impl Amount {
 
 /// The space that an entry of the trash occupies on one server.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Occupant {
+pub struct TrashUsage {
     pub entry: u64,
     pub amount: Amount,
     /// One of its files belongs to an open write session, and so could not be deleted yet.
     pub is_pinned: bool,
 }
 
-impl Names {
+impl Metadata {
     pub(super) fn horizon(&self) -> Horizon {
-        let last = |shift| {
+        let last = |session| {
             let mut chunks = self
                 .chunks
-                .range(ChunkId(shift, 0)..=ChunkId(shift, u64::MAX));
-            (shift, chunks.next_back().map_or(0, |(id, _)| id.1))
+                .range(ChunkId(session, 0)..=ChunkId(session, u64::MAX));
+            (session, chunks.next_back().map_or(0, |(id, _)| id.1))
         };
         Horizon {
-            last_shift: self.last_shift,
-            open: self.shifts.keys().copied().map(last).collect(),
+            last_session: self.last_session,
+            open: self.sessions.keys().copied().map(last).collect(),
         }
     }
 
@@ -90,7 +91,7 @@ impl Names {
 
     /// One page of the trash entries with copies on `server`, oldest first, and the cursor for the
     /// next page.
-    pub(super) fn occupants(&self, server: ServerId, after: u64) -> (Vec<Occupant>, Option<u64>) {
+    pub(super) fn occupants(&self, server: ServerId, after: u64) -> (Vec<TrashUsage>, Option<u64>) {
         let mut page = Vec::new();
         let mut last = None;
         let mut work = 0;
@@ -102,11 +103,11 @@ impl Names {
                 if let Some(copy) = self.chunks.get(id).and_then(|chunk| chunk.copy_on(server)) {
                     amount.bytes += u64::from(*len);
                     amount.files += 1;
-                    is_pinned |= self.shifts.contains_key(&copy.shift);
+                    is_pinned |= self.sessions.contains_key(&copy.session);
                 }
             }
             if amount.files > 0 {
-                page.push(Occupant {
+                page.push(TrashUsage {
                     entry,
                     amount,
                     is_pinned,

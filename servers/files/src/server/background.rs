@@ -15,12 +15,12 @@ use anyhow::ensure;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::directory::{self, Contacts, NAMES, SERVERS};
+use super::directory::{self, Contacts, METADATA_FOLDER, SERVERS};
 use super::disk::FOLDERS;
 use super::scrub::{self, Pass};
 use super::{Node, TICK, blocking};
 use crate::chunk::ChunkId;
-use crate::names::{Change, Command, PAGE_MAX};
+use crate::metadata::{Change, Command, PAGE_MAX};
 use crate::{Error, Result, lock};
 
 /// The interval at which a server renews its write sessions.
@@ -49,19 +49,19 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
                             .any(|server| contacts.knows(&server.profile)),
                         "{} knows none of this cluster's servers, so it is probably of another \
                          cluster; put the right folder back, or run `files restore`",
-                        node.options.dir.join(NAMES).display()
+                        node.options.dir.join(METADATA_FOLDER).display()
                     );
                 }
                 return Err(refusal.into());
             }
-            failed => drop(node.attempt("reach the cluster yet", failed)),
+            failed => drop(node.ok_or_log("reach the cluster yet", failed)),
         }
         sleep(TICK).await;
     }
 
     tokio::select! {
         () = follow_view(node, contacts) => {}
-        () = keep_shifts(node) => {}
+        () = keep_sessions(node) => {}
         () = keep_measuring(node) => {}
         () = keep_sweeping(node) => {}
         () = scrub::run(node, pass) => {}
@@ -78,7 +78,7 @@ pub(super) async fn save(
 ) -> bool {
     let mut folder = node.folder.clone();
     let stored = blocking(move || directory::store(&mut folder, name, &value)).await;
-    node.attempt("write to the directory", stored).is_some()
+    node.ok_or_log("write to the directory", stored).is_some()
 }
 
 /// Keeps the view, the peer connections and the file `servers` up to date. Returns when this server
@@ -86,7 +86,7 @@ pub(super) async fn save(
 async fn follow_view(node: &Node, mut contacts: Contacts) {
     let mut is_saved = false;
     loop {
-        if let Some(view) = node.attempt("read the names", node.refresh().await) {
+        if let Some(view) = node.ok_or_log("read the names", node.refresh().await) {
             // Do not exit while still in the Raft group, which may need our vote to remove us.
             if !view.servers.contains_key(&node.agent.id) && node.io.member().is_err() {
                 return;
@@ -111,7 +111,7 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
 }
 
 /// Renews the write sessions in use, and begins a new one every `--shift-time`.
-async fn keep_shifts(node: &Node) {
+async fn keep_sessions(node: &Node) {
     let mut began = Instant::now();
     let mut renewed = None::<Instant>;
     let mut purged = 0;
@@ -120,14 +120,14 @@ async fn keep_shifts(node: &Node) {
 
         // A purge also ends the session, because the files of an open one cannot be deleted.
         if began.elapsed() >= node.options.shift_time || view.purged != purged {
-            node.agent.end_shift();
+            node.agent.end_session();
             began = Instant::now();
             renewed = None;
             purged = view.purged;
         }
         if renewed.is_none_or(|time| time.elapsed() >= RENEWAL_TIME) {
             renewed = node
-                .attempt("renew its shift", node.agent.renew().await)
+                .ok_or_log("renew its shift", node.agent.renew().await)
                 .map(|()| Instant::now());
         }
         sleep(TICK).await;
@@ -136,7 +136,7 @@ async fn keep_shifts(node: &Node) {
 
 async fn keep_measuring(node: &Node) {
     loop {
-        node.attempt("measure the free space", node.io.disk.measure().await);
+        node.ok_or_log("measure the free space", node.io.disk.measure().await);
         sleep(TICK).await;
     }
 }
@@ -146,7 +146,7 @@ async fn keep_sweeping(node: &Node) {
     lock(&node.counters).swept = Some(Instant::now());
     let mut next_eviction = Instant::now();
     loop {
-        let files = node.attempt("sweep", sweep(node).await).unwrap_or(0);
+        let files = node.ok_or_log("sweep", sweep(node).await).unwrap_or(0);
         lock(&node.counters).sweeps += 1;
 
         // Pausing a millisecond for each file keeps the sweeps at about a hundredth of the time.
@@ -156,7 +156,7 @@ async fn keep_sweeping(node: &Node) {
             let began = Instant::now();
             if began >= next_eviction {
                 // After an eviction, sweep at once to free the space.
-                if node.attempt("evict trash", evict(node).await) == Some(true) {
+                if node.ok_or_log("evict trash", evict(node).await) == Some(true) {
                     break;
                 }
                 // Spend at most a fifth of the time on attempts that evict nothing.
@@ -201,9 +201,9 @@ async fn evict(node: &Node) -> Result<bool> {
     // The sweep may have freed space. Evict only enough to cover the remaining shortage.
     let mut wanted = disk.measure().await?.shortage();
     let mut entries = Vec::new();
-    for occupant in oldest {
-        entries.extend((!wanted.is_zero()).then_some(occupant.entry));
-        wanted.reduce(occupant.amount);
+    for usage in oldest {
+        entries.extend((!wanted.is_zero()).then_some(usage.entry));
+        wanted.reduce(usage.amount);
     }
 
     for page in entries.chunks(PAGE_MAX) {
@@ -225,7 +225,7 @@ async fn sweep(node: &Node) -> Result<u64> {
 
     // First check that every good copy which the metadata lists for this server has a file.
     let horizon = node.agent.horizon().await?;
-    while let Some((files, last)) = node.agent.held(&horizon, after).await? {
+    while let Some((files, last)) = node.agent.next_copies(&horizon, after).await? {
         let missing = disk.missing(files).await;
         if !missing.is_empty() {
             tracing::warn!(
@@ -242,7 +242,7 @@ async fn sweep(node: &Node) -> Result<u64> {
     let mut seen = 0;
     let mut is_complete = true;
     for folder in 1..=FOLDERS {
-        let listed = node.attempt("list a folder of chunks", disk.list(folder).await);
+        let listed = node.ok_or_log("list a folder of chunks", disk.list(folder).await);
         is_complete &= listed.is_some();
         files.extend(listed.unwrap_or_default());
         while files.len() >= PAGE_MAX || (folder == FOLDERS && !files.is_empty()) {

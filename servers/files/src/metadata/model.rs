@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, Map};
 use crate::Result;
-use crate::chunk::{ChunkId, File, FileId, ServerId, ShiftId};
+use crate::chunk::{ChunkId, File, FileId, ServerId, SessionId};
 
 /// Content headers, `x-amz-meta-*` and [`TAGS`], with names in lower case.
 pub type Headers = Vec<(String, String)>;
@@ -114,7 +114,8 @@ pub struct Trashed {
 pub struct Replica {
     pub server: ServerId,
     /// The write session in which this copy was stored.
-    pub shift: ShiftId,
+    #[serde(rename = "shift")]
+    pub session: SessionId,
     /// False once the copy has been reported as missing or damaged.
     pub is_good: bool,
 }
@@ -133,10 +134,10 @@ impl Chunk {
         self.copies.iter().find(|copy| copy.server == server)
     }
 
-    /// The file that holds this chunk's copy from the write session `shift`.
-    pub fn file(&self, id: ChunkId, shift: ShiftId) -> File {
+    /// The file that holds this chunk's copy from the write session `session`.
+    pub fn file(&self, id: ChunkId, session: SessionId) -> File {
         File {
-            id: FileId(id, shift),
+            id: FileId(id, session),
             len: self.len,
             crc: self.crc,
         }
@@ -211,7 +212,7 @@ pub type Servers = BTreeMap<ServerId, Server>;
 
 /// An open write session. Files that were written in it can still be listed.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Shift {
+pub struct WriteSession {
     pub server: ServerId,
     /// When it was opened, or last renewed or used.
     pub renewed: Duration,

@@ -28,7 +28,7 @@ pub(super) const FREE_BYTES: usize = 128 << 10;
 /// A shared handle to a request's body. One clone is the body that `s3s` reads, and another reaches
 /// the handlers through the request's extensions.
 #[derive(Clone)]
-pub(super) struct Intake(Arc<Mutex<State>>);
+pub(super) struct RequestBody(Arc<Mutex<State>>);
 
 struct State {
     body: Incoming,
@@ -48,7 +48,7 @@ struct State {
     failure: Option<S3Error>,
 }
 
-impl Intake {
+impl RequestBody {
     pub(super) fn new(node: &Node, head: &Parts, body: Incoming) -> Self {
         let authorization = text(&head.headers, "authorization").unwrap_or_default();
         Self(Arc::new(Mutex::new(State {
@@ -66,8 +66,8 @@ impl Intake {
     }
 
     pub(super) fn of<T>(request: &S3Request<T>) -> S3Result<Self> {
-        let intake = request.extensions.get().cloned();
-        intake.ok_or_else(|| s3_error!(InternalError))
+        let request_body = request.extensions.get().cloned();
+        request_body.ok_or_else(|| s3_error!(InternalError))
     }
 
     /// Takes the XML of a request. CDATA is refused, because `s3s` drops it, and would delete the
@@ -153,7 +153,7 @@ impl State {
     }
 }
 
-impl Body for Intake {
+impl Body for RequestBody {
     type Data = Bytes;
     type Error = StdError;
 

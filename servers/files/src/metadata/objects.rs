@@ -13,17 +13,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
-    Algorithm, Answer, Bucket, Completion, Condition, Content, Expected, Headers, Map, Name, Names,
-    Object, PARTS_MAX, Scope, Setting, TAGS, Trashed, Upload, Written, refused,
+    Algorithm, Answer, Bucket, Completion, Condition, Content, Expected, Headers, Map, Metadata,
+    Name, Object, PARTS_MAX, Scope, Setting, TAGS, Trashed, Upload, Written, refused,
 };
-use crate::chunk::ShiftId;
+use crate::chunk::SessionId;
 use crate::{Error, Result};
 
 const BUCKETS_MAX: usize = 10_000;
 /// One command stops emptying the trash after this many objects and chunks.
 const EXPIRED_MAX: usize = 4096;
 
-impl Names {
+impl Metadata {
     pub(super) fn bucket(&self, bucket: &str) -> Result<&Bucket> {
         self.buckets.get(bucket).ok_or(Error::NoSuchBucket)
     }
@@ -120,7 +120,7 @@ impl Names {
     /// Creates or replaces an object, or appends to it if there is an `offset`.
     pub(super) fn put(
         &mut self,
-        shift: ShiftId,
+        session: SessionId,
         name: Name,
         written: Written,
         headers: Headers,
@@ -129,7 +129,7 @@ impl Names {
         match (offset, self.object(&name)?) {
             // An append at offset 0 creates a missing object.
             (None, _) | (Some(0), None) => {
-                let content = self.list_chunks(shift, written)?;
+                let content = self.list_chunks(session, written)?;
                 self.move_to_trash(&name)?;
                 let object = Object {
                     content,
@@ -154,7 +154,7 @@ impl Names {
                 refused("an append cannot change the metadata or content headers")
             }
             (Some(_), Some(old)) => {
-                let object = appended(Object::clone(old), self.list_chunks(shift, written)?);
+                let object = appended(Object::clone(old), self.list_chunks(session, written)?);
                 self.store_object(name, object)
             }
         }
@@ -232,12 +232,12 @@ impl Names {
     /// Adds a part to an upload. An earlier part with this number is dropped.
     pub(super) fn add_part(
         &mut self,
-        shift: ShiftId,
+        session: SessionId,
         upload: u64,
         number: u16,
         written: Written,
     ) -> Result<Answer> {
-        let content = self.list_chunks(shift, written)?;
+        let content = self.list_chunks(session, written)?;
         let upload = self.uploads.get_mut(&upload).ok_or(Error::NoSuchUpload)?;
         let old = upload.parts.get(&number).cloned();
         let summary = content.summary();

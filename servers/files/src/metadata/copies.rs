@@ -11,16 +11,16 @@
 use std::time::Duration;
 
 use super::{
-    Ages, COPIES, COPIES_MIN, Content, Health, Names, Profile, Replica, Server, Written, refused,
+    Ages, COPIES, COPIES_MIN, Content, Health, Metadata, Profile, Replica, Server, Written, refused,
 };
-use crate::chunk::{ChunkId, FileId, ServerId, ShiftId};
+use crate::chunk::{ChunkId, FileId, ServerId, SessionId};
 use crate::{Error, Result};
 
 const SERVERS_MAX: usize = 64;
 /// The most members that a cluster of `raft-driver` can have.
 const VOTERS_MAX: usize = 7;
 
-impl Names {
+impl Metadata {
     pub(super) fn server(&mut self, id: ServerId) -> Result<&mut Server> {
         let unknown = || Error::Refused(format!("there is no server {id}; see `files status`"));
         self.view.servers.get_mut(&id).ok_or_else(unknown)
@@ -161,8 +161,8 @@ impl Names {
             !is_empty
         });
 
-        self.shifts.retain(|_, shift| {
-            age(shift.renewed) < ages.shift && !self.retired.contains(&shift.server)
+        self.sessions.retain(|_, session| {
+            age(session.renewed) < ages.session && !self.retired.contains(&session.server)
         });
     }
 
@@ -176,17 +176,21 @@ impl Names {
 
     /// Lists newly written chunks, and returns the content that they form. A command must do its
     /// other checks first, because nothing may fail after this has succeeded.
-    pub(super) fn list_chunks(&mut self, shift: ShiftId, mut written: Written) -> Result<Content> {
+    pub(super) fn list_chunks(
+        &mut self,
+        session: SessionId,
+        mut written: Written,
+    ) -> Result<Content> {
         let mut last = None;
         for (id, chunk) in &mut written.chunks {
             // The ids must ascend, which also rules out a chunk that occurs twice.
-            if id.0 != shift || last.replace(*id) >= Some(*id) || self.chunks.contains_key(id) {
+            if id.0 != session || last.replace(*id) >= Some(*id) || self.chunks.contains_key(id) {
                 return refused("a chunk has an owner already, or is of another shift");
             }
             // Count only copies of this session, on servers that still exist, one for each.
-            chunk
-                .copies
-                .retain(|copy| copy.shift == shift && self.view.servers.contains_key(&copy.server));
+            chunk.copies.retain(|copy| {
+                copy.session == session && self.view.servers.contains_key(&copy.server)
+            });
             chunk.copies.sort_by_key(|copy| copy.server);
             chunk.copies.dedup_by_key(|copy| copy.server);
             if chunk.copies.len() < COPIES_MIN {
@@ -234,14 +238,14 @@ impl Names {
 
     /// Lists a good copy on `server`, in place of any that it had. Does nothing if the chunk is
     /// gone.
-    pub(super) fn list_copy(&mut self, id: ChunkId, server: ServerId, shift: ShiftId) {
+    pub(super) fn list_copy(&mut self, id: ChunkId, server: ServerId, session: SessionId) {
         if let Some(chunk) = self.chunks.get_mut(&id) {
             let len = chunk.len;
             let is_new = chunk.copy_on(server).is_none();
             chunk.copies.retain(|copy| copy.server != server);
             chunk.copies.push(Replica {
                 server,
-                shift,
+                session,
                 is_good: true,
             });
             self.adjust_totals(server, len, is_new.into());
@@ -275,13 +279,13 @@ impl Names {
     /// Marks copies as damaged. Each stays listed until it is replaced, because its other blocks
     /// may be the last good ones.
     pub(super) fn mark_damaged(&mut self, server: ServerId, files: &[FileId]) {
-        for FileId(id, shift) in files {
+        for FileId(id, session) in files {
             let Some(chunk) = self.chunks.get_mut(id) else {
                 continue;
             };
             for copy in &mut chunk.copies {
                 // A report about a file that has since been replaced matches no copy.
-                if (copy.server, copy.shift) == (server, *shift) {
+                if (copy.server, copy.session) == (server, *session) {
                     self.bad_copies += u64::from(std::mem::take(&mut copy.is_good));
                 }
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    COPIES, Chunk, Horizon, Map, Name, Names, Object, Occupant, Setting, Summary, Upload, View,
+    COPIES, Chunk, Horizon, Map, Metadata, Name, Object, Setting, Summary, TrashUsage, Upload, View,
 };
 use crate::chunk::{ChunkId, File, FileId, ServerId};
 use crate::{Error, Result};
@@ -14,7 +14,7 @@ use crate::{Error, Result};
 /// The most entries in one page.
 pub const PAGE_MAX: usize = 1000;
 
-/// A read of the metadata. Its result is the variant of [`Found`] with the same name.
+/// A read of the metadata. Its result is the variant of [`QueryResult`] with the same name.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Query {
     View,
@@ -75,7 +75,7 @@ pub struct Sweep {
 
 /// The result of a [`Query`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Found {
+pub enum QueryResult {
     View(View),
     /// The name and creation time of each bucket.
     Buckets(Vec<(String, u64)>),
@@ -94,38 +94,40 @@ pub enum Found {
     Setting(Option<String>),
     Horizon(Horizon),
     /// The entries, and the cursor for the next page. The cursor is `None` if no entry was left.
-    Occupants((Vec<Occupant>, Option<u64>)),
+    Occupants((Vec<TrashUsage>, Option<u64>)),
 }
 
 /// How many chunks a reader locates at a time.
 pub const LOCATED_MAX: usize = 16;
 
-impl Names {
-    pub fn query(&self, query: &Query) -> Result<Found> {
+impl Metadata {
+    pub fn query(&self, query: &Query) -> Result<QueryResult> {
         Ok(match query {
-            Query::View => Found::View(self.view.clone()),
-            Query::Buckets => Found::Buckets(
+            Query::View => QueryResult::View(self.view.clone()),
+            Query::Buckets => QueryResult::Buckets(
                 self.buckets
                     .iter()
                     .map(|(name, bucket)| (name.clone(), bucket.created))
                     .collect(),
             ),
             Query::Setting(bucket, setting) => {
-                Found::Setting(self.bucket(bucket)?.settings.get(setting).cloned())
+                QueryResult::Setting(self.bucket(bucket)?.settings.get(setting).cloned())
             }
             Query::Object(name) => {
                 let object = self.object(name)?.ok_or(Error::NoSuchKey)?;
                 let located = self.locate(object.content.chunks.iter().map(|(id, _)| *id));
-                Found::Object((Arc::clone(object), located))
+                QueryResult::Object((Arc::clone(object), located))
             }
-            Query::Chunks(ids) => Found::Chunks(self.locate(ids.iter().copied())),
+            Query::Chunks(ids) => QueryResult::Chunks(self.locate(ids.iter().copied())),
             Query::Objects(listing) => {
                 let entries = listing.walk(&self.bucket(&listing.bucket)?.objects);
                 let summaries = entries
                     .map(|(key, object)| (key, object.map(|object| object.content.summary())));
-                Found::Objects(listing.page(summaries))
+                QueryResult::Objects(listing.page(summaries))
             }
-            Query::Uploads(listing, after) => Found::Uploads(self.list_uploads(listing, *after)?),
+            Query::Uploads(listing, after) => {
+                QueryResult::Uploads(self.list_uploads(listing, *after)?)
+            }
             Query::Upload(name, id, after, limit) => {
                 let mut upload = self.upload(name, *id)?.clone();
                 // Cloning the map of parts is cheap, so rebuild it only for a partial page.
@@ -138,7 +140,7 @@ impl Names {
                         .map(|(number, part)| (*number, part.clone()))
                         .collect();
                 }
-                Found::Upload(Box::new(upload))
+                QueryResult::Upload(Box::new(upload))
             }
             Query::Trash(name, entry) => {
                 let entries = self
@@ -151,7 +153,7 @@ impl Names {
                         self.trash.get(entry)?.object.content.summary(),
                     ))
                 });
-                Found::Trash(entries.collect())
+                QueryResult::Trash(entries.collect())
             }
             Query::Held(server, after) => {
                 let mut files = Vec::new();
@@ -162,14 +164,16 @@ impl Names {
                     .take(PAGE_MAX)
                 {
                     let copy = chunk.copy_on(*server).filter(|copy| copy.is_good);
-                    files.extend(copy.map(|copy| chunk.file(*id, copy.shift)));
+                    files.extend(copy.map(|copy| chunk.file(*id, copy.session)));
                     last = Some(*id);
                 }
-                Found::Held((files, last))
+                QueryResult::Held((files, last))
             }
-            Query::Sweep(server, files) => Found::Sweep(self.sweep(*server, files)),
-            Query::Horizon => Found::Horizon(self.horizon()),
-            Query::Occupants(server, after) => Found::Occupants(self.occupants(*server, *after)),
+            Query::Sweep(server, files) => QueryResult::Sweep(self.sweep(*server, files)),
+            Query::Horizon => QueryResult::Horizon(self.horizon()),
+            Query::Occupants(server, after) => {
+                QueryResult::Occupants(self.occupants(*server, *after))
+            }
         })
     }
 
@@ -182,20 +186,22 @@ impl Names {
     /// Sorts a server's files into garbage and strays. A file that is neither is left alone.
     fn sweep(&self, server: ServerId, files: &[FileId]) -> Sweep {
         let mut sweep = Sweep::default();
-        for &FileId(id, shift) in files {
+        for &FileId(id, session) in files {
             let chunk = self.chunks.get(&id);
             let copy = chunk.and_then(|chunk| chunk.copy_on(server));
             // The file is listed, or its write session is open and may still list it.
-            if copy.is_some_and(|copy| copy.shift == shift) || self.shifts.contains_key(&shift) {
+            if copy.is_some_and(|copy| copy.session == session)
+                || self.sessions.contains_key(&session)
+            {
                 continue;
             }
 
             let needed = chunk.filter(|chunk| self.view.confirmed_copies(chunk) < COPIES);
             if let Some(chunk) = needed.filter(|_| copy.is_none_or(|copy| !copy.is_good)) {
-                sweep.strays.push(chunk.file(id, shift));
-            } else if shift <= self.last_shift && !self.view.is_restored {
+                sweep.strays.push(chunk.file(id, session));
+            } else if session <= self.last_session && !self.view.is_restored {
                 // The session is known to be closed only if this metadata has given out its id.
-                sweep.garbage.push(FileId(id, shift));
+                sweep.garbage.push(FileId(id, session));
             }
         }
         sweep

@@ -1,4 +1,4 @@
-//! The rules for recovered names, without processes.
+//! The rules for recovered metadata, without processes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -6,14 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use files::agent::{Agent, Host};
 use files::chunk::{ChunkId, FileId};
-use files::names::*;
+use files::metadata::*;
 use files::plan::{Step, plan};
 use files::wire::{Frame, Message, Reply, Request};
 use files::{Error, Result};
 use futures::future::{BoxFuture, ready};
 use raft_driver::server::{Frozen as _, SnapshotReader};
 
-use crate::names::{apply, change, founded, name, put};
+use crate::metadata::{apply, change, founded, name, put};
 
 const CHUNK: ChunkId = ChunkId(1, 1);
 /// A copy that was made after the backup.
@@ -29,50 +29,50 @@ fn profile(id: u64) -> Profile {
 }
 
 /// The servers 1 to 3 are listed with a chunk. Server 1 recovers, and also knows of server 4.
-fn recovered() -> Names {
-    let mut names = founded(3);
-    put(&mut names, "a", &[1]).unwrap();
+fn recovered() -> Metadata {
+    let mut metadata = founded(3);
+    put(&mut metadata, "a", &[1]).unwrap();
     let recovery = Recovery {
         cluster: 7,
-        own: names.view.servers[&1].profile.clone(),
+        own: metadata.view.servers[&1].profile.clone(),
         others: vec![profile(4)],
         seen: MOVED.1,
         gap: 100,
     };
-    apply(&mut names, Command::Recovered(recovery)).unwrap();
-    names
+    apply(&mut metadata, Command::Recovered(recovery)).unwrap();
+    metadata
 }
 
-fn send(names: &mut Names, server: u64, change: Change) -> Result<Answer> {
-    let Answer::Id(shift) = apply(names, Command::Open(server))? else {
+fn send(metadata: &mut Metadata, server: u64, change: Change) -> Result<Answer> {
+    let Answer::Id(session) = apply(metadata, Command::Open(server))? else {
         panic!()
     };
     let command = Command::Change {
-        shift,
+        session,
         number: 1,
         settled: 1,
         change,
     };
-    apply(names, command)
+    apply(metadata, command)
 }
 
-fn start(names: &mut Names, servers: &[u64]) {
+fn start(metadata: &mut Metadata, servers: &[u64]) {
     for &id in servers {
-        let profile = names.view.servers[&id].profile.clone();
-        apply(names, Command::Join(profile)).unwrap();
-        send(names, 1, Change::Health(id, Health::Up)).unwrap();
+        let profile = metadata.view.servers[&id].profile.clone();
+        apply(metadata, Command::Join(profile)).unwrap();
+        send(metadata, 1, Change::Health(id, Health::Up)).unwrap();
     }
 }
 
 /// Every read gives the same answer, and nothing may be stored.
-struct Survivor(Mutex<Names>, Result<()>);
+struct Survivor(Mutex<Metadata>, Result<()>);
 
 impl Host for Survivor {
-    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
-        let names = &mut self.0.lock().unwrap();
+    fn ask_metadata(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
+        let metadata = &mut self.0.lock().unwrap();
         Box::pin(ready(match request {
-            Request::Execute(command) => apply(names, *command).map(Reply::Answer),
-            Request::Query(query) => names.query(&query).map(Reply::Found),
+            Request::Execute(command) => apply(metadata, *command).map(Reply::Answer),
+            Request::Query(query) => metadata.query(&query).map(Reply::Found),
             other => panic!("{other:?}"),
         }))
     }
@@ -91,110 +91,110 @@ impl Host for Survivor {
 async fn a_sweep_lists_a_copy_in_place_beside_three_unconfirmed_ones_or_fails() {
     let busy = Err(Error::unavailable("too many open files"));
     for (read, counts) in [(Ok(()), true), (Err(Error::Damaged), true), (busy, false)] {
-        let mut names = recovered();
-        start(&mut names, &[2, 3, 4]);
-        let host = Arc::new(Survivor(Mutex::new(names), read.clone()));
+        let mut metadata = recovered();
+        start(&mut metadata, &[2, 3, 4]);
+        let host = Arc::new(Survivor(Mutex::new(metadata), read.clone()));
         let swept = Agent::new(4, host.clone()).sweep(vec![MOVED]).await;
         assert_eq!(swept.ok(), counts.then(Vec::new));
         let listed = host.0.lock().unwrap().chunks[&CHUNK].copy_on(4).copied();
-        assert_eq!(listed.map(|it| it.shift), read.ok().map(|()| MOVED.1));
+        assert_eq!(listed.map(|it| it.session), read.ok().map(|()| MOVED.1));
     }
 }
 
 #[test]
 fn no_copy_is_made_or_unlisted_on_the_word_of_a_server_that_has_not_swept() {
-    let mut names = recovered();
-    start(&mut names, &[4]);
-    assert_eq!(plan(&names).0, []);
-    send(&mut names, 4, Change::Swept).unwrap();
-    assert!(matches!(plan(&names).0[..], [Step::Copy { to: 4, .. }]));
+    let mut metadata = recovered();
+    start(&mut metadata, &[4]);
+    assert_eq!(plan(&metadata).0, []);
+    send(&mut metadata, 4, Change::Swept).unwrap();
+    assert!(matches!(plan(&metadata).0[..], [Step::Copy { to: 4, .. }]));
 
-    send(&mut names, 4, Change::Adopt(vec![MOVED])).unwrap();
-    start(&mut names, &[2, 3]);
+    send(&mut metadata, 4, Change::Adopt(vec![MOVED])).unwrap();
+    start(&mut metadata, &[2, 3]);
     for server in 1..=3 {
-        assert_eq!(plan(&names).0, []);
-        send(&mut names, server, Change::Swept).unwrap();
+        assert_eq!(plan(&metadata).0, []);
+        send(&mut metadata, server, Change::Swept).unwrap();
     }
-    assert!(matches!(plan(&names).0[..], [Step::Unlist(..)]));
+    assert!(matches!(plan(&metadata).0[..], [Step::Unlist(..)]));
 }
 
 #[test]
 fn servers_that_the_backup_does_not_know_are_awaited_too() {
-    let mut names = recovered();
-    apply(&mut names, Command::Join(profile(5))).unwrap();
-    start(&mut names, &[4, 5]);
+    let mut metadata = recovered();
+    apply(&mut metadata, Command::Join(profile(5))).unwrap();
+    start(&mut metadata, &[4, 5]);
     for lost in [2, 3] {
-        send(&mut names, 1, Change::Drain(lost)).unwrap();
+        send(&mut metadata, 1, Change::Drain(lost)).unwrap();
     }
     for server in [1, 4, 5] {
-        assert!(names.view.ensure_all_counted().is_err());
-        assert!(send(&mut names, 1, Change::AllowDeletion).is_err());
-        send(&mut names, server, Change::Swept).unwrap();
+        assert!(metadata.view.ensure_all_counted().is_err());
+        assert!(send(&mut metadata, 1, Change::AllowDeletion).is_err());
+        send(&mut metadata, server, Change::Swept).unwrap();
     }
-    assert_eq!(names.view.ensure_all_counted(), Ok(()));
-    send(&mut names, 1, Change::AllowDeletion).unwrap();
+    assert_eq!(metadata.view.ensure_all_counted(), Ok(()));
+    send(&mut metadata, 1, Change::AllowDeletion).unwrap();
     // By now a sweep may have been told to delete the file.
-    assert!(send(&mut names, 4, Change::Adopt(vec![MOVED])).is_err());
+    assert!(send(&mut metadata, 4, Change::Adopt(vec![MOVED])).is_err());
 }
 
 #[test]
 fn a_server_that_is_drained_before_its_sweep_stays_until_its_copies_are_listed() {
-    let mut names = recovered();
-    start(&mut names, &[2, 3, 4]);
-    send(&mut names, 1, Change::Drain(4)).unwrap();
+    let mut metadata = recovered();
+    start(&mut metadata, &[2, 3, 4]);
+    send(&mut metadata, 1, Change::Drain(4)).unwrap();
     for stays in [true, false] {
         let (hour, day) = (Duration::from_secs(3600), Duration::from_secs(86_400));
         let ages = Ages {
             suspicion: hour,
-            shift: hour,
+            session: hour,
             trash: day,
             upload: day,
         };
-        send(&mut names, 1, Change::Expire(ages)).unwrap();
-        assert_eq!(names.view.servers.contains_key(&4), stays);
-        assert_eq!(send(&mut names, 4, Change::Swept).is_ok(), stays);
+        send(&mut metadata, 1, Change::Expire(ages)).unwrap();
+        assert_eq!(metadata.view.servers.contains_key(&4), stays);
+        assert_eq!(send(&mut metadata, 4, Change::Swept).is_ok(), stays);
     }
 }
 
 #[test]
 fn an_address_is_free_until_its_server_is_heard_or_its_drain_is_cancelled() {
-    let mut names = recovered();
-    start(&mut names, &[3]);
+    let mut metadata = recovered();
+    start(&mut metadata, &[3]);
     let at = |id, other| {
         Command::Join(Profile {
             id,
             ..profile(other)
         })
     };
-    assert!(apply(&mut names, at(5, 2)).is_ok());
-    assert!(apply(&mut names, at(6, 3)).is_err());
-    send(&mut names, 1, Change::Drain(3)).unwrap();
-    assert!(apply(&mut names, at(6, 3)).is_ok());
-    assert!(send(&mut names, 1, Change::CancelDrain(3)).is_err());
+    assert!(apply(&mut metadata, at(5, 2)).is_ok());
+    assert!(apply(&mut metadata, at(6, 3)).is_err());
+    send(&mut metadata, 1, Change::Drain(3)).unwrap();
+    assert!(apply(&mut metadata, at(6, 3)).is_ok());
+    assert!(send(&mut metadata, 1, Change::CancelDrain(3)).is_err());
 }
 
 #[test]
 fn lost_objects_are_listed_beyond_a_page_and_a_long_trash_is_purged_in_steps() {
-    let mut names = founded(3);
+    let mut metadata = founded(3);
     for number in 1..=2100 {
-        put(&mut names, &format!("{number:04}"), &[2 * number]).unwrap();
-        put(&mut names, "busy", &[2 * number + 1]).unwrap();
+        put(&mut metadata, &format!("{number:04}"), &[2 * number]).unwrap();
+        put(&mut metadata, "busy", &[2 * number + 1]).unwrap();
     }
     for more in [true, false] {
-        let purged = change(&mut names, Change::PurgeKey(name("busy")));
+        let purged = change(&mut metadata, Change::PurgeKey(name("busy")));
         assert_eq!(purged, Ok(Answer::HasMore(more)));
     }
-    assert_eq!((names.trash.size(), names.chunks.size()), (0, 2101));
+    assert_eq!((metadata.trash.size(), metadata.chunks.size()), (0, 2101));
     for server in 1..=3 {
-        change(&mut names, Change::Health(server, Health::Down)).unwrap();
+        change(&mut metadata, Change::Health(server, Health::Down)).unwrap();
     }
-    assert_eq!(names.unreadable(&Name::default()).count(), 2101);
-    let rest: Vec<_> = names.unreadable(&name("2099")).collect();
+    assert_eq!(metadata.unreadable(&Name::default()).count(), 2101);
+    let rest: Vec<_> = metadata.unreadable(&name("2099")).collect();
     assert_eq!(rest, [name("2100"), name("busy")]);
 }
 
 /// Every command of version 1, as frames that are each behind one byte with their length, and the
-/// names that they make.
+/// metadata that they make.
 #[test]
 fn the_formats_of_version_1_are_still_read() {
     let (bucket, text) = (|| name("a").bucket, |it: &str| Some(it.to_owned()));
@@ -217,13 +217,13 @@ fn the_formats_of_version_1_are_still_read() {
         Change::PurgeKey(name("a")),
         Change::Evict(vec![1]),
     ];
-    let mut names = recovered();
-    let Ok(Answer::Id(shift)) = apply(&mut names, Command::Open(4)) else {
+    let mut metadata = recovered();
+    let Ok(Answer::Id(session)) = apply(&mut metadata, Command::Open(4)) else {
         panic!()
     };
     let changes = changes.into_iter().zip(1..);
     let changes = changes.map(|(change, number)| Command::Change {
-        shift,
+        session,
         number,
         settled: 0,
         change,
@@ -231,7 +231,7 @@ fn the_formats_of_version_1_are_still_read() {
     let mut frames = Vec::new();
     for command in changes {
         assert_eq!(command.version(), 1);
-        let _ = apply(&mut names, command.clone());
+        let _ = apply(&mut metadata, command.clone());
         let request = Request::Execute(Box::new(command));
         let frame = Frame::Whole(Message::Request(1, request)).encode();
         frames.push(u8::try_from(frame.len()).unwrap());
@@ -239,6 +239,6 @@ fn the_formats_of_version_1_are_still_read() {
     }
     assert_eq!(frames, include_bytes!("specimens/commands-1"));
     let saved = include_bytes!("specimens/names-1").to_vec();
-    let saved = Names::read(SnapshotReader::from_bytes(1, saved));
-    assert_eq!(saved.unwrap(), names);
+    let saved = Metadata::read(SnapshotReader::from_bytes(1, saved));
+    assert_eq!(saved.unwrap(), metadata);
 }
