@@ -410,7 +410,7 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 /// A ticket may be copied, and a second use changes nothing. It cannot be constructed directly:
 ///
 /// ```compile_fail,E0451
-/// let ticket = clocks::hybrid::Ticket { start: 1, version: 1, bound: 1 };
+/// let ticket = clocks::hybrid::Ticket { start: 1, write_number: 1, bound: 1 };
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
