@@ -52,7 +52,7 @@ pub fn everywhere<P: Process, J: Judge<P>>(
             let kept = (0..=host.writing.len()).filter(|_| !host.writing.is_empty());
             points.extend(kept.map(|kept| (line, me, kept)));
         }
-        scout.pass(*at);
+        scout.advance_to(*at);
         scout.perform(decision.clone());
     }
 
@@ -67,7 +67,7 @@ pub fn everywhere<P: Process, J: Judge<P>>(
         .step_by(stride)
     {
         for (at, decision) in &story.lines[played..line] {
-            world.pass(*at);
+            world.advance_to(*at);
             world.perform(decision.clone());
         }
         tried += 1;

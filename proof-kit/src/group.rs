@@ -54,7 +54,7 @@ impl<'w, P: Process> Group<'w, P> {
     pub fn members(&self) -> impl Iterator<Item = (usize, &'w P, Instant)> {
         (0..self.host_indexes.len()).filter_map(|me| {
             let host = self.host(me)?;
-            Some((me, host.process.as_ref()?, host.watch.show(self.now)))
+            Some((me, host.process.as_ref()?, host.clock.reading(self.now)))
         })
     }
 

@@ -61,7 +61,7 @@ pub(crate) struct Host<P> {
     pub(crate) disk: Disk,
     /// Pending writes, oldest first.
     pub(crate) writing: Vec<Write>,
-    pub(crate) watch: Clock,
+    pub(crate) clock: Clock,
     /// How often the node has started.
     pub(crate) starts: u32,
     /// The number of writes that have ended, for [`Fault::LosesWrites`].
@@ -84,7 +84,7 @@ pub(crate) struct Host<P> {
 impl Clock {
     /// The clock's reading at the true time `now`.
     #[inline]
-    pub(crate) fn show(&self, now: Moment) -> Instant {
+    pub(crate) fn reading(&self, now: Moment) -> Instant {
         match self {
             Clock::Running(clock) => clock.show(now),
             Clock::Stepped(reading, _) => *reading,
@@ -124,12 +124,12 @@ fn speed(rate: i64) -> u64 {
 }
 
 impl<P: Process> Host<P> {
-    pub(crate) fn new(watch: Clock) -> Self {
+    pub(crate) fn new(clock: Clock) -> Self {
         Host {
             process: None,
             disk: Disk::default(),
             writing: Vec::new(),
-            watch,
+            clock,
             starts: 0,
             writes: 0,
             is_idle: false,
@@ -163,7 +163,7 @@ impl<P: Process> Host<P> {
             }
         }
 
-        if let Clock::Stepped(_, rate) = self.watch {
+        if let Clock::Stepped(_, rate) = self.clock {
             print.value(&rate);
         }
         if let Some(process) = &self.process {
@@ -175,7 +175,7 @@ impl<P: Process> Host<P> {
     /// every timer.
     pub(crate) fn first_input<'a>(&self) -> Option<Input<'a, P::Wish>> {
         let is_timeless =
-            matches!(self.watch, Clock::Stepped(reading, _) if reading == Instant::MAX);
+            matches!(self.clock, Clock::Stepped(reading, _) if reading == Instant::MAX);
         (!is_timeless).then_some(Input::Time)
     }
 
@@ -203,7 +203,7 @@ impl<P: Process> Host<P> {
             plan,
             disk: &self.disk,
             seed,
-            now: self.watch.show(now),
+            now: self.clock.reading(now),
             fault: match fault {
                 Fault::Own(name) => name,
                 _ => "",
@@ -221,7 +221,7 @@ impl<P: Process> Host<P> {
         host_config: HostConfig,
         out: &mut Out<P::Fact>,
     ) -> bool {
-        let now = self.watch.show(now);
+        let now = self.clock.reading(now);
         let Some(process) = &mut self.process else {
             return false;
         };
@@ -273,7 +273,7 @@ impl<P: Process> Host<P> {
 
     /// Lets the driver do one task of the kind `chore`, and returns whether there was one.
     pub(crate) fn serve_once(&mut self, chore: u8, now: Moment, out: &mut Out<P::Fact>) -> bool {
-        let now = self.watch.show(now);
+        let now = self.clock.reading(now);
         let Some(process) = &mut self.process else {
             return false;
         };

@@ -95,7 +95,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             let Some((at, me)) = due.filter(|(at, _)| *at <= until) else {
                 break;
             };
-            self.pass(at);
+            self.advance_to(at);
             self.perform(Decision::Wake(me));
         }
 
@@ -105,6 +105,6 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 self.perform(Decision::Wake(me));
             }
         }
-        self.pass(until);
+        self.advance_to(until);
     }
 }

@@ -167,7 +167,7 @@ impl<W: Clone> Story<W> {
         for (at, decision) in &self.lines {
             let mut at = at.plus(added_delay);
             let mut decision = decision.clone();
-            world.pass(at);
+            world.advance_to(at);
             match &mut decision {
                 Decision::Deliver(which, _) | Decision::Lose(which) => {
                     let slot = world.find(which);
@@ -178,7 +178,7 @@ impl<W: Clone> Story<W> {
                     let due = world.deadline(*me).unwrap_or(at);
                     added_delay = added_delay.saturating_add(due.since(at));
                     at = due;
-                    world.pass(at);
+                    world.advance_to(at);
                 }
                 _ => {}
             }

@@ -341,7 +341,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if !self.world.is_calm && at.as_micros() > self.profile.fault_phase {
             self.stop_faults();
         }
-        self.world.pass(at);
+        self.world.advance_to(at);
 
         let operand = event & ((1 << KIND_SHIFT) - 1);
         let me = operand as usize;

@@ -288,7 +288,7 @@ pub(crate) fn play_events<P: Process, J: Judge<P>>(
 ) -> Option<Breach> {
     let play = || {
         for (at, decision) in lines {
-            world.pass(*at);
+            world.advance_to(*at);
             world.perform(decision.clone());
             if world.court.breach.is_some() {
                 break;

@@ -32,7 +32,7 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
             let recorded = storm.world.story.iter_mut();
             for (at, decision) in recorded.flat_map(|lines| lines.drain(..)) {
                 say(&format!("{at}  {decision}"));
-                mirror.pass(at);
+                mirror.advance_to(at);
                 mirror.perform(decision);
                 let facts = take(&mut mirror.judge.0);
                 facts.iter().for_each(|fact| say(fact));

@@ -162,7 +162,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 
     /// Advances time to `to`, unless that is in the past.
-    pub(crate) fn pass(&mut self, to: Moment) {
+    pub(crate) fn advance_to(&mut self, to: Moment) {
         self.now = self.now.max(to);
     }
 
@@ -299,7 +299,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             return false;
         };
 
-        match &mut host.watch {
+        match &mut host.clock {
             Clock::Running(clock) => clock.set_rate(now, rate),
             Clock::Stepped(_, drift) => *drift = rate,
         }
@@ -435,7 +435,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let host = &self.hosts[me];
         let process = host.process.as_ref().filter(|_| !host.has_halted());
         let deadline = process?.poll_timeout()?;
-        match &host.watch {
+        match &host.clock {
             Clock::Running(clock) => Some(clock.when(deadline).max(self.now)),
             Clock::Stepped(..) => None,
         }

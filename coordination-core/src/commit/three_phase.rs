@@ -55,11 +55,11 @@ pub enum Message {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Role {
     /// Waits for the leader's requests.
-    Follows,
+    Following,
     /// Leads, and collects the states of the others.
-    Asks,
+    Asking,
     /// Leads, and waits for the others to confirm the pre-commit.
-    PreCommits,
+    PreCommitting,
 }
 
 /// One member of a transaction. The surviving member with the lowest number leads.
@@ -111,9 +111,9 @@ impl Site {
         // The lowest member leads at once. This repeats `begin_phase`, because calling that would
         // copy the value, and link `memcpy` for it.
         let (role, unsent) = if others.intersection(earlier).is_empty() {
-            (Role::Asks, others)
+            (Role::Asking, others)
         } else {
-            (Role::Follows, MemberSet::EMPTY)
+            (Role::Following, MemberSet::EMPTY)
         };
         Self {
             others,
@@ -174,16 +174,16 @@ impl Site {
 
         self.since = now;
         match self.role {
-            Role::Follows => {
+            Role::Following => {
                 // Suspect the leader, which is the lowest bit. Take over if no earlier member is
                 // left.
                 let alive = self.alive.bits();
                 self.alive = MemberSet::from_bits(alive & alive.wrapping_sub(1));
                 if self.alive.intersection(self.earlier).is_empty() {
-                    self.begin_phase(Role::Asks);
+                    self.begin_phase(Role::Asking);
                 }
             }
-            Role::Asks | Role::PreCommits => self.alive = self.heard,
+            Role::Asking | Role::PreCommitting => self.alive = self.heard,
         }
         self.maybe_advance();
     }
@@ -196,7 +196,7 @@ impl Site {
         let to = self.unsent.iter().next()?;
         self.unsent.remove(to);
         let message = match self.role {
-            Role::Asks if self.decision().is_none() => Message::Ask,
+            Role::Asking if self.decision().is_none() => Message::Ask,
             _ => Message::Move(self.state),
         };
         Some((to, message))
@@ -223,8 +223,8 @@ impl Site {
     fn deadline(&self) -> Instant {
         let deadline = self.since.saturating_add(self.patience);
         match self.role {
-            Role::Follows => deadline.saturating_add(self.patience),
-            Role::Asks | Role::PreCommits => deadline,
+            Role::Following => deadline.saturating_add(self.patience),
+            Role::Asking | Role::PreCommitting => deadline,
         }
     }
 
@@ -239,14 +239,14 @@ impl Site {
 
     /// Handles a member's reply to the leader.
     fn on_reply(&mut self, sender: MemberSet, state: State) {
-        if self.role == Role::Follows || self.decision().is_some() {
+        if self.role == Role::Following || self.decision().is_some() {
             return;
         }
         match state {
             State::Decided(decision) => return self.decide(decision),
             State::PreCommitted => self.is_unanimous = true,
             // A late reply to the previous phase.
-            State::Ready if self.role == Role::PreCommits => return,
+            State::Ready if self.role == Role::PreCommitting => return,
             State::Ready => {}
         }
         self.heard = self.heard.union(sender);
@@ -260,14 +260,14 @@ impl Site {
             // yes.
             let is_unanimous = self.is_unanimous || self.heard == self.others;
             match self.role {
-                Role::Follows => return,
-                Role::Asks if is_unanimous || self.state == State::PreCommitted => {
+                Role::Following => return,
+                Role::Asking if is_unanimous || self.state == State::PreCommitted => {
                     self.state = State::PreCommitted;
-                    self.begin_phase(Role::PreCommits);
+                    self.begin_phase(Role::PreCommitting);
                 }
                 // No survivor is pre-committed, so no member has committed.
-                Role::Asks => self.decide(Decision::Abort),
-                Role::PreCommits => self.decide(Decision::Commit),
+                Role::Asking => self.decide(Decision::Abort),
+                Role::PreCommitting => self.decide(Decision::Commit),
             }
         }
     }

@@ -25,17 +25,17 @@ pub enum BullyMessage {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase {
     /// Waiting for a leader's next announcement.
-    Follows,
+    Following,
     /// Waiting for a reply from a higher member.
-    Asks,
+    Asking,
     /// A higher member has replied, and should win.
-    Yields,
+    Yielding,
     /// No higher member replied. This one leads once its bid is stored.
-    Bids(Token),
+    Bidding(Token),
     /// The bid was not stored in time. The member is silent, so that one below it can win.
     Stalled(Token),
     /// Leading with this token, which is stored.
-    Leads(Token),
+    Leading(Token),
 }
 
 /// A member of the bully algorithm. `[GarciaMolina82]`
@@ -73,7 +73,7 @@ impl Bully {
         Self {
             me,
             members,
-            phase: Phase::Follows,
+            phase: Phase::Following,
             leader: None,
             latest: stored,
             unsent: MemberSet::EMPTY,
@@ -95,23 +95,23 @@ impl Bully {
             BullyMessage::Election => {
                 self.asked.insert(from);
                 match self.phase {
-                    Phase::Follows => self.hold_election(now),
+                    Phase::Following => self.hold_election(now),
                     // The sender does not know of this leader, so repeat the announcement to it.
-                    Phase::Leads(_) => {
+                    Phase::Leading(_) => {
                         self.unsent.insert(from);
                     }
-                    Phase::Asks | Phase::Yields | Phase::Bids(_) | Phase::Stalled(_) => {}
+                    Phase::Asking | Phase::Yielding | Phase::Bidding(_) | Phase::Stalled(_) => {}
                 }
             }
             BullyMessage::Answer(latest) => {
                 self.latest = self.latest.max(latest);
                 match self.phase {
-                    Phase::Asks if from > self.me => {
-                        self.phase = Phase::Yields;
+                    Phase::Asking if from > self.me => {
+                        self.phase = Phase::Yielding;
                         self.wait_for_leader(now);
                     }
                     // There was another leader while this one was paused.
-                    Phase::Leads(token) if self.latest > Some(token) => self.become_bidding(now),
+                    Phase::Leading(token) if self.latest > Some(token) => self.become_bidding(now),
                     _ => {}
                 }
             }
@@ -126,14 +126,14 @@ impl Bully {
         }
         match self.phase {
             // The leader is silent, or the higher member that replied has not won.
-            Phase::Follows | Phase::Yields => self.hold_election(now),
+            Phase::Following | Phase::Yielding => self.hold_election(now),
             // No higher member has replied, so all of them count as crashed.
-            Phase::Asks => self.become_bidding(now),
-            Phase::Bids(token) | Phase::Stalled(token) => {
+            Phase::Asking => self.become_bidding(now),
+            Phase::Bidding(token) | Phase::Stalled(token) => {
                 self.phase = Phase::Stalled(token);
                 self.countdown.restart(now);
             }
-            Phase::Leads(_) => self.announce(now),
+            Phase::Leading(_) => self.announce(now),
         }
     }
 
@@ -141,7 +141,7 @@ impl Bully {
     #[must_use]
     pub const fn poll_persist(&self) -> Option<Token> {
         match self.phase {
-            Phase::Bids(token) | Phase::Stalled(token) => Some(token),
+            Phase::Bidding(token) | Phase::Stalled(token) => Some(token),
             _ => None,
         }
     }
@@ -149,7 +149,7 @@ impl Bully {
     /// Reports that this bid is durable.
     pub fn handle_persisted(&mut self, now: Instant, stored: Token) {
         if self.poll_persist() == Some(stored) {
-            self.phase = Phase::Leads(stored);
+            self.phase = Phase::Leading(stored);
             self.leader = Some(stored);
             self.announce(now);
         }
@@ -169,7 +169,7 @@ impl Bully {
         let to = self.unsent.iter().next()?;
         self.unsent.remove(to);
         let message = match self.phase {
-            Phase::Leads(token) => BullyMessage::Victory(token),
+            Phase::Leading(token) => BullyMessage::Victory(token),
             _ => BullyMessage::Election,
         };
         Some((to, message))
@@ -190,11 +190,11 @@ impl Bully {
 
         self.latest = Some(token);
         if from > self.me {
-            self.phase = Phase::Follows;
+            self.phase = Phase::Following;
             self.leader = Some(token);
             self.unsent = MemberSet::EMPTY;
             self.wait_for_leader(now);
-        } else if matches!(self.phase, Phase::Follows | Phase::Leads(_)) {
+        } else if matches!(self.phase, Phase::Following | Phase::Leading(_)) {
             // A lower member claims to lead, so bully it out.
             self.hold_election(now);
         }
@@ -203,7 +203,7 @@ impl Bully {
     /// Asks all higher members, or bids at once if there are none.
     fn hold_election(&mut self, now: Instant) {
         let above = self.members.iter().filter(|member| *member > self.me);
-        self.phase = Phase::Asks;
+        self.phase = Phase::Asking;
         self.leader = None;
         self.unsent = above.collect();
         self.countdown.restart(now);
@@ -218,7 +218,7 @@ impl Bully {
         self.countdown.restart(now);
         if let Some(bid) = bid(self.latest, self.me) {
             self.latest = Some(bid);
-            self.phase = Phase::Bids(bid);
+            self.phase = Phase::Bidding(bid);
         }
     }
 

@@ -149,10 +149,10 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
         self.table.present -= usize::from(member.standing.is_live());
         self.table.present += usize::from(standing.is_live());
-        self.table.to_tell += usize::from(member.tell == 0);
-        member.tell = transmissions;
+        self.table.pending_updates += usize::from(member.transmissions_left == 0);
+        member.transmissions_left = transmissions;
         member.standing = standing;
-        self.has_events |= member.has_news || member.is_told != standing.is_live();
+        self.has_events |= member.has_news || member.is_reported_live != standing.is_live();
         let since = member.since;
 
         // Probing has stopped if all others had left.
@@ -162,7 +162,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if is_suspected {
             let timeout = self.suspicion_timeout(standing.suspects(), self.table.present);
             let end = since.saturating_add(timeout);
-            self.verdict = self.verdict.min(self.final_pings_start(end));
+            self.suspicion_check = self.suspicion_check.min(self.final_pings_start(end));
         }
     }
 
@@ -201,16 +201,16 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             Kind::Passed => self.on_ack(other, number),
             Kind::Pull => self.queue_frame(Kind::Table, from, number, other),
             // A duplicate must not cause another pull, or the frames would multiply with each part.
-            Kind::Table => match (self.looked, last) {
+            Kind::Table => match (self.sync_progress, last) {
                 (Looked::Until(known) | Looked::Ended(known), Some(last)) if last <= known => {}
                 (_, Some(last)) => {
-                    self.looked = Looked::Until(last);
+                    self.sync_progress = Looked::Until(last);
                     self.pull_table(from);
                 }
                 (Looked::Until(known) | Looked::Ended(known), None) => {
-                    self.looked = Looked::Ended(known);
+                    self.sync_progress = Looked::Ended(known);
                 }
-                (Looked::Nothing | Looked::All, None) => self.looked = Looked::All,
+                (Looked::Nothing | Looked::All, None) => self.sync_progress = Looked::All,
             },
             Kind::Pong | Kind::Ask => {}
         }

@@ -123,26 +123,26 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
     pub(super) note: T,
     pub(super) table: Table<I, N, T>,
     /// The frames that wait for `poll_transmit`.
-    pub(super) errands: Vec<Errand<I>, QUEUED_FRAMES_MAX>,
+    pub(super) queued_frames: Vec<Errand<I>, QUEUED_FRAMES_MAX>,
     pub(super) probe: Probe<I>,
     /// When the next probe begins. This and the next two deadlines are in pause-free time, and are
     /// `Instant::MAX` while they are not set.
-    pub(super) turn: Instant,
+    pub(super) next_probe: Instant,
     /// The deadline for the current probe's direct ack, after which helpers are asked.
-    pub(super) patience: Instant,
+    pub(super) ack_deadline: Instant,
     /// When the suspects are checked next.
-    pub(super) verdict: Instant,
+    pub(super) suspicion_check: Instant,
     /// The source of pause-free time.
     pub(super) awake: Awake,
     pub(super) jitter: Jitter,
     /// Flips once all members have been probed.
     pub(super) round: bool,
     /// The intervals since the last table sync.
-    pub(super) turns: usize,
+    pub(super) intervals_since_sync: usize,
     /// Whether the next table sync is with a member that is gone, in case it is back.
     pub(super) wants_gone: bool,
     /// The progress of the current table sync.
-    pub(super) looked: Looked<I>,
+    pub(super) sync_progress: Looked<I>,
     /// The local health multiplier: an interval lasts `slowness + 1` times its configured length.
     pub(super) slowness: u8,
     /// The table index at which gossip continues.
@@ -175,21 +175,21 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             standing: Standing::FIRST,
             note,
             table: Table::new(),
-            errands: Vec::new(),
+            queued_frames: Vec::new(),
             probe: Probe {
                 target: None,
                 number: 0,
                 is_heard: false,
             },
-            turn: Instant::MAX,
-            patience: Instant::MAX,
-            verdict: Instant::MAX,
+            next_probe: Instant::MAX,
+            ack_deadline: Instant::MAX,
+            suspicion_check: Instant::MAX,
             awake: Awake::new(now, interval.saturating_div(4)),
             jitter: Jitter::new(seed),
             round: false,
-            turns: 0,
+            intervals_since_sync: 0,
             wants_gone: false,
-            looked: Looked::All,
+            sync_progress: Looked::All,
             slowness: 0,
             cursor: 0,
             has_events: false,
@@ -224,7 +224,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             self.standing = self.standing.renewed();
         }
         self.start_probing(now);
-        self.looked = Looked::Nothing;
+        self.sync_progress = Looked::Nothing;
         self.pull_table(contact);
         Ok(())
     }
@@ -246,9 +246,9 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// only the members that named this one in [`join`](Self::join) look for it.
     pub fn leave(&mut self) {
         self.standing = self.standing.left();
-        self.turn = Instant::MAX;
-        self.patience = Instant::MAX;
-        self.verdict = Instant::MAX;
+        self.next_probe = Instant::MAX;
+        self.ack_deadline = Instant::MAX;
+        self.suspicion_check = Instant::MAX;
         self.probe.target = None;
         self.announce();
     }
@@ -285,10 +285,10 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             standing: Standing::CONTACT,
             note,
             since: self.awake.now(),
-            tell: 0,
+            transmissions_left: 0,
             round: self.round,
             is_accused: false,
-            is_told: false,
+            is_reported_live: false,
             has_news: false,
             is_seed: false,
         })
@@ -297,11 +297,11 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Starts probing after a random fraction of an interval, so that members that start together
     /// do not send together. Does nothing if this member already probes, or has left.
     pub(super) fn start_probing(&mut self, now: Instant) {
-        if self.turn == Instant::MAX && !self.standing.has_left() {
+        if self.next_probe == Instant::MAX && !self.standing.has_left() {
             // From 1/256 to 256/256 of the interval.
             let fraction = (self.jitter.next_u64() >> 56) + 1;
             let wait = self.config.interval.saturating_mul(fraction);
-            self.turn = now.saturating_add(wait.saturating_div(256));
+            self.next_probe = now.saturating_add(wait.saturating_div(256));
         }
     }
 
@@ -315,6 +315,6 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             number,
             other,
         };
-        let _ = self.errands.push(frame);
+        let _ = self.queued_frames.push(frame);
     }
 }

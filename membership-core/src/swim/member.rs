@@ -17,13 +17,13 @@ pub struct Member<I, T> {
     /// When it became suspected or gone.
     pub(super) since: Instant,
     /// How many more frames must gossip its status.
-    pub(super) tell: u8,
+    pub(super) transmissions_left: u8,
     /// The value of `Swim::round` when it was last probed.
     pub(super) round: bool,
     /// Whether this member's own probe has suspected it in its current incarnation.
     pub(super) is_accused: bool,
     /// Whether it was last reported to the application as live.
-    pub(super) is_told: bool,
+    pub(super) is_reported_live: bool,
     /// Whether its note has changed since it was last reported.
     pub(super) has_news: bool,
     /// Whether the application has named it in `join`.
@@ -69,7 +69,7 @@ impl<I: Copy, T> Member<I, T> {
 pub(super) struct Table<I, const N: usize, T> {
     pub(super) members: Vec<Member<I, T>, N>,
     /// The number of members with an update to gossip.
-    pub(super) to_tell: usize,
+    pub(super) pending_updates: usize,
     /// The number of live members, including suspects.
     pub(super) present: usize,
 }
@@ -78,7 +78,7 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     pub(super) const fn new() -> Self {
         Self {
             members: Vec::new(),
-            to_tell: 0,
+            pending_updates: 0,
             present: 0,
         }
     }
@@ -101,7 +101,7 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     fn eviction_candidate(&self) -> Option<I> {
         let mut longest: Option<&Member<I, T>> = None;
         for member in &self.members {
-            let is_gone = !member.standing.is_live() && !member.is_told;
+            let is_gone = !member.standing.is_live() && !member.is_reported_live;
             if is_gone
                 && longest
                     .is_none_or(|best| (member.is_seed, member.since) < (best.is_seed, best.since))
@@ -144,7 +144,9 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
             }
             mem::swap(slot, &mut moved);
         }
-        self.to_tell = self.to_tell.saturating_sub(usize::from(moved.tell > 0));
+        self.pending_updates = self
+            .pending_updates
+            .saturating_sub(usize::from(moved.transmissions_left > 0));
     }
 
     /// The next index, wrapping around.

@@ -24,7 +24,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             to,
             number,
             other,
-        } = self.errands.pop()?;
+        } = self.queued_frames.pop()?;
         let yours = self
             .table
             .get(to)
@@ -58,7 +58,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let rest = head.put(buffer).ok()?;
         let left = if kind == Kind::Table {
             Self::put_table(part, to, rest)
-        } else if self.table.to_tell > 0 {
+        } else if self.table.pending_updates > 0 {
             self.put_gossip(to, rest)
         } else {
             rest.len()
@@ -97,13 +97,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Writes as many updates as fit, round-robin, and returns the number of unused bytes.
     fn put_gossip(&mut self, to: I, mut rest: &mut [u8]) -> usize {
         let mut left = rest.len();
-        let mut remaining = self.table.to_tell;
+        let mut remaining = self.table.pending_updates;
         for _ in 0..self.table.members.len() {
             if remaining == 0 {
                 break;
             }
             if let Some(member) = self.table.members.get_mut(self.cursor)
-                && member.tell > 0
+                && member.transmissions_left > 0
             {
                 // The header already carries the recipient's status, which counts as a
                 // transmission.
@@ -116,8 +116,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                     left = rest.len();
                 }
                 remaining -= 1;
-                member.tell -= 1;
-                self.table.to_tell -= usize::from(member.tell == 0);
+                member.transmissions_left -= 1;
+                self.table.pending_updates -= usize::from(member.transmissions_left == 0);
             }
             self.cursor = self.table.after(self.cursor);
         }
@@ -133,8 +133,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         for member in &mut self.table.members {
             let is_live = member.standing.is_live();
             let has_news = mem::take(&mut member.has_news);
-            if member.is_told != is_live {
-                member.is_told = is_live;
+            if member.is_reported_live != is_live {
+                member.is_reported_live = is_live;
                 let event = if is_live {
                     Event::Joined
                 } else if member.standing.has_left() {

@@ -34,15 +34,15 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             return;
         }
 
-        if now >= self.patience {
-            self.patience = Instant::MAX;
+        if now >= self.ack_deadline {
+            self.ack_deadline = Instant::MAX;
             self.send_ping_requests();
         }
-        if now >= self.turn {
+        if now >= self.next_probe {
             self.end_probe(now);
             self.begin_probe(now);
         }
-        if now >= self.verdict {
+        if now >= self.suspicion_check {
             self.expire_suspects(now);
         }
     }
@@ -50,7 +50,9 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// The next deadline, in pause-free time.
     #[inline]
     pub(super) fn next_deadline(&self) -> Instant {
-        self.turn.min(self.patience).min(self.verdict)
+        self.next_probe
+            .min(self.ack_deadline)
+            .min(self.suspicion_check)
     }
 
     /// Ends the current probe, and suspects its target if it has not answered.
@@ -84,22 +86,22 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     fn begin_probe(&mut self, now: Instant) {
         let multiplier = u64::from(self.slowness) + 1;
         let interval = self.config.interval.saturating_mul(multiplier);
-        self.turn = now.saturating_add(interval);
-        self.patience = Instant::MAX;
+        self.next_probe = now.saturating_add(interval);
+        self.ack_deadline = Instant::MAX;
 
         let target = self.next_target();
         if let Some(target) = target {
             self.probe.target = Some(target);
             self.probe.number = self.probe.number.wrapping_add(1);
             self.probe.is_heard = false;
-            self.patience = now.saturating_add(interval.saturating_div(2));
+            self.ack_deadline = now.saturating_add(interval.saturating_div(2));
             self.queue_frame(Kind::Ping, target, self.probe.number, self.me);
         }
 
-        self.turns = self.turns.saturating_add(1);
-        let is_due = self.turns > SYNC_INTERVALS + self.table.members.len() / 8;
+        self.intervals_since_sync = self.intervals_since_sync.saturating_add(1);
+        let is_due = self.intervals_since_sync > SYNC_INTERVALS + self.table.members.len() / 8;
         // If part of a table was lost, continue the sync with another member.
-        if target.is_none() || is_due || !self.looked.is_done() {
+        if target.is_none() || is_due || !self.sync_progress.is_done() {
             self.sync_table(target.is_none());
         }
     }
@@ -135,9 +137,9 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             // There is no member to suspect prematurely.
             self.slowness = 0;
         }
-        if self.looked.is_done() {
-            self.looked = Looked::Nothing;
-            self.turns = 0;
+        if self.sync_progress.is_done() {
+            self.sync_progress = Looked::Nothing;
+            self.intervals_since_sync = 0;
             self.wants_gone = !self.wants_gone;
         }
 
@@ -155,14 +157,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             self.pull_table(name);
         } else if is_alone {
             // All others have left, so stop probing until a member appears.
-            self.turn = Instant::MAX;
+            self.next_probe = Instant::MAX;
         }
     }
 
     /// Requests the next part of a member's table.
     pub(super) fn pull_table(&mut self, name: I) {
         // The number is 1 to continue after `last`, and 0 to start from the beginning.
-        match self.looked {
+        match self.sync_progress {
             Looked::Until(last) => self.queue_frame(Kind::Pull, name, 1, last),
             Looked::Nothing | Looked::Ended(_) | Looked::All => {
                 self.queue_frame(Kind::Pull, name, 0, self.me)
@@ -211,7 +213,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     pub(super) fn on_ack(&mut self, from: I, number: u16) {
         if self.probe.target == Some(from) && self.probe.number == number {
             self.probe.target = None;
-            self.patience = Instant::MAX;
+            self.ack_deadline = Instant::MAX;
             self.slowness = self.slowness.saturating_sub(1);
         }
     }
@@ -275,6 +277,6 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                 next = next.min(end).min(now.saturating_add(self.config.interval));
             }
         }
-        self.verdict = next;
+        self.suspicion_check = next;
     }
 }

@@ -4,7 +4,7 @@
 //! arrow label then takes the candidate position that overlaps those areas least.
 
 use super::svg::{LEGEND_WIDTH, LOG_MAX, colours, role_text};
-use super::text::said;
+use super::text::row_text;
 use super::{Cause, Diagram, Log, Pen, Rank, Row, State, wrap};
 
 /// An area in pixels: its left side, its top, its width and its height.
@@ -155,7 +155,7 @@ impl Layout {
     fn contents(diagram: &Diagram) -> Vec<RowContent> {
         let mut states = diagram.begins.clone();
         let contents = diagram.rows.iter().map(|row| {
-            let mut words: Vec<String> = said(row)
+            let mut words: Vec<String> = row_text(row)
                 .iter()
                 .flat_map(|words| wrap(words, LINE_CHARS))
                 .collect();

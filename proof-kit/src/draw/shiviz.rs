@@ -3,7 +3,7 @@
 
 use clocks::trace::shiviz_entry;
 
-use super::text::{log, role_text, said};
+use super::text::{log, role_text, row_text};
 use super::{Cause, Diagram};
 
 impl Diagram {
@@ -22,7 +22,7 @@ impl Diagram {
         };
 
         for (index, row) in self.rows.iter().enumerate() {
-            let mut words = said(row);
+            let mut words = row_text(row);
             if let Cause::Receives(message) = row.cause {
                 // Receiving merges the sender's clock into the receiver's.
                 let stamp: &Vec<u64> = &stamps[message];

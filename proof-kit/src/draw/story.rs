@@ -34,7 +34,7 @@ impl<W: Clone> Story<W> {
         let breach = self.play::<P, J>(group.clone())?;
         let mut replay = Replay::new(title, self.begin::<P, (J, Recorder)>(group)?);
         for (at, decision) in &self.lines {
-            replay.world.pass(*at);
+            replay.world.advance_to(*at);
             if replay.world.court.breach.is_some() || !replay.perform(decision) {
                 break;
             }
@@ -191,7 +191,7 @@ impl<P: Process, J: Judge<P>> Replay<P, J> {
     /// A hash of a host's state, which tells whether an event changed anything.
     fn fingerprint(&self, me: usize) -> u64 {
         let host = &self.world.hosts[me];
-        let mut print = Print::new(host.watch.show(self.world.now), &[]);
+        let mut print = Print::new(host.clock.reading(self.world.now), &[]);
         host.print(&mut print);
         print.end()
     }

@@ -106,7 +106,7 @@ impl<'d> Sheet<'d> {
     /// Draws one event, with its notes and the packets that were lost from it.
     fn row(&mut self, index: usize) {
         let row = &self.diagram.rows[index];
-        let mut words = said(row);
+        let mut words = row_text(row);
         let before = self.states[row.lane].clone();
         match row.cause {
             Cause::Crash(_) => self.is_down[row.lane] = true,
@@ -260,7 +260,7 @@ fn mark(cause: &Cause) -> char {
 }
 
 /// The text of a row, apart from its state changes.
-pub(super) fn said(row: &Row) -> Vec<String> {
+pub(super) fn row_text(row: &Row) -> Vec<String> {
     let words = match &row.cause {
         Cause::Receives(_) | Cause::World(_) => "",
         Cause::Timeout => "timeout",

@@ -178,7 +178,7 @@ fn skipped<P: Process, J: Judge<P>>(story: &Story<P::Wish>, group: (usize, P::Pl
     _ = panics::catch(|| {
         let mut world = story.begin::<P, J>(group).ok()?;
         for (at, line) in &story.lines {
-            world.pass(*at);
+            world.advance_to(*at);
             if world.court.breach.is_none() && !world.perform(line.clone()) {
                 skipped.push(format!("`{line}`"));
             }

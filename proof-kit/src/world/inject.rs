@@ -53,7 +53,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 Hazard::DamagedRecord
             }
             Injection::Duplicate if host.twin.is_none() => {
-                let mut twin = Host::new(host.watch.clone());
+                let mut twin = Host::new(host.clock.clone());
                 twin.disk = host.disk.clone();
                 host.twin = Some(Box::new(twin));
                 // The original is set aside, and the duplicate takes its place. It is down until a
@@ -87,7 +87,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 // reads its clock again to know how long it may sleep.
                 let micros = i64::from(seconds) * 1_000_000;
                 for step in [micros, -micros] {
-                    if let Clock::Running(clock) = &mut self.hosts[me].watch {
+                    if let Clock::Running(clock) = &mut self.hosts[me].clock {
                         clock.step(step);
                     }
                     self.drive(me, Some(Input::Time));

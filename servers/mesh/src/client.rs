@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::select;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::command::{self, REPLY_LEN_MAX, Shape, TOO_LARGE};
+use crate::command::{self, REPLY_LEN_MAX, ReplyShape, TOO_LARGE};
 use crate::frame::Record;
 use crate::node::Outcome;
 use crate::scan;
@@ -41,7 +41,7 @@ const PIPELINE_LEN_MIN: usize = 256;
 #[derive(Default)]
 struct Batch {
     /// One for each request. It says how many of the outcomes make up the reply.
-    shapes: Vec<Shape>,
+    shapes: Vec<ReplyShape>,
     /// One for each operation, in the order of the requests.
     outcomes: Vec<Outcome>,
     reply_bytes: usize,
@@ -57,7 +57,7 @@ impl Batch {
     /// Adds an error reply.
     fn refuse(&mut self, why: String) {
         self.outcomes.push(Outcome::Here(Answer::Error(why)));
-        self.shapes.push(Shape::One);
+        self.shapes.push(ReplyShape::One);
     }
 
     /// Waits until the next request may be executed: for the batch's barrier, and for room in the
@@ -105,7 +105,7 @@ impl Batch {
 
         for shape in self.shapes.drain(..) {
             // `HELLO` switches the protocol for its own reply, and for all later ones.
-            if let Shape::Hello(Some(wanted)) = shape {
+            if let ReplyShape::Hello(Some(wanted)) = shape {
                 *protocol = wanted;
             }
             reply(&mut Encoder::new(output, *protocol), shape, &mut answers);
@@ -176,7 +176,7 @@ pub async fn serve(
                 }
             }
 
-            is_over = batch.shapes.last() == Some(&Shape::Quit);
+            is_over = batch.shapes.last() == Some(&ReplyShape::Quit);
             // Once the client is authenticated, drop the ticket and allow larger requests.
             if session.is_authenticated() && ticket.take().is_some() {
                 decoder.limit(limits(&session));
@@ -291,15 +291,17 @@ async fn collect(outcomes: &mut Vec<Outcome>) -> Vec<Answer> {
 }
 
 /// Encodes the reply to one request, and consumes the answers that belong to it.
-fn reply(out: &mut Encoder<'_>, shape: Shape, answers: &mut impl Iterator<Item = Answer>) {
+fn reply(out: &mut Encoder<'_>, shape: ReplyShape, answers: &mut impl Iterator<Item = Answer>) {
     match shape {
-        Shape::One => answers.take(1).for_each(|answer| encode(out, &answer)),
-        Shape::Quit => out.ok(),
-        Shape::Keys(nodes) => encode_scan_step(out, answers.take(nodes).collect(), |key| key),
-        Shape::Records(nodes) => encode_scan_step(out, answers.take(nodes).collect(), |frame| {
-            Record::read(frame).map_or(&[], |record| record.key)
-        }),
-        Shape::Hello(_) => {
+        ReplyShape::One => answers.take(1).for_each(|answer| encode(out, &answer)),
+        ReplyShape::Quit => out.ok(),
+        ReplyShape::Keys(nodes) => encode_scan_step(out, answers.take(nodes).collect(), |key| key),
+        ReplyShape::Records(nodes) => {
+            encode_scan_step(out, answers.take(nodes).collect(), |frame| {
+                Record::read(frame).map_or(&[], |record| record.key)
+            })
+        }
+        ReplyShape::Hello(_) => {
             out.map(3);
             let words = [
                 "server",
@@ -311,7 +313,7 @@ fn reply(out: &mut Encoder<'_>, shape: Shape, answers: &mut impl Iterator<Item =
             words.iter().for_each(|word| out.bulk(word.as_bytes()));
             out.integer(out.protocol().number());
         }
-        Shape::Sum(count) | Shape::Values(count) | Shape::AllOk(count) => {
+        ReplyShape::Sum(count) | ReplyShape::Values(count) | ReplyShape::AllOk(count) => {
             let answers: Vec<_> = answers.take(count).collect();
             // One failed operation fails the whole command. A key of the wrong type is no failure:
             // `MGET` returns null for it, as in Redis.
@@ -321,13 +323,13 @@ fn reply(out: &mut Encoder<'_>, shape: Shape, answers: &mut impl Iterator<Item =
             };
             match (answers.iter().find(is_failure), shape) {
                 (Some(failure), _) => encode(out, failure),
-                (None, Shape::Sum(_)) => out.count(
+                (None, ReplyShape::Sum(_)) => out.count(
                     answers
                         .iter()
                         .filter(|answer| **answer == Answer::Integer(1))
                         .count(),
                 ),
-                (None, Shape::Values(_)) => {
+                (None, ReplyShape::Values(_)) => {
                     out.array(count);
                     for answer in &answers {
                         match answer {

@@ -27,7 +27,7 @@ const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MES
 
 /// How the answers to a command's operations are combined into its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Shape {
+pub enum ReplyShape {
     /// A single answer.
     One,
     /// The sum of this many numbers.
@@ -61,7 +61,7 @@ pub fn run(
     peers: &Peers,
     request: Request<'_>,
     outcomes: &mut Vec<Outcome>,
-) -> Shape {
+) -> ReplyShape {
     // Convert the command's name to upper case without allocating.
     let mut buffer = [0; 16];
     let typed = request.args.at(0).unwrap_or_default();
@@ -93,7 +93,7 @@ struct Call<'a> {
 
 impl<'a> Call<'a> {
     /// Executes the command. An error is the text of the error reply.
-    fn dispatch(&mut self) -> Result<Shape, String> {
+    fn dispatch(&mut self) -> Result<ReplyShape, String> {
         let count = self.request.args.len() - 1;
         // Commands on a single key yield an operation. All others return from their arm.
         let operation = match (self.name, count) {
@@ -118,30 +118,36 @@ impl<'a> Call<'a> {
             (b"SCARD", 1) => Operation::Count,
             (b"SISMEMBER", 2) => Operation::Contains(Bytes(self.arg(2))),
             (b"DEL" | b"UNLINK", 1..) => {
-                return self.for_each_key(&Operation::Delete, Shape::Sum(count));
+                return self.for_each_key(&Operation::Delete, ReplyShape::Sum(count));
             }
-            (b"EXISTS", 1..) => return self.for_each_key(&Operation::Exists, Shape::Sum(count)),
-            (b"MGET", 1..) => return self.for_each_key(&Operation::Get, Shape::Values(count)),
+            (b"EXISTS", 1..) => {
+                return self.for_each_key(&Operation::Exists, ReplyShape::Sum(count));
+            }
+            (b"MGET", 1..) => return self.for_each_key(&Operation::Get, ReplyShape::Values(count)),
             (b"MSET", 2..) if count.is_multiple_of(2) => {
                 for (pair, key) in self.names(1, 2)?.enumerate() {
                     let value = Bytes(self.arg(2 + 2 * pair));
                     self.outcomes
                         .push(self.node.perform(key, Operation::Set(value)));
                 }
-                return Ok(Shape::AllOk(count / 2));
+                return Ok(ReplyShape::AllOk(count / 2));
             }
             (b"SCAN", 1..) => return self.scan(count),
-            (b"MESH.DUMP", 1) => return self.step(COUNT_MAX, Items::Records).map(Shape::Records),
+            (b"MESH.DUMP", 1) => {
+                return self
+                    .step(COUNT_MAX, Items::Records)
+                    .map(ReplyShape::Records);
+            }
             _ => return self.without_key(count),
         };
 
         let key = check_len(self.arg(1))?;
         self.outcomes.push(self.node.perform(key, operation));
-        Ok(Shape::One)
+        Ok(ReplyShape::One)
     }
 
     /// Executes a command that names no key, and has `count` arguments.
-    fn without_key(&mut self, count: usize) -> Result<Shape, String> {
+    fn without_key(&mut self, count: usize) -> Result<ReplyShape, String> {
         let answer = match (self.name, count) {
             (b"PING", 0) => Answer::Status("PONG".into()),
             (b"PING" | b"ECHO", 1) => Answer::Value(Some(self.arg(1).to_vec())),
@@ -168,7 +174,7 @@ impl<'a> Call<'a> {
     }
 
     /// Executes `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`, which has `words` arguments.
-    fn scan(&mut self, arg_count: usize) -> Result<Shape, String> {
+    fn scan(&mut self, arg_count: usize) -> Result<ReplyShape, String> {
         let mut count = SCAN_COUNT;
         let mut pattern = None;
         let mut type_name = None;
@@ -189,7 +195,7 @@ impl<'a> Call<'a> {
             }
         }
         self.step(count, Items::Keys { pattern, type_name })
-            .map(Shape::Keys)
+            .map(ReplyShape::Keys)
     }
 
     /// Begins one step of a scan, and returns the number of nodes that were asked.
@@ -218,7 +224,11 @@ impl<'a> Call<'a> {
     }
 
     /// Performs the same operation on every argument.
-    fn for_each_key(&mut self, operation: &Operation<'a>, shape: Shape) -> Result<Shape, String> {
+    fn for_each_key(
+        &mut self,
+        operation: &Operation<'a>,
+        shape: ReplyShape,
+    ) -> Result<ReplyShape, String> {
         let first = self.outcomes.len();
         let mut bytes = 0;
         for key in self.names(1, 1)? {
@@ -237,9 +247,9 @@ impl<'a> Call<'a> {
     }
 
     /// Makes `answer` the whole reply.
-    fn reply_with(&mut self, answer: Answer) -> Shape {
+    fn reply_with(&mut self, answer: Answer) -> ReplyShape {
         self.outcomes.push(Outcome::Here(answer));
-        Shape::One
+        ReplyShape::One
     }
 
     /// The argument at `index`, where 0 is the command's name. Empty if there is none.
@@ -286,7 +296,7 @@ fn nodes(node: &Node) -> impl Iterator<Item = String> {
             _ if *id == node.id => "myself",
             None => "unreachable",
             Some(_) if !node.reaches(*id) => "suspected",
-            Some(_) if node.is_level_with(*id) => "level",
+            Some(_) if node.is_in_sync_with(*id) => "level",
             Some(_) => "repairing",
         };
         let removed = if entry.is_removed { " removed" } else { "" };

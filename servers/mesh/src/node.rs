@@ -262,9 +262,9 @@ impl<D: Directory> Node<D> {
     ///
     /// The comparison alone is not enough. It can end before the peer's first repair does, and
     /// until then this node forwards its requests.
-    pub fn is_level_with(&self, peer: Id) -> bool {
-        let is_level = |link: &Link| link.repair.is_level && link.has_sent_all(self.view());
-        self.links.get(&peer).is_some_and(is_level) && !self.is_handing_over()
+    pub fn is_in_sync_with(&self, peer: Id) -> bool {
+        let is_in_sync = |link: &Link| link.repair.is_in_sync && link.has_sent_all(self.view());
+        self.links.get(&peer).is_some_and(is_in_sync) && !self.is_handing_over()
     }
 
     fn status(&self) -> Status {

@@ -38,7 +38,7 @@ pub struct Repair {
     /// Since when a request has been unanswered.
     pub asked: Option<Instant>,
     /// Whether the last comparison found no difference.
-    pub is_level: bool,
+    pub is_in_sync: bool,
     /// The number of completed rounds on this connection under the current roster.
     pub rounds: u32,
     protocol: Protocol,
@@ -68,7 +68,7 @@ impl Repair {
             session: None,
             next: Instant::ZERO,
             asked: None,
-            is_level: false,
+            is_in_sync: false,
             rounds: 0,
             protocol,
             phase: Phase::Resting,
@@ -97,7 +97,7 @@ impl Repair {
 
         self.phase = Phase::Walking;
         self.differing = segments;
-        self.is_level = segments == 0;
+        self.is_in_sync = segments == 0;
         self.asked = None;
         self.next = now.saturating_add(REST);
     }

@@ -151,7 +151,7 @@ impl Server {
         loop {
             peers::dial_new(self);
             self.peers.check(&mut self.node.borrow_mut());
-            self.sync(Node::tidy)?;
+            self.sync(Node::sync_with_compaction)?;
             sleep(TICK).await;
         }
     }

@@ -5,7 +5,7 @@ use resp::Protocol;
 use resp::decode::Request;
 use server_kit::password::{self, Password};
 
-use crate::command::Shape;
+use crate::command::ReplyShape;
 
 const NOAUTH: &str = "NOAUTH Authentication required.";
 
@@ -37,7 +37,7 @@ impl<'a> Session<'a> {
     /// # Errors
     /// The error reply, if the command is malformed, the password is wrong, or the client has not
     /// authenticated.
-    pub fn handle(&mut self, request: Request<'_>) -> Result<Option<Shape>, String> {
+    pub fn handle(&mut self, request: Request<'_>) -> Result<Option<ReplyShape>, String> {
         let arg = |index| request.args.at(index).unwrap_or_default();
         let is = |name: &str| arg(0).eq_ignore_ascii_case(name.as_bytes());
         if is("AUTH") {
@@ -46,12 +46,12 @@ impl<'a> Session<'a> {
                 3 => self.authenticate(Some(arg(1)), arg(2))?,
                 _ => return Err("ERR wrong number of arguments for 'AUTH' command".into()),
             }
-            Ok(Some(Shape::AllOk(0)))
+            Ok(Some(ReplyShape::AllOk(0)))
         } else if is("HELLO") {
             self.hello(request)
-                .map(|protocol| Some(Shape::Hello(protocol)))
+                .map(|protocol| Some(ReplyShape::Hello(protocol)))
         } else if is("QUIT") {
-            Ok(Some(Shape::Quit))
+            Ok(Some(ReplyShape::Quit))
         } else {
             self.is_authenticated.then_some(None).ok_or(NOAUTH.into())
         }

@@ -117,7 +117,7 @@ impl Change {
 
 /// The context of an operation: one key on one node. The changed records are appended to `out`.
 #[derive(Debug)]
-pub struct Slot<'a> {
+pub struct KeyContext<'a> {
     /// The node that executes the operation.
     pub me: Member,
     /// The lower bound for the numbers of that node's new changes.
@@ -130,7 +130,7 @@ pub struct Slot<'a> {
     pub out: &'a mut Change,
 }
 
-impl<'a> Slot<'a> {
+impl<'a> KeyContext<'a> {
     /// Executes an operation. After an error, `out` is empty.
     pub fn perform(mut self, operation: &Operation<'a>) -> Answer {
         // Clients see a counter as a string.

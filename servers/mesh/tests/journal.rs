@@ -166,7 +166,7 @@ fn a_crash_while_the_journal_is_compacted_loses_nothing() {
 }
 
 #[test]
-fn batches_just_over_half_a_segment_left_the_compacted_journal_at_twice_the_data() {
+fn the_compacted_journal_stays_close_to_the_size_of_the_data() {
     // The size of the values, and how much clients write into each batch of the compaction.
     for (value_len, load) in [(4000, 0), (100_000, 0), (1 << 20, 0), (4000, 210_000)] {
         let (disk, value) = (SimulatedDirectory::new(), vec![7; 1 << 20]);
@@ -184,7 +184,7 @@ fn batches_just_over_half_a_segment_left_the_compacted_journal_at_twice_the_data
             if load > 0 {
                 write(&mut node, "load", load);
             }
-            node.tidy().unwrap();
+            node.sync_with_compaction().unwrap();
             written += load as u64;
             assert!(node.storage.bytes() < 3 * before, "no compaction ends");
         }
@@ -197,7 +197,7 @@ fn batches_just_over_half_a_segment_left_the_compacted_journal_at_twice_the_data
 }
 
 #[test]
-fn a_small_disk_filled_up_with_overwritten_values() {
+fn overwritten_values_do_not_fill_a_small_disk() {
     let disk = SimulatedDirectory::new();
     disk.set_capacity(Some(20 << 20));
     let (mut node, value) = (open(&disk).unwrap(), "v".repeat(80_000));
@@ -223,7 +223,7 @@ fn a_node_on_a_full_disk_starts_reads_deletes_and_recovers() {
     for _ in 0..2 {
         node = open(&disk).unwrap();
         node.advance(Instant::ZERO);
-        node.tidy().unwrap();
+        node.sync_with_compaction().unwrap();
         assert_eq!(node.store.live(), count - 1);
         assert!(perform(&mut node, "1", Operation::Get) == value);
     }

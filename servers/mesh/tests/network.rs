@@ -194,7 +194,7 @@ impl Network {
 
     fn sync(&mut self, name: u8) {
         let node = self.node(name);
-        assert!(node.tidy().is_ok() || node.failure().is_some());
+        assert!(node.sync_with_compaction().is_ok() || node.failure().is_some());
         self.advance(name);
     }
 

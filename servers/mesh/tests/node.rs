@@ -143,7 +143,7 @@ fn the_journal_shrinks_and_keeps_every_record() {
         perform(&mut node, "large", Operation::Set(Bytes(&large)));
     }
     node.sync().unwrap();
-    (0..3).for_each(|_| node.tidy().unwrap());
+    (0..3).for_each(|_| node.sync_with_compaction().unwrap());
     assert!(node.storage.bytes() < 3 << 20, "{}", node.storage.bytes());
     drop(node);
     // The rest is the reserve, and segments that are kept for reuse. Whether the next segment was

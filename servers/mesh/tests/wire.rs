@@ -8,7 +8,7 @@ use mesh::frame::{self, Bytes, Frame, Message, Status, VERSION};
 use mesh::roster::{Entry, Roster, View};
 use mesh::scan::{Items, Scan};
 use mesh::slots::Floor;
-use mesh::value::{Answer, Change, Operation, Slot};
+use mesh::value::{Answer, Change, KeyContext, Operation};
 use replication_core::MemberSet;
 
 use crate::node::{id, open};
@@ -114,7 +114,7 @@ fn perform<'a>(record: Option<&'a [u8]>, operation: &Operation<'a>) -> (Answer, 
     }
     let (me, key, out) = (id(2).member(), b"key", &mut changed);
     let floor = Default::default();
-    let answer = Slot {
+    let answer = KeyContext {
         me,
         floor,
         key,
@@ -219,7 +219,7 @@ fn later_messages_and_deltas_keep_their_bytes() {
             b"key",
             &mut change,
         );
-        Slot {
+        KeyContext {
             me,
             floor,
             key,

@@ -135,7 +135,7 @@ impl<P: Process> Cache<P> {
 
     /// Interns a host state, and returns its id.
     pub(super) fn host_id(&mut self, node: usize, host: Host<P>) -> u32 {
-        let now = host.watch.show(Moment::default());
+        let now = host.clock.reading(Moment::default());
         let before = self.host_prints.len();
         for permutation in &self.permutations {
             let mut print = Print::new(now, permutation);
@@ -155,7 +155,7 @@ impl<P: Process> Cache<P> {
         let deadline = host.process.as_ref().and_then(P::poll_timeout);
         let local_micros = deadline.map(|at| at.saturating_since(now).as_micros());
         self.host_info.push(HostInfo {
-            due_in: local_micros.map(|local_micros| host.watch.true_time_for(local_micros)),
+            due_in: local_micros.map(|local_micros| host.clock.true_time_for(local_micros)),
             on_packet: Vec::new(),
         });
         self.hosts.push(host);
@@ -326,7 +326,7 @@ impl<P: Process> Cache<P> {
             let key = elapsed_key(*id, micros);
             *id = self.later.get(key).unwrap_or_else(|| {
                 let mut host = self.hosts[*id as usize].clone();
-                host.watch.pass(micros);
+                host.clock.pass(micros);
                 let later = self.host_id(node, host);
                 self.later.insert(key, later);
                 later
@@ -339,7 +339,7 @@ impl<P: Process> Cache<P> {
         for (node, id) in hosts.iter_mut().take(self.members).enumerate() {
             let mut host = self.hosts[*id as usize].clone();
             let rate = if fast >> node & 1 == 1 { drift } else { -drift };
-            host.watch = Clock::Stepped(host.watch.show(Moment::default()), rate);
+            host.clock = Clock::Stepped(host.clock.reading(Moment::default()), rate);
             *id = self.host_id(node, host);
         }
     }

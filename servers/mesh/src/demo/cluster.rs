@@ -90,12 +90,12 @@ impl Cluster {
     /// Waits until each node has caught up with all others, and so executes requests for its own
     /// keys instead of forwarding them.
     pub async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
-        let is_level = |nodes: &str| nodes.matches("level").count() == self.nodes.len() - 1;
+        let is_in_sync = |nodes: &str| nodes.matches("level").count() == self.nodes.len() - 1;
         // A node of release 14c6d6c0 can report `level` too early, so check `INFO` too. A node of
         // release a278bbd8 has no such field there.
         let has_caught_up = |info: &str| !info.contains("mesh_caught_up:0");
         for index in 0..self.nodes.len() {
-            self.wait(index, &["MESH.NODES"], is_level).await?;
+            self.wait(index, &["MESH.NODES"], is_in_sync).await?;
             self.wait(index, &["INFO"], has_caught_up).await?;
         }
         Ok(())

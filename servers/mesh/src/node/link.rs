@@ -127,7 +127,7 @@ impl Link {
             Protocol::Current => self.caught_up == Some(view),
             // Such a peer sends no `CaughtUp`, but its first round takes about as long as a round
             // of this node.
-            Protocol::Released => self.repair.is_level || self.repair.rounds >= 2,
+            Protocol::Released => self.repair.is_in_sync || self.repair.rounds >= 2,
         }
     }
 

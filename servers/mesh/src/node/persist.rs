@@ -46,7 +46,7 @@ impl<D: Directory> Node<D> {
     ///
     /// # Errors
     /// As [`sync`](Self::sync).
-    pub fn tidy(&mut self) -> anyhow::Result<()> {
+    pub fn sync_with_compaction(&mut self) -> anyhow::Result<()> {
         self.sync_and_compact(STEP_BYTES)
     }
 

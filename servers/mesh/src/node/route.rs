@@ -15,7 +15,7 @@ use super::{Link, Node, Protocol, reread};
 use crate::frame::{Bytes, Message};
 use crate::roster::{COPIES, Id};
 use crate::scan::{Items, Scan};
-use crate::value::{Answer, Operation, Slot};
+use crate::value::{Answer, KeyContext, Operation};
 
 /// How often forwarded operations are checked for a target that has stopped answering.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -307,14 +307,14 @@ impl<D: Directory> Node<D> {
             );
         }
 
-        let slot = Slot {
+        let context = KeyContext {
             me: self.id.member(),
             floor: self.meta.floor,
             key,
             held: self.store.held(hash, key),
             out: &mut self.change,
         };
-        let answer = slot.perform(operation);
+        let answer = context.perform(operation);
         self.publish_change(hash);
         answer
     }

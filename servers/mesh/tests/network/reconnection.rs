@@ -41,7 +41,7 @@ fn assert_nothing_is_revived(network: &mut Network) {
 }
 
 #[test]
-fn a_node_that_joined_at_an_expelled_node_revived_collected_keys() {
+fn a_node_that_joined_at_an_expelled_node_revives_no_collected_key() {
     let mut network = with_a_node_that_joined_behind_a_cut();
     assert_nothing_is_revived(&mut network);
     assert!(failure(&mut network, 3).contains("was removed"));
@@ -50,7 +50,7 @@ fn a_node_that_joined_at_an_expelled_node_revived_collected_keys() {
 }
 
 #[test]
-fn a_node_that_joined_at_an_expelled_node_got_in_by_being_dialled() {
+fn a_node_that_joined_at_an_expelled_node_is_refused_when_dialled() {
     let mut network = with_a_node_that_joined_behind_a_cut();
     // As when node 1 is started with the address of node 4 as its `--join`.
     let greeted = network.greet(1, 4);
@@ -75,7 +75,7 @@ fn a_node_that_joins_at_a_member_that_has_not_heard_of_an_expulsion_is_admitted(
 }
 
 #[test]
-fn a_barrier_overtook_the_first_repair_of_a_link() {
+fn a_barrier_does_not_overtake_the_first_repair_of_a_link() {
     for is_killed in [false, true] {
         let mut network = Network::of(3);
         if !is_killed {
@@ -127,23 +127,23 @@ fn a_long_first_repair_delays_requests_once_and_its_peer_still_takes_forwarded_o
 
 /// The node was cut off once it said `level`, and still forwarded a write, which was then lost.
 #[test]
-fn a_new_node_said_level_before_it_had_caught_up() {
+fn a_new_node_reports_being_in_sync_only_once_it_has_caught_up() {
     let mut network = Network::default();
     network.add(1, 1);
     network.join(2, 2, 1);
     network.dial(2, 1);
     let mut has_compared_first = false;
     for _ in 0..100 {
-        if network.node(2).is_level_with(id(1)) {
+        if network.node(2).is_in_sync_with(id(1)) {
             break;
         }
-        has_compared_first |= network.node(2).links[&id(1)].repair.is_level;
+        has_compared_first |= network.node(2).links[&id(1)].repair.is_in_sync;
         network.sync(1);
         network.sync(2);
         network.deliver(2, 1, 1);
         network.deliver(1, 2, 1);
     }
-    assert!(network.node(2).is_level_with(id(1)));
+    assert!(network.node(2).is_in_sync_with(id(1)));
     // The cut tells neither end.
     network.frozen.insert(1);
     assert_eq!(network.ask(2, "key", set("kept")), "OK");
