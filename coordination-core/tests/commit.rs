@@ -96,7 +96,7 @@ impl Group {
 
 /// A "no" lets the coordinator forget, and after a crash the participant would presume a commit.
 #[test]
-fn prepared_participant_voted_no_before_its_abort_was_stored() {
+fn prepared_participant_votes_no_only_once_its_abort_is_stored() {
     let (coordinator, peer) = (member(0), member(2));
     let parties = Parties {
         coordinators: MemberSet::single(coordinator),

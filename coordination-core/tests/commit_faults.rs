@@ -141,7 +141,7 @@ impl Cluster {
 }
 
 #[test]
-fn work_was_joined_after_its_prepare_had_been_refused() {
+fn work_cannot_join_after_its_prepare_was_refused() {
     for restarts in [false, true] {
         let mut cluster = Cluster::new(PRESUMED_COMMIT);
         cluster.begin(&[2]);
@@ -161,7 +161,7 @@ fn work_was_joined_after_its_prepare_had_been_refused() {
 
 /// An earlier release votes no while its storage still says that it is prepared.
 #[test]
-fn coordinator_forgot_an_abort_that_a_no_voter_had_not_stored() {
+fn coordinator_keeps_an_abort_that_a_no_voter_has_not_stored() {
     let mut cluster = Cluster::new(PRESUMED_COMMIT);
     cluster.begin(&[1, 2]);
     let (from, mut vote) = cluster.settle(|it| it.0 == 1)[0];
@@ -175,7 +175,7 @@ fn coordinator_forgot_an_abort_that_a_no_voter_had_not_stored() {
 }
 
 #[test]
-fn read_only_commit_was_reported_while_the_storage_meant_abort() {
+fn read_only_commit_is_reported_only_once_it_is_stored() {
     let mut coordinator = Coordinator::<1>::new(Presumption::Commit, TIMEOUT);
     let reader = MemberSet::single(member(1));
     coordinator.begin(at(0), PAYMENT, reader, at(900)).unwrap();
@@ -188,7 +188,7 @@ fn read_only_commit_was_reported_while_the_storage_meant_abort() {
 
 /// After a restart the work could be joined again, and get another vote.
 #[test]
-fn answers_left_before_anything_about_their_transaction_was_stored() {
+fn answers_wait_until_the_watermark_is_stored() {
     let parties = PRESUMED_COMMIT.parties(1, MemberSet::EMPTY);
     let abort = told(Decision::Abort, true);
     for (vote, question, answer) in [
@@ -228,7 +228,7 @@ fn answers_left_before_anything_about_their_transaction_was_stored() {
 }
 
 #[test]
-fn duplicated_work_was_joined_after_its_transaction_had_left_the_table() {
+fn duplicate_work_is_refused_after_its_transaction_left_the_table() {
     let parties = PRESUMED_COMMIT.parties(1, MemberSet::EMPTY);
     let mut manager = ResourceManager::<2>::new(TIMEOUT);
     let mut join = |number| {
@@ -266,7 +266,7 @@ fn watermark_costs_a_commit_no_write() {
 }
 
 #[test]
-fn presumed_answer_to_a_late_inquiry_was_a_contradiction() {
+fn presumed_answer_to_a_late_inquiry_is_no_contradiction() {
     for protocol in Protocol::ALL {
         let mut cluster = Cluster::new(protocol);
         let (a, b) = (cluster.a, cluster.b);
@@ -315,7 +315,7 @@ fn outcome_that_cannot_be_presumed_is_still_a_contradiction() {
 }
 
 #[test]
-fn quick_participant_aborted_a_slow_one_before_its_deadline() {
+fn quick_participant_does_not_abort_a_slow_one_before_its_deadline() {
     for protocol in Protocol::ALL {
         let mut cluster = Cluster::new(protocol);
         let b = cluster.b;
@@ -339,7 +339,7 @@ fn silent_coordinator_lets_a_working_peer_abort() {
 }
 
 #[test]
-fn one_clock_reading_far_ahead_stopped_the_retries() {
+fn retries_continue_after_a_clock_reading_far_ahead() {
     for protocol in Protocol::ALL {
         let mut cluster = Cluster::new(protocol);
         // Every timer is set at the wrong time, and the last step of the protocol is lost.
@@ -387,7 +387,7 @@ fn deadline_that_rests_on_a_wrong_reading_moves_back_with_the_clock() {
 }
 
 #[test]
-fn one_clock_reading_far_ahead_stopped_three_phase_commit() {
+fn three_phase_commit_continues_after_a_clock_reading_far_ahead() {
     let mut site = Site::new(at(DAY), member(1), MemberSet::first(2), Vote::Yes, TIMEOUT);
     site.handle_timeout(at(1));
     assert_eq!(site.poll_timeout(), Some(at(2)));
@@ -403,7 +403,7 @@ fn one_clock_reading_far_ahead_stopped_three_phase_commit() {
 
 /// The members after it would take it for dead, and lead at the same time.
 #[test]
-fn three_phase_member_waited_for_a_leader_that_had_been_replaced() {
+fn three_phase_member_does_not_wait_for_a_replaced_leader() {
     let mut site = Site::new(at(0), member(2), MemberSet::first(4), Vote::Yes, TIMEOUT);
     site.handle_message(at(190), member(1), three_phase::Message::Ask);
     assert_eq!(site.poll_transmit().map(|(to, _)| to), Some(member(1)));

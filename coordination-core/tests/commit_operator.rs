@@ -18,7 +18,7 @@ fn manager(cluster: &mut Cluster) -> &mut ResourceManager<2> {
 }
 
 #[test]
-fn dead_participant_filled_the_coordinator_for_ever() {
+fn operator_can_forget_the_transactions_of_a_dead_participant() {
     for protocol in Protocol::ALL.into_iter().filter(|it| *it != PRESUMED_ABORT) {
         let mut cluster = Cluster::new(protocol);
         let [alive, dead] = [cluster.a, cluster.b].map(|it| MemberSet::single(member(it)));
@@ -120,7 +120,7 @@ fn forced(decision: Decision) -> Cluster {
 }
 
 #[test]
-fn participant_that_was_forced_to_abort_repeated_its_yes() {
+fn participant_forced_to_abort_does_not_repeat_its_yes() {
     let mut cluster = Cluster::new(PRESUMED_ABORT);
     cluster.begin(&[1, 2]);
     cluster.settle(|it| it.0 == 1);

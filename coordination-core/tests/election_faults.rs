@@ -32,7 +32,7 @@ fn step(rings: &mut [Ring], wire: &mut Vec<(Member, RingMessage)>, now: u64, dis
 }
 
 #[test]
-fn a_ring_whose_members_left_themselves_out_dropped_every_bid() {
+fn a_ring_elects_a_leader_although_its_members_leave_themselves_out() {
     let (mut rings, mut wire) = ([0, 1, 2].map(|me| ring(me, 3)), Vec::new());
     for (me, ring) in rings.iter_mut().enumerate() {
         ring.set_members(MemberSet::first(3) - MemberSet::single(member(me)));

@@ -58,7 +58,7 @@ fn a_barrier_runs_each_task_until_it_has_an_outcome_and_then_repeats_that() {
 }
 
 #[test]
-fn a_barrier_skipped_the_compensation_of_a_step_with_an_unknown_outcome() {
+fn a_barrier_compensates_a_step_with_an_unknown_outcome() {
     use choreography::Task::{Act, Compensate};
     let mut barrier = Barrier::default();
     barrier.handle_outcome(Act, Outcome::Unknown);

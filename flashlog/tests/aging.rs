@@ -36,7 +36,7 @@ fn bad_pages(history: &History) -> u32 {
 
 #[slow]
 #[test]
-fn a_stuck_bit_was_acknowledged_and_damaged_the_journal() {
+fn a_stuck_bit_does_not_damage_the_journal() {
     for defect in [Defect::StaysOne, Defect::StaysZero] {
         let mut found = 0;
         for at in (PAGE..7 * PAGE).step_by(3) {
@@ -63,7 +63,7 @@ fn a_faulty_page_is_remembered_and_never_erased_again() {
 }
 
 #[test]
-fn ignored_writes_were_acknowledged() {
+fn ignored_writes_are_never_acknowledged() {
     let (mut failed, mut stored) = (0, 0);
     for (from, count) in (0..30).flat_map(|from| [1, 4, 1000].map(|count| (from, count))) {
         for call in [Call::Open, Call::Append(450), Call::Rewrite(&[9, 70])] {
@@ -98,7 +98,7 @@ fn an_unstable_bit_is_harmless_or_reported() {
 }
 
 #[test]
-fn a_dead_page_stopped_the_journal() {
+fn dead_pages_do_not_stop_the_journal() {
     // Every set of up to four among ten pages.
     for dead in (1..1u32 << 10).filter(|dead| dead.count_ones() <= 4) {
         let (_case, mut history) = (Case(dead), started(10));
@@ -128,7 +128,7 @@ fn a_power_cut_at_every_word_beside_a_bad_page_loses_nothing() {
 }
 
 #[test]
-fn one_failed_operation_failed_its_call() {
+fn one_failed_operation_does_not_fail_its_call() {
     for (step, tear) in
         (0..90).flat_map(|step| Tear::all(MODELS[3].kind).iter().map(move |it| (step, *it)))
     {
@@ -157,7 +157,7 @@ fn a_busy_driver_costs_no_page_for_good() {
 }
 
 #[test]
-fn a_busy_driver_passed_for_worn_flash() {
+fn a_busy_driver_is_not_taken_for_worn_flash() {
     for (from, count) in (0..20).flat_map(|from| (1..20).map(move |count| (from, count))) {
         let (_case, mut history) = (Case((from, count)), started(8));
         for call in ROUND {
@@ -168,7 +168,7 @@ fn a_busy_driver_passed_for_worn_flash() {
 }
 
 #[test]
-fn a_busy_driver_left_no_room_to_skip_a_faulty_page() {
+fn a_faulty_page_is_skipped_although_the_driver_is_busy() {
     for (page, count) in (1..=10).flat_map(|page| (1..20).map(move |count| (page, count))) {
         let (_case, mut history) = (Case((page, count)), started(10));
         (history.board.cells().defects).push((page * PAGE, 0xff, Defect::StaysZero));
@@ -195,7 +195,7 @@ fn records_that_the_good_pages_cannot_hold_stay_until_a_rewrite() {
 
 /// The buffered mode of embassy-nrf's `Rramc` erases 16 bytes of each buffer's length.
 #[test]
-fn an_erase_that_left_data_damaged_the_journal_at_a_later_start() {
+fn an_incomplete_erase_is_refused_and_keeps_the_records() {
     let mut history = History::new(MODELS[5].blank(6, Interface::Blocking), Records::new());
     run(&mut history, &[Call::Open, Call::Append(100)]);
     let kept = (PAGE..7 * PAGE).filter(|at| at % 64 >= 16);

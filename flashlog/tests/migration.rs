@@ -64,7 +64,7 @@ fn survives_clean_cuts(start: &dyn Fn() -> History) {
 
 #[slow]
 #[test]
-fn a_long_burst_of_read_errors_selected_an_older_area() {
+fn read_errors_never_select_an_older_area() {
     let (image, records) = crate::stored::released(7);
     for from in 0..60 {
         for count in (1..=200).chain([1000]) {
@@ -80,7 +80,7 @@ fn a_long_burst_of_read_errors_selected_an_older_area() {
 }
 
 #[test]
-fn a_burst_of_read_errors_passed_for_a_torn_erase_of_other_data() {
+fn read_errors_do_not_make_foreign_data_look_like_a_torn_erase() {
     let mut image = [0xff; 2 * PAGE];
     image[400..408].fill(0x20);
     for (from, count) in (0..90).flat_map(|from| [3, 9, 500].map(|count| (from, count))) {
@@ -101,7 +101,7 @@ fn filled_with(payload: &[u8], len: usize) -> History {
 }
 
 #[test]
-fn payload_bytes_passed_for_seals() {
+fn payload_bytes_are_not_taken_for_seals() {
     // This record's checksum looks like a seal, and sits where a seal would.
     survives_clean_cuts(&|| filled_with(&[0xff], 4));
     for number in [9, u32::MAX] {
@@ -110,14 +110,14 @@ fn payload_bytes_passed_for_seals() {
 }
 
 #[test]
-fn payload_bytes_passed_for_the_header_of_an_area() {
+fn payload_bytes_are_not_taken_for_an_area_header() {
     for number in [2, 9] {
         survives_clean_cuts(&|| filled_with(&field(number), 560));
     }
 }
 
 #[test]
-fn a_payload_that_is_a_page_of_version_2_passed_for_one() {
+fn a_payload_is_not_taken_for_a_page_of_version_2() {
     for pages in [6, 7] {
         let mut other = History::new(MODEL.blank(pages, Interface::Blocking), Records::new());
         for _ in 0..7 {
@@ -131,7 +131,7 @@ fn a_payload_that_is_a_page_of_version_2_passed_for_one() {
 }
 
 #[test]
-fn the_migration_erased_the_area_that_a_fading_number_falls_back_to() {
+fn the_migration_keeps_the_area_that_a_fading_number_falls_back_to() {
     for starts in 1..=3 {
         survives_clean_cuts(&|| {
             let mut history = started(6, starts);
@@ -145,7 +145,7 @@ fn the_migration_erased_the_area_that_a_fading_number_falls_back_to() {
 }
 
 #[test]
-fn a_repeated_migration_adopted_a_page_of_the_first_attempt() {
+fn a_repeated_migration_adopts_no_page_of_the_first_attempt() {
     survives_clean_cuts(&|| {
         let mut history = started(6, 1);
         history.call(Call::Append(300), None).expect("room");
@@ -156,7 +156,7 @@ fn a_repeated_migration_adopted_a_page_of_the_first_attempt() {
 }
 
 #[test]
-fn an_earlier_number_with_one_copy_or_none_made_the_journal_foreign() {
+fn a_torn_earlier_number_does_not_make_the_journal_foreign() {
     for tear in [Tear::Finished, Tear::LooksUntouched] {
         survives_clean_cuts(&|| {
             let mut history = started(6, 2);
@@ -169,7 +169,7 @@ fn an_earlier_number_with_one_copy_or_none_made_the_journal_foreign() {
 }
 
 #[test]
-fn the_migration_erased_data_in_pages_that_the_release_never_used() {
+fn the_migration_spares_data_in_pages_that_the_release_never_used() {
     let (image, records) = crate::stored::released(7);
     for at in (6 * PAGE..8 * PAGE).step_by(8) {
         let mut image = [image, &[0xff; PAGE]].concat();
@@ -217,7 +217,7 @@ fn a_retry_spares_the_pages_of_a_segment_whose_seal_can_still_appear() {
 }
 
 #[test]
-fn a_cut_in_the_first_start_of_the_release_made_the_journal_foreign() {
+fn a_cut_in_the_first_start_of_the_release_does_not_make_the_journal_foreign() {
     let tears = Tear::all(MODELS[0].kind);
     for (step, tear) in (0..3).flat_map(|step| tears.iter().map(move |tear| (step, *tear))) {
         survives_clean_cuts(&|| {
@@ -288,7 +288,7 @@ fn random_histories_of_the_release_survive_cuts_at_every_word_of_the_migration()
 
 #[slow]
 #[test]
-fn headers_left_small_pages_too_little_room_for_a_released_journal() {
+fn a_released_journal_on_small_pages_has_room_to_migrate() {
     for (model, spare) in SMALL_PAGES.iter().zip([2, 0]) {
         let start = || {
             let board = model.blank(3 * 640 / model.page_bytes + spare, Interface::Released);
@@ -330,7 +330,7 @@ fn records_in_grouped_pages_do_not_pass_for_areas_of_another_range() {
 }
 
 #[test]
-fn grouped_pages_hid_the_latest_area_of_another_range() {
+fn grouped_pages_do_not_hide_the_latest_area_of_another_range() {
     let model = &SMALL_PAGES[1];
     let mut history = History::new(model.blank(15, Interface::Released), Records::new());
     for call in [Call::Open, Call::Rewrite(&[20])] {
@@ -346,7 +346,7 @@ fn grouped_pages_hid_the_latest_area_of_another_range() {
 }
 
 #[test]
-fn a_payload_without_a_checksum_passed_for_the_label_of_a_grouped_page() {
+fn a_payload_is_not_taken_for_the_label_of_a_grouped_page() {
     let board = SMALL_PAGES[0].blank(60, Interface::Released);
     let mut history = History::new(board, Records::new());
     history.payload = [field(0), field(u32::MAX)].concat();

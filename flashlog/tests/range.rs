@@ -26,7 +26,7 @@ fn refusal<T>(chip: &Flash, call: impl FnOnce() -> Outcome<T>) -> Outcome<()> {
 }
 
 #[test]
-fn a_changed_range_returned_older_records_or_none() {
+fn a_changed_range_is_refused() {
     let ranges = || (0..8).flat_map(|start| (start + 2..=8).map(move |end| start..end));
     for (old, starts) in ranges().flat_map(|old| [0, 1, 4].map(|starts| (old.clone(), starts))) {
         let chip = Flash::new(Kind::Plain, 8);
@@ -51,7 +51,7 @@ fn a_changed_range_returned_older_records_or_none() {
 }
 
 #[test]
-fn the_first_open_erased_data_that_was_no_journal() {
+fn the_first_open_refuses_foreign_data() {
     // A lone word within the first header can be exactly what a torn write leaves there.
     let words = (56..3 * PAGE as usize - 4).map(|at| (at, 4));
     for (at, len) in words.chain((4..3 * PAGE as usize).map(|len| (0, len))) {
@@ -65,7 +65,7 @@ fn the_first_open_erased_data_that_was_no_journal() {
 
 #[test]
 #[expect(deprecated, reason = "the released call is guarded too")]
-fn the_released_open_erased_the_program_of_a_whole_chip() {
+fn the_released_open_refuses_a_chip_that_holds_a_program() {
     let program = (0..5_000).map(|index| (index * 7 % 251) as u8);
     let image: Vec<u8> = program.chain([0xff; 16 * 512 - 5_000]).collect();
     let chip = Flash::with_image(Kind::Plain, &image);
@@ -126,7 +126,7 @@ fn the_shortest_range_has_the_free_bytes_and_no_shorter_one_has() {
 }
 
 #[test]
-fn refusals_did_not_mention_the_program_or_offsets() {
+fn refusals_mention_the_program_and_offsets() {
     let chip = Flash::with_image(Kind::Plain, &[0x42; 2 * PAGE as usize]);
     let text = |pages| {
         open(&chip, &pages)

@@ -134,7 +134,7 @@ fn worst_wear(steps: &[Step], pages: usize) -> [u32; 2] {
 }
 
 #[test]
-fn wear_did_not_fall_with_more_pages() {
+fn wear_falls_with_more_pages() {
     let steps = generate(1_500);
     let [commands, _] = worst_wear(&steps, 6);
     for pages in [6, 12, 24, 48] {

@@ -29,7 +29,7 @@ fn peer_of(incarnation: u32) -> Node {
 }
 
 #[test]
-fn start_number_of_another_incarnation_stopped_the_link() {
+fn start_number_of_another_incarnation_does_not_stop_the_link() {
     let (mut new, mut peer) = (board(NEW, 3, 41), peer_of(OLD));
     let handshake = connect(&mut new, &mut peer).unwrap();
     let fixture = frames(include_str!("specimens/objection-1.hex"));
@@ -70,7 +70,7 @@ fn only_a_start_that_has_passed_this_one_is_a_rival() {
 }
 
 #[test]
-fn recorded_frames_for_another_board_stopped_the_link() {
+fn recorded_frames_for_another_board_do_not_stop_the_link() {
     let mut earlier_peer = peer_of(OLD);
     let mut recorded = connect(&mut board(NEW, 3, 41), &mut earlier_peer).unwrap();
     recorded.push(earlier_peer.seal(1, b"heartbeat").unwrap());
@@ -97,7 +97,7 @@ fn older_copy_of_an_incarnation_stops_however_old_it_is() {
 }
 
 #[test]
-fn older_copy_passed_a_peer_that_had_seen_only_handshakes() {
+fn older_copy_is_stopped_by_a_peer_that_has_seen_only_handshakes() {
     let start_min = number(HIGH + 1);
     // The peer learns of the later start only from its first hello, or from its answer after the
     // peer has restarted.
@@ -116,7 +116,7 @@ fn older_copy_passed_a_peer_that_had_seen_only_handshakes() {
 }
 
 #[test]
-fn later_start_of_an_unknown_incarnation_passed_for_another_board() {
+fn later_start_of_an_unknown_incarnation_is_not_taken_for_another_board() {
     let mut peer = Node::new(2, 258);
     connect(&mut Node::new(1, HIGH), &mut peer).unwrap();
     let mut copy = board(OLD, 3, 41);
@@ -126,7 +126,7 @@ fn later_start_of_an_unknown_incarnation_passed_for_another_board() {
 }
 
 #[test]
-fn new_board_waited_for_an_objection_that_a_released_peer_never_sends() {
+fn new_board_does_not_wait_for_an_objection_from_a_released_peer() {
     let welcome = &frames(include_str!("specimens/objection-1.hex"))[1];
     let mut new = board(NEW, 3, 41);
     new.1.set_incarnation(NEW, true);

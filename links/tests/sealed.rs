@@ -190,7 +190,7 @@ fn random_histories_repeat_no_nonce_and_deliver_no_replay() {
 
 /// Both nodes are restored from copies, so neither can detect the other's rollback.
 #[test]
-fn restored_counters_sealed_other_messages_under_the_same_nonces() {
+fn restored_counters_repeat_no_nonce() {
     let mut nonces = BTreeSet::new();
     for entropy in 0..20 {
         let [mut first, mut second] = [1, 2].map(|node| {
@@ -224,7 +224,7 @@ fn a_reused_start_number_is_noticed_whichever_start_has_the_higher_message_numbe
 }
 
 #[test]
-fn an_erased_directory_began_with_the_same_start_number() {
+fn erased_directories_begin_with_different_start_numbers() {
     let first = |_| start::next(&mut SimulatedDirectory::new(), number(1)).unwrap();
     let numbers: BTreeSet<_> = (0..4).map(first).map(|it| it.number()).collect();
     assert!(numbers.len() > 2);

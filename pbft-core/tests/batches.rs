@@ -156,7 +156,7 @@ fn a_member_with_batching_off_gives_no_vote_for_a_batch_and_follows_the_decision
 }
 
 #[test]
-fn a_prepared_batch_stopped_a_group_that_had_turned_batching_off() {
+fn a_prepared_batch_is_executed_after_batching_is_turned_off() {
     let mut stage = stage(None, Batching::Propose);
     for client in 0..2 {
         stage.ask(request(client, 1, "a"), &[1]);

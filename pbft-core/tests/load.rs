@@ -108,7 +108,7 @@ fn a_request_that_only_a_backup_has_is_forwarded_while_the_queue_moves() {
 }
 
 #[test]
-fn a_client_that_replaced_its_request_lost_its_place_at_the_primary() {
+fn a_client_that_replaces_its_request_keeps_its_queue_position() {
     let mut stage = Stage::new(None);
     // Client 0 fills the window, so that the other requests wait.
     for number in 1..=8 {
@@ -128,7 +128,7 @@ fn a_client_that_replaced_its_request_lost_its_place_at_the_primary() {
 }
 
 #[test]
-fn a_member_alone_in_its_own_view_forwarded_no_request() {
+fn a_member_alone_in_its_own_view_still_forwards_requests() {
     let mut stage = Stage::new(None);
     stage.pull(1, 1);
     stage.ask(request(0, 1, "a"), &[1]);

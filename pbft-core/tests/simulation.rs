@@ -60,7 +60,7 @@ fn mutated_and_late_frames_violate_no_invariant() {
 
 #[slow]
 #[test]
-fn broadcasts_of_thirteen_members_used_up_the_events_for_a_recovery() {
+fn thirteen_members_recover_within_the_event_limit() {
     for history in [
         proof_kit::storm::run::<Member, Laws>(100_002_684, Default::default()),
         proof_kit::restarts::run::<Member, Laws>(100_000_098, Default::default()),
@@ -71,7 +71,7 @@ fn broadcasts_of_thirteen_members_used_up_the_events_for_a_recovery() {
 }
 
 #[test]
-fn a_corrupted_member_number_overflowed_a_shift_of_the_byzantine_member() {
+fn the_byzantine_member_survives_a_corrupted_member_number() {
     prove(Word::Hostile(Seeds {
         first: 100_000_031,
         ..Seeds::first(1)
@@ -79,7 +79,7 @@ fn a_corrupted_member_number_overflowed_a_shift_of_the_byzantine_member() {
 }
 
 #[test]
-fn a_packet_to_a_node_beyond_63_overflowed_a_shift_of_the_simulation() {
+fn the_simulation_survives_a_packet_to_a_node_beyond_63() {
     prove(Word::Hostile(Seeds {
         first: 100_000_161,
         ..Seeds::first(1)

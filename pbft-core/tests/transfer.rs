@@ -109,7 +109,7 @@ fn a_source_that_trickles_is_left_after_a_view_timeout() {
 
 #[slow]
 #[test]
-fn under_load_only_a_source_that_trickles_kept_its_turn() {
+fn a_source_that_trickles_loses_its_turn_under_load() {
     let mut net = with_late_member(100_000);
     net.link = Box::new(|_, frame| match (frame.sender(), frame.message()) {
         (Party::Member(1), Message::Stable(checkpoint, _)) => {

@@ -138,7 +138,7 @@ fn a_damaged_snapshot_file_is_fetched_again() {
 }
 
 #[test]
-fn a_member_stopped_when_a_peer_fetched_its_damaged_snapshot() {
+fn a_member_keeps_running_when_a_peer_fetches_its_damaged_snapshot() {
     let root = tempfile::tempdir().unwrap();
     let start = |me: u8| start(me, Files::open(root.path().join(me.to_string())).unwrap());
     let mut members: Vec<_> = (0..3).map(start).collect();

@@ -109,7 +109,7 @@ fn a_diagram_accepts_invalid_lanes_and_odd_text() {
 }
 
 #[test]
-fn facts_were_left_out_labels_were_cut_and_each_write_had_a_row() {
+fn a_diagram_shows_facts_and_whole_labels_and_merges_writes() {
     let trace = "written 0\nwritten 0\nwritten 0\ndeliver 0>0 Prepare\ndeliver 0>1 Prepare\nwritten 0\n\
                  written 1\nwritten 1\nwritten 1\nwritten 1\ndeliver 0>0 Promise\ndeliver 1>0 Promise\n\
                  deliver 1>0 Prepare\nwritten 0\ndeliver 0>1 Promise\n";

@@ -25,7 +25,7 @@ fn replay(text: &str) -> Result<String, String> {
 }
 
 #[test]
-fn a_panic_lost_its_trace() {
+fn a_panic_is_reported_with_its_trace() {
     BUG.set(PANICS);
     let report = check(Word::Storms(DEFAULT)).unwrap_err();
     assert!(
@@ -36,7 +36,7 @@ fn a_panic_lost_its_trace() {
 }
 
 #[test]
-fn a_timer_that_did_not_advance_stalled_the_simulation() {
+fn a_timer_that_does_not_advance_is_reported() {
     BUG.set(SPINS);
     let report = check(Word::Storms(Seeds::first(1))).unwrap_err();
     assert!(
@@ -47,7 +47,7 @@ fn a_timer_that_did_not_advance_stalled_the_simulation() {
 }
 
 #[test]
-fn graphs_demanded_progress_without_links_from_a_checker_that_ignores_links() {
+fn graphs_demand_no_progress_from_a_checker_that_ignores_links() {
     let report = check(Word::Graphs(DEFAULT)).unwrap();
     assert!(report.contains("`Group::is_linked`"), "{report}");
     let report = run::<Lock, Laws>(&Word::Graphs(Seeds::first(1)), &[]).unwrap();
@@ -55,7 +55,7 @@ fn graphs_demanded_progress_without_links_from_a_checker_that_ignores_links() {
 }
 
 #[test]
-fn the_report_of_a_failure_was_refused_as_a_trace() {
+fn the_report_of_a_failure_is_accepted_as_a_trace() {
     BUG.set(ANSWERS_EARLY);
     let report = check(Word::Storms(DEFAULT)).unwrap_err();
     let output = format!("20 seeds gave the same run twice\n{report}").replace('\n', "\r\n");
@@ -68,7 +68,7 @@ fn the_report_of_a_failure_was_refused_as_a_trace() {
 }
 
 #[test]
-fn events_that_did_not_apply_were_skipped_in_silence() {
+fn events_that_do_not_apply_are_reported() {
     let said = replay("deliver 1>0 Prepair(4)\ncrash 2\n").unwrap();
     assert!(
         said.ends_with("1 of 2 events did not apply: `deliver 1>0 Prepair(4)`"),
@@ -133,7 +133,7 @@ fn iterating_over_a_hash_set_is_found() {
 }
 
 #[test]
-fn a_stuck_cluster_without_timers_ran_for_ever() {
+fn a_stuck_cluster_without_timers_is_reported() {
     let history = storm::run::<Unordered, NeverContent>(1, Default::default());
     assert_eq!(history.breach.map(|breach| breach.law), Some("ends"));
 }
@@ -181,7 +181,7 @@ impl Judge<Chatty> for Content {
 }
 
 #[test]
-fn packets_and_immediate_restarts_multiplied_each_other() {
+fn packets_and_immediate_restarts_do_not_multiply_each_other() {
     restarts::check::<Chatty, Content>(&Seeds::first(12)).unwrap();
 }
 
@@ -201,7 +201,7 @@ fn seeds_keep_their_histories() {
 }
 
 #[test]
-fn no_undecided_history_counted_as_a_case_that_never_happened() {
+fn a_run_without_undecided_histories_passes() {
     /// Reports as `Clients` does when every history has a verdict.
     #[derive(Clone, Default)]
     struct Decides;

@@ -17,7 +17,7 @@ fn abandoned() -> (Solo, Vec<u8>) {
 }
 
 #[test]
-fn dropped_ticket_stalled_the_node_until_a_restart() {
+fn write_with_a_dropped_ticket_is_offered_again_once_abandoned() {
     let (mut solo, _) = abandoned();
     solo.tick(100);
     assert!(

@@ -86,7 +86,7 @@ fn granted_pre_vote_of_a_later_term_is_not_entered() {
 
 /// A restarted learner does not campaign just because the previous configuration had other voters.
 #[test]
-fn learner_did_not_vote_in_the_configuration_before() {
+fn learner_campaigns_only_if_it_voted_in_the_previous_configuration() {
     let past = Past::new(4).members(three_and(&[4]));
     let mut solo = past.items(&[(1, Item::Seats(three_and(&[4, 5])))]).start();
     solo.raft.campaign(solo.now).unwrap();

@@ -239,7 +239,7 @@ fn unlisted_or_mismatched_follower_is_silent() {
 /// If all followers missed one frame, they all campaigned: the next broadcast did not match their
 /// logs, and so did not reset their election timers.
 #[test]
-fn mismatched_broadcast_did_not_reset_the_election_timer() {
+fn mismatched_broadcast_resets_the_election_timer() {
     let beyond = append((4, 1), 3, 2, &[(1, command(5, 1))]);
     let mut solo = follower();
     let end = solo.raft.poll_timeout().expect("it waits for its leader");

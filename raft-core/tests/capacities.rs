@@ -23,7 +23,7 @@ fn member<const N: usize>(id: u64) -> Box<dyn Peer> {
 /// The leader added a fourth member although the others could hold three, and nothing committed
 /// again.
 #[test]
-fn configuration_that_the_others_cannot_hold() {
+fn configuration_that_the_others_cannot_hold_is_refused() {
     let mut group = Mixed::new(vec![member::<5>(1), member::<3>(2), member::<3>(3)]);
     group.elect(1);
     group.run(50);
@@ -49,7 +49,7 @@ fn configuration_that_the_others_cannot_hold() {
 
 /// An entry was too long for the next leader's frames, so the others could not catch up.
 #[test]
-fn entry_that_the_next_leader_cannot_send() {
+fn entry_that_the_next_leader_cannot_send_is_refused() {
     let short = |id| {
         let past = Past::new(id).frame(1500);
         Driven::<3>::boxed(&past, past.config())
@@ -76,7 +76,7 @@ fn entry_that_the_next_leader_cannot_send() {
 /// A learner lacked an entry that was too long for its frames. It was promoted, and never caught
 /// up.
 #[test]
-fn promoted_learner_lacks_an_entry_longer_than_its_frames() {
+fn learner_that_lacks_an_oversized_entry_is_promoted_only_after_a_snapshot() {
     let short = Past::new(4).frame(1500);
     let short = Driven::<5>::boxed(&short, short.config());
     let mut group = Mixed::new(vec![member::<5>(1), member::<5>(2), member::<5>(3), short]);
@@ -134,7 +134,7 @@ fn small_witness_stops_no_change() {
 
 /// A member was repeatedly served an entry that was too long for it, and never got the snapshot.
 #[test]
-fn stored_entry_too_long_for_the_member() {
+fn stored_entry_too_long_for_the_member_is_not_served() {
     let mut small = Past::new(2).frame(500).start();
     let mut buffer = [0; FRAME];
     let ask = |small: &mut Solo, buffer: &mut [u8]| {
@@ -173,7 +173,7 @@ fn stored_entry_too_long_for_the_member() {
 /// The group's stickiness comes from the bootstrap node. A leader with slower heartbeats was
 /// deposed repeatedly.
 #[test]
-fn heartbeats_slower_than_the_groups_stickiness() {
+fn leader_with_heartbeats_slower_than_the_stickiness_stays() {
     let slow = Config::builder(NodeId::new(1))
         .election_timeout(ms(2000), ms(4000))
         .heartbeat_interval(ms(500))
@@ -189,7 +189,7 @@ fn heartbeats_slower_than_the_groups_stickiness() {
 
 /// Half of a 1 µs stickiness is zero, so the leader's heartbeat timer fired in a busy loop.
 #[test]
-fn tiny_stickiness_made_the_heartbeat_timer_spin() {
+fn tiny_stickiness_does_not_make_the_heartbeat_timer_spin() {
     let mut solo = Past::new(1).stickiness(1).establish();
     solo.wake();
     let next = solo.raft.poll_timeout().expect("it leads");
@@ -199,7 +199,7 @@ fn tiny_stickiness_made_the_heartbeat_timer_spin() {
 /// A group bootstrapped with a timeout of ten seconds always took that long to fail over, whatever
 /// its members' settings.
 #[test]
-fn failover_could_never_be_made_faster() {
+fn shorter_stickiness_makes_failover_faster() {
     let slow = |id| {
         let past = Past::new(id).stickiness(10_000_000);
         Driven::<3>::boxed(&past, past.config())
@@ -222,7 +222,7 @@ fn failover_could_never_be_made_faster() {
 
 /// One of three voters was down and the operator removed another, which left no majority.
 #[test]
-fn healthy_member_removed_while_another_is_down() {
+fn removal_that_leaves_no_live_majority_is_refused() {
     let mut group = Mixed::new(vec![member::<5>(1), member::<5>(2), member::<5>(3)]);
     group.elect(1);
     group.run(100);
@@ -249,7 +249,7 @@ fn healthy_member_removed_while_another_is_down() {
 
 /// The bootstrap node added a voter that never responded, and could not undo the change.
 #[test]
-fn voter_that_never_answered_is_added() {
+fn voter_that_never_answered_is_not_added() {
     let past = Past::new(1).voters(&[1]);
     let mut group = Mixed::new(vec![
         Driven::<5>::boxed(&past, past.config()),
@@ -306,7 +306,7 @@ fn member_of_the_first_version_counts_as_unlimited() {
 /// A voter was down when the leader was elected, so its limits were unknown. The group grew beyond
 /// them.
 #[test]
-fn silent_voter_cannot_hold_the_members_that_came_meanwhile() {
+fn group_does_not_outgrow_the_limits_of_a_silent_voter() {
     let voter = |id| Past::new(id).voters(&[1, 2, 3, 4]);
     let large = |id| Driven::<5>::boxed(&voter(id), voter(id).config());
     let small = Driven::<4>::boxed(&voter(4), voter(4).config());

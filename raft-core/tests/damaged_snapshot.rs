@@ -40,7 +40,7 @@ fn told(solo: &mut Solo) -> Option<u64> {
 
 /// The driver refused the last chunk, as documented, and was then sent that chunk forever.
 #[test]
-fn damaged_chunk_was_never_replaced() {
+fn damaged_chunk_restarts_the_transfer() {
     let mut solo = Past::new(2).start();
     let now = solo.now;
     let first = half(&mut solo, 0);
@@ -81,7 +81,7 @@ fn offer(solo: &mut Solo, last: u64, size: u64) -> Option<Receipt> {
 
 /// The leader had a newer snapshot by then, and the follower ignored that for ten seconds.
 #[test]
-fn a_dropped_chunk_blocked_later_snapshots_for_the_whole_write_timeout() {
+fn dropped_chunk_blocks_later_snapshots_only_briefly() {
     for (size, is_busy, is_awaited) in [(8, false, false), (4, true, false), (4, false, true)] {
         let mut solo = Past::new(2).term(1).start();
         let (now, first) = (solo.now, offer(&mut solo, 5, 4).unwrap());

@@ -103,7 +103,7 @@ fn demoted_node_follows_and_does_not_campaign() {
 
 /// D-61: a leader that demoted itself did not step down.
 #[test]
-fn leader_that_demoted_itself_stayed() {
+fn leader_that_demotes_itself_steps_down() {
     let mut solo = Past::new(1).voters(&[1, 2]).establish();
     solo.raft.reconfigure(&[demote(1)]).unwrap();
     solo.drain();
@@ -144,7 +144,7 @@ fn group_goes_on_without_the_vote_of_its_leader() {
 
 /// D-53: the newest log is on a node that its own uncommitted entry demotes. It must campaign.
 #[test]
-fn newest_log_on_a_demoted_node() {
+fn demoted_node_campaigns_while_its_demotion_is_uncommitted() {
     let leaving = seats(&[(1, Standing::Demoted), (2, Standing::Voter)]);
     let settled = seats(&[(1, Standing::Learner), (2, Standing::Voter)]);
     let log = [(1, Item::Seats(leaving)), (1, Item::Seats(settled))];

@@ -68,7 +68,7 @@ fn sent(
 }
 
 #[test]
-fn chunk_was_sent_with_stale_buffer_contents() {
+fn chunk_is_never_sent_with_stale_buffer_contents() {
     let solo = leader();
     let with = |start, snapshot| sent(&mut solo.raft.clone(), solo.now, start, snapshot);
     let all = with(0, SNAPSHOT);

@@ -107,7 +107,7 @@ fn everything_acknowledged_is_not_in_flight() {
 
 /// C-39: when a full in-flight window was lost, nothing more was sent that could reveal the loss.
 #[test]
-fn full_window_that_was_lost_stopped_the_flow() {
+fn flow_resumes_after_a_full_window_is_lost() {
     let mut solo = Past::new(1).set(two_messages).establish();
     let last = solo.last().0;
     propose(&mut solo, 4, 9);
@@ -124,7 +124,7 @@ fn full_window_that_was_lost_stopped_the_flow() {
 
 /// C-39: acknowledgements were lost, and what they would have freed stayed counted.
 #[test]
-fn lost_acknowledgements_kept_the_window_full() {
+fn heartbeat_response_frees_the_window_after_lost_acknowledgements() {
     let mut solo = Past::new(1).set(two_messages).establish();
     let last = solo.last().0;
     propose(&mut solo, 4, 9);
@@ -184,7 +184,7 @@ fn compacted_entries_stay_in_flight() {
 
 /// C-40: the log was compacted past a member that flow control had held back.
 #[test]
-fn member_that_was_held_back_was_overtaken() {
+fn held_back_member_gets_the_snapshot_after_a_compaction() {
     let mut solo = Past::new(1).set(two_messages).establish();
     let last = solo.last().0;
     propose(&mut solo, 4, 9);
@@ -216,7 +216,7 @@ fn next_term_begins_with_nothing_in_flight() {
 
 /// With the smallest in-flight limit, a group that loses frames still makes progress.
 #[test]
-fn narrowest_window_of_a_group_that_loses_frames() {
+fn narrowest_window_makes_progress_despite_lost_frames() {
     let mut pasts = [1, 2, 3].map(Past::new);
     for past in &mut pasts {
         past.settings = Some(|builder| builder.in_flight(1, FRAME as u32));

@@ -244,7 +244,7 @@ fn command_after_a_long_sleep_does_not_time_out_its_write() {
 
 /// Attempt numbers repeated after a restart, so a reply from before a crash counted afterwards.
 #[test]
-fn pre_vote_of_an_earlier_start_counted() {
+fn pre_vote_from_before_a_restart_does_not_count() {
     let mut solo = Past::new(1).term(3).log(&[1, 3]).restart();
     let before = solo.start_pre_vote();
     solo.crash();
@@ -262,7 +262,7 @@ fn pre_vote_of_an_earlier_start_counted() {
 /// A non-member with a pending reply became a member, and got two replies: an old grant and a
 /// refusal.
 #[test]
-fn non_member_that_became_a_member_was_answered_twice() {
+fn non_member_that_becomes_a_member_is_answered_once() {
     let mut solo = Past::new(2).term(1).start();
     let ask = Msg::pre_vote((9, 1), 6);
     solo.hear(4, 1, &ask);

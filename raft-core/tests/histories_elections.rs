@@ -23,7 +23,7 @@ fn granted(attempt: u32) -> Msg {
 
 /// B-05: a vote was sent before it was stored, forgotten in a crash, and cast again.
 #[test]
-fn vote_sent_before_it_was_stored() {
+fn vote_is_not_sent_before_it_is_stored() {
     let mut solo = Past::new(2).term(1).start();
     solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.vote(), Some(1));
@@ -40,7 +40,7 @@ fn vote_sent_before_it_was_stored() {
 
 /// B-05: nothing is sent while the write is in flight either.
 #[test]
-fn vote_sent_while_it_was_being_stored() {
+fn vote_is_not_sent_while_it_is_being_stored() {
     let mut solo = Past::new(2).term(1).start();
     solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     let write = solo.take_write().unwrap();
@@ -51,7 +51,7 @@ fn vote_sent_while_it_was_being_stored() {
 
 /// B-05: the term was already durable, and a vote in it was sent before it was stored.
 #[test]
-fn vote_in_a_stored_term_sent_before_it_was_stored() {
+fn vote_in_a_stored_term_is_not_sent_before_it_is_stored() {
     let mut solo = Past::new(2).term(2).start();
     solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.sends(), [], "not even a refusal");
@@ -61,7 +61,7 @@ fn vote_in_a_stored_term_sent_before_it_was_stored() {
 
 /// B-06: an entry was stored without its term, so an old leader was accepted.
 #[test]
-fn entry_stored_without_its_term() {
+fn restored_term_is_at_least_that_of_the_last_entry() {
     let mut past = Past::new(3).log(&[1, 5]);
     (past.term, past.vote) = (1, Some(1));
     let mut solo = past.restart();
@@ -74,7 +74,7 @@ fn entry_stored_without_its_term() {
 
 /// B-07: a candidate counted its own vote before that was stored.
 #[test]
-fn own_vote_counted_before_it_was_stored() {
+fn own_vote_counts_only_once_it_is_stored() {
     let mut solo = Past::new(1).log(&[1]).start();
     let attempt = solo.start_pre_vote();
     solo.hear(2, 1, &granted(attempt));
@@ -90,7 +90,7 @@ fn own_vote_counted_before_it_was_stored() {
 
 /// B-07: the votes of all peers do not elect a candidate whose own term is not durable.
 #[test]
-fn leader_whose_own_vote_was_not_stored() {
+fn candidate_does_not_lead_before_its_own_vote_is_stored() {
     let mut solo = Past::new(1).log(&[1]).start();
     let attempt = solo.start_pre_vote();
     solo.hear(2, 1, &granted(attempt));
@@ -103,7 +103,7 @@ fn leader_whose_own_vote_was_not_stored() {
 
 /// B-08: a grant of an earlier term was counted in a later one.
 #[test]
-fn grant_of_an_earlier_campaign_counted() {
+fn grant_of_an_earlier_campaign_does_not_count() {
     let mut solo = Past::new(1).start();
     solo.become_candidate();
     solo.become_candidate();
@@ -116,7 +116,7 @@ fn grant_of_an_earlier_campaign_counted() {
 
 /// B-08: a pre-vote was counted as a vote, and one of an earlier attempt as one of this.
 #[test]
-fn pre_vote_counted_as_vote() {
+fn pre_vote_does_not_count_as_a_vote() {
     let mut solo = Past::new(1).voters(&FIVE).start();
     let attempt = solo.start_pre_vote();
     for peer in [2, 3, 4, 5] {
@@ -135,7 +135,7 @@ fn pre_vote_counted_as_vote() {
 
 /// B-09: terms and indexes were compared separately, so two nodes refused each other forever.
 #[test]
-fn logs_compared_by_term_and_index_apart() {
+fn logs_are_compared_by_term_and_then_index() {
     let mut world = World::of(&[
         Past::new(1).voters(&[1, 2]).log(&[2]),
         Past::new(2).voters(&[1, 2]).log(&[1, 1]),
@@ -147,7 +147,7 @@ fn logs_compared_by_term_and_index_apart() {
 
 /// B-10: a higher term in a reply was recorded as a vote.
 #[test]
-fn higher_term_adopted_as_a_vote() {
+fn adopting_a_higher_term_casts_no_vote() {
     let mut solo = Past::new(1).start();
     solo.become_candidate();
     solo.say(2, 7, Msg::VoteReply(true));
@@ -164,7 +164,7 @@ fn higher_term_adopted_as_a_vote() {
 
 /// B-11: a grant from a voter with a lower term was ignored, and no leader was elected.
 #[test]
-fn grant_from_a_voter_that_is_behind_ignored() {
+fn voter_with_a_lower_term_helps_to_elect_a_leader() {
     let mut world = World::of(&[
         Past::new(1).log(&[1, 5]),
         Past::new(2).log(&[1, 5]),
@@ -177,7 +177,7 @@ fn grant_from_a_voter_that_is_behind_ignored() {
 
 /// B-11: such a grant counts at once, whatever the voter learns later.
 #[test]
-fn grant_of_a_lower_term_did_not_count() {
+fn pre_vote_grant_of_a_lower_term_counts() {
     let mut solo = Past::new(2).log(&[1, 5]).start();
     let attempt = solo.start_pre_vote();
     solo.say(3, 2, granted(attempt));
@@ -186,7 +186,7 @@ fn grant_of_a_lower_term_did_not_count() {
 
 /// B-12: a refused pre-vote did not update the term, and two voters refused each other forever.
 #[test]
-fn refusal_did_not_update_the_term() {
+fn refused_pre_vote_updates_the_term() {
     let mut world = World::of(&[
         Past::new(1).voters(&[1, 2]).log(&[1]).term(5),
         Past::new(2).voters(&[1, 2]).log(&[1, 2, 3]),
@@ -197,7 +197,7 @@ fn refusal_did_not_update_the_term() {
 
 /// B-13: a node with a higher term and a short log ignored pre-votes of a lower one.
 #[test]
-fn pre_vote_of_a_lower_term_left_unanswered() {
+fn pre_vote_of_a_lower_term_is_refused_with_the_current_term() {
     let mut solo = Past::new(1).term(5).start();
     let (last, attempt) = ((9, 3), 4);
     let outcome = solo.say(2, 3, Msg::PreVote { last, attempt });
@@ -214,7 +214,7 @@ fn pre_vote_of_a_lower_term_left_unanswered() {
 
 /// B-14: a pre-candidate still named its old leader, and went on counting old answers.
 #[test]
-fn pre_candidate_kept_what_was_before() {
+fn pre_candidate_forgets_its_leader_and_earlier_answers() {
     let mut solo = Past::new(1).voters(&FIVE).term(3).start();
     solo.say(2, 3, append((0, 0), 0, 1, &[]));
     let first = solo.start_pre_vote();
@@ -234,7 +234,7 @@ fn pre_candidate_kept_what_was_before() {
 
 /// B-16: a removed server with an up-to-date log deposed leader after leader.
 #[test]
-fn removed_server_disturbed_the_group() {
+fn removed_server_does_not_disturb_the_group() {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
     world.elect(4);
     let change = [raft_core::Change::Remove(NodeId::new(1))];
@@ -260,7 +260,7 @@ fn removed_server_disturbed_the_group() {
 
 /// B-16: a removed server requested votes in a higher term, and got them.
 #[test]
-fn vote_request_of_a_higher_term_deposed_a_leader() {
+fn vote_request_of_a_higher_term_does_not_depose_a_live_leader() {
     let mut solo = Past::new(2).term(3).start();
     solo.say(1, 3, append((0, 0), 0, 1, &[]));
     let outcome = solo.say(3, 9, Msg::Vote { last: (9, 3) });
@@ -280,7 +280,7 @@ fn terms_after(world: &mut World, millis: u64) -> Term {
 
 /// B-17: two of three cannot reach each other, and leadership went back and forth.
 #[test]
-fn leadership_ping_pong_in_a_chain() {
+fn leadership_is_stable_in_a_chain() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.cut.extend([(1, 2), (2, 1)]);
@@ -298,7 +298,7 @@ fn leadership_ping_pong_in_a_chain() {
 
 /// B-17: in a star, the leader is a tip that reaches only the centre. The centre takes over.
 #[test]
-fn leader_at_the_tip_of_a_star() {
+fn centre_of_a_star_replaces_a_leader_at_its_tip() {
     let mut world = World::of(&FIVE.map(|id| Past::new(id).voters(&FIVE)));
     world.elect(1);
     for a in [1, 2, 4, 5] {
@@ -316,7 +316,7 @@ fn leader_at_the_tip_of_a_star() {
 
 /// B-17: a leader that could send but not receive prevented a new election.
 #[test]
-fn leader_that_only_sends_did_not_step_down() {
+fn leader_that_only_sends_steps_down() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.cut.extend([(2, 1), (3, 1)]);
@@ -340,7 +340,7 @@ fn leader_that_only_hears_is_replaced() {
 
 /// B-20: heartbeats of an older term postponed the election for ever.
 #[test]
-fn heartbeats_of_an_old_leader_postponed_the_election() {
+fn heartbeats_of_an_old_leader_do_not_postpone_the_election() {
     let mut solo = Past::new(2).term(7).start();
     for round in 1..30 {
         solo.say(1, 6, append((0, 0), 0, round, &[]));
@@ -352,7 +352,7 @@ fn heartbeats_of_an_old_leader_postponed_the_election() {
 
 /// B-21: a leader whose disk hung sent heartbeats for ever, and nothing was committed.
 #[test]
-fn leader_with_a_hung_disk_did_not_step_down() {
+fn leader_with_a_hung_disk_steps_down() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.host(1).disk_works = false;
@@ -371,7 +371,7 @@ fn leader_with_a_hung_disk_did_not_step_down() {
 
 /// B-21: a node whose disk hangs does not campaign either.
 #[test]
-fn node_with_a_hung_disk_campaigned() {
+fn node_with_a_hung_disk_does_not_campaign() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.hear(1, 1, &append((1, 1), 0, 1, &[(1, command(2, 1))]));
     let write = solo.take_write().unwrap();
@@ -394,7 +394,7 @@ fn node_with_a_hung_disk_campaigned() {
 
 /// B-23: calling `campaign` on a leader corrupted its state.
 #[test]
-fn campaign_of_a_leader() {
+fn campaign_on_a_leader_changes_nothing() {
     let mut solo = Past::new(1).establish();
     let before = solo.raft.clone();
     solo.raft.campaign(solo.now).unwrap();
@@ -404,7 +404,7 @@ fn campaign_of_a_leader() {
 
 /// B-23: a second call and late answers started another term.
 #[test]
-fn campaign_twice_and_late_grants() {
+fn second_campaign_and_late_grants_start_no_new_term() {
     let mut solo = Past::new(1).voters(&FIVE).start();
     let attempt = solo.start_pre_vote();
     let last = (0, 0);
@@ -431,7 +431,7 @@ fn campaign_twice_and_late_grants() {
 
 /// B-24: the timer of a lone voter fired before its vote was stored, and the term grew and grew.
 #[test]
-fn lone_voter_with_a_slow_disk_went_through_terms() {
+fn lone_voter_with_a_slow_disk_stays_in_its_term() {
     let mut solo = Past::new(1).voters(&[1]).log(&[1]).start();
     solo.raft.campaign(solo.now).unwrap();
     let write = solo.take_write().unwrap();
@@ -447,7 +447,7 @@ fn lone_voter_with_a_slow_disk_went_through_terms() {
 
 /// B-24: the same among three: a candidate whose vote takes long to store waits for it.
 #[test]
-fn candidate_with_a_slow_disk_went_through_terms() {
+fn candidate_with_a_slow_disk_stays_in_its_term() {
     let mut solo = Past::new(1).log(&[1]).start();
     let attempt = solo.start_pre_vote();
     solo.hear(2, 1, &granted(attempt));
@@ -470,7 +470,7 @@ fn candidate_with_a_slow_disk_went_through_terms() {
 
 /// B-22: an entry got a term in which its creator was not elected.
 #[test]
-fn entry_stamped_with_a_term_that_was_not_won() {
+fn no_entry_is_appended_in_a_term_that_was_not_won() {
     let mut solo = Past::new(1).establish();
     solo.hear(2, 2, &ack(1, 1));
     assert_eq!(solo.term(), 2);

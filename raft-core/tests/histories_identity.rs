@@ -23,7 +23,7 @@ fn wipe(world: &mut World, id: u64) {
 
 /// D-60: a member lost its disk after acknowledging an entry, and then elected a node without it.
 #[test]
-fn empty_disk_voted_for_a_log_without_what_it_had_acknowledged() {
+fn wiped_member_does_not_elect_a_node_that_lacks_committed_entries() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.isolate(2);
@@ -46,7 +46,7 @@ fn empty_disk_voted_for_a_log_without_what_it_had_acknowledged() {
 /// D-60: two nodes were removed, wiped and restarted under their old ids. A member that had missed
 /// the change formed a majority of the old configuration with them, so there were two leaders.
 #[test]
-fn removed_and_wiped_nodes_helped_a_member_with_the_old_configuration() {
+fn removed_and_wiped_nodes_form_no_majority_with_a_stale_member() {
     let all = [1, 2, 3, 4, 5];
     let mut world = World::of(&all.map(|id| Past::new(id).voters(&all)));
     world.elect(1);
@@ -77,7 +77,7 @@ fn removed_and_wiped_nodes_helped_a_member_with_the_old_configuration() {
 /// B-16: until its removal reaches the others, a removed server's log is as up to date as theirs,
 /// so pre-vote alone does not stop it.
 #[test]
-fn removed_server_with_a_log_as_good_was_helped() {
+fn removed_server_with_an_up_to_date_log_gets_no_pre_vote() {
     let group = [1, 2, 3, 4];
     let refused = |attempt| {
         let granted = false;
@@ -106,7 +106,7 @@ fn removed_server_with_a_log_as_good_was_helped() {
 
 /// D-61: a leader that removed itself kept sending heartbeats, so no new leader was elected.
 #[test]
-fn leader_that_removed_itself_stayed() {
+fn leader_that_removes_itself_steps_down() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     let remove = [Change::Remove(NodeId::new(1))];
@@ -125,7 +125,7 @@ fn leader_that_removed_itself_stayed() {
 
 /// D-61: the same, with a crash between the end of the change and stepping down.
 #[test]
-fn leader_that_removed_itself_came_back_and_led() {
+fn leader_that_removed_itself_does_not_lead_after_a_restart() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     let remove = [Change::Remove(NodeId::new(1))];
@@ -145,7 +145,7 @@ fn leader_that_removed_itself_came_back_and_led() {
 /// There is no such list here. The node has stored only the joint configuration, and gets no votes
 /// from the members that have the final one.
 #[test]
-fn removed_node_started_again_as_a_voter() {
+fn restarted_removed_node_neither_wins_nor_elects() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     let remove = [Change::Remove(NodeId::new(3))];
@@ -166,7 +166,7 @@ fn removed_node_started_again_as_a_voter() {
 
 /// D-63: a node whose log has the final configuration knows that it is removed, and stays passive.
 #[test]
-fn removed_node_that_knows_started_again_as_a_voter() {
+fn node_that_knows_of_its_removal_stays_passive() {
     let gone = [(1, Item::Seats(voters(&[1, 2])))];
     let mut solo = Past::new(3).items(&gone).commit(1).start();
     assert!(!solo.raft.is_voter());

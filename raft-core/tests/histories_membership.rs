@@ -4,8 +4,8 @@
 //! | not here | why it cannot occur, or where it is |
 //! |---|---|
 //! | D-48, D-62 | not in the catalogue |
-//! | D-50 | a configuration takes effect when it is appended, not applied; `change_before_the_last_one_was_committed` covers the rest |
-//! | D-51 | likewise; the scenario is `group_after_the_leader_died_with_the_joint_commit` |
+//! | D-50 | a configuration takes effect when it is appended, not applied; `change_is_refused_until_the_previous_one_is_committed` covers the rest |
+//! | D-51 | likewise; the scenario is `group_elects_a_leader_after_a_crash_at_the_joint_commit` |
 //! | D-56 (transfer) | in `transfers` |
 //! | D-63 | there is no static member list: only the stored configuration makes an incarnation a voter |
 
@@ -48,7 +48,7 @@ fn members(solo: &Solo) -> Vec<u64> {
 /// D-49: a leader changed the membership before it had committed anything of its own term, and
 /// two changes by different leaders each found a quorum.
 #[test]
-fn change_before_the_own_first_commit() {
+fn change_is_refused_before_the_leaders_first_commit() {
     let mut solo = Past::new(1).log(&[1]).lead();
     let before = solo.raft.clone();
     assert_eq!(
@@ -62,7 +62,7 @@ fn change_before_the_own_first_commit() {
 
 /// D-49, in a whole group: the old leader's change no longer finds a quorum.
 #[test]
-fn two_leaders_changed_the_membership() {
+fn change_of_a_deposed_leader_finds_no_quorum() {
     let past = |id| Past::new(id).voters(&[1, 2, 3, 4]);
     let mut world = World::of(&[past(1), past(2), past(3), past(4), past(5).members(vec![])]);
     world.elect(1);
@@ -86,7 +86,7 @@ fn two_leaders_changed_the_membership() {
 
 /// D-50: a second change was begun before the first was committed.
 #[test]
-fn change_before_the_last_one_was_committed() {
+fn change_is_refused_until_the_previous_one_is_committed() {
     let mut solo = Past::new(1).establish();
     solo.raft.reconfigure(&[ADD_4]).unwrap();
     solo.drain();
@@ -113,7 +113,7 @@ fn change_before_the_last_one_was_committed() {
 /// D-51: the leader died after committing the joint configuration. The nodes that know the new
 /// voter have shorter logs, or do not know that they may vote. Some node must still win.
 #[test]
-fn group_after_the_leader_died_with_the_joint_commit() {
+fn group_elects_a_leader_after_a_crash_at_the_joint_commit() {
     let change = (1, Item::Seats(joint()));
     let log = [commands(1, &[1]), vec![change]].concat();
     let longer = [log.clone(), commands(3, &[1])].concat();
@@ -131,7 +131,7 @@ fn group_after_the_leader_died_with_the_joint_commit() {
 
 /// D-52: the leader of two removed itself, left at once, and the other never learned of it.
 #[test]
-fn leader_left_before_the_survivor_knew() {
+fn survivor_takes_over_when_the_leader_of_two_removes_itself() {
     let past = |id| Past::new(id).voters(&[1, 2]);
     let mut world = World::of(&[past(1), past(2)]);
     world.elect(1);
@@ -169,7 +169,7 @@ fn leader_leaves_when_the_survivors_know() {
 
 /// D-53: the newest log is on a node that its own uncommitted entry removes. It must campaign.
 #[test]
-fn newest_log_on_a_removed_node() {
+fn group_recovers_when_the_newest_log_is_on_a_removed_node() {
     // The final {2} after a joint {1, 2} to {2}: node 1 has it, node 2 does not.
     let leaving = seats(&[(1, Standing::Outgoing), (2, Standing::Voter)]);
     let log = vec![(1, Item::Seats(leaving)), (1, Item::Seats(voters(&[2])))];
@@ -208,7 +208,7 @@ fn removed_node_campaigns_while_its_removal_is_uncommitted() {
 
 /// D-54: a learner, or a node that does not know it is a voter, refused its vote.
 #[test]
-fn learner_refused_its_vote() {
+fn learner_grants_its_vote() {
     let learner = seats(&[(1, Standing::Voter), (2, Standing::Learner)]);
     for members in [learner, vec![], voters(&[1, 3])] {
         let mut solo = Past::new(2).members(members).term(1).start();
@@ -223,7 +223,7 @@ fn learner_refused_its_vote() {
 
 /// D-54: a learner does not campaign, and its responses do not count.
 #[test]
-fn learner_counted_as_a_voter() {
+fn learner_does_not_count_as_a_voter() {
     let members = seats(&[
         (1, Standing::Voter),
         (2, Standing::Learner),
@@ -264,7 +264,7 @@ fn disjoint() -> Past {
 
 /// D-55: votes were counted in the union of both sets.
 #[test]
-fn votes_counted_in_the_union() {
+fn joint_election_needs_both_majorities() {
     for (granting, wins) in [(vec![1, 2], false), (vec![4, 5], false), (vec![1, 4], true)] {
         let mut solo = disjoint().start();
         let attempt = solo.start_pre_vote();
@@ -286,7 +286,7 @@ fn votes_counted_in_the_union() {
 
 /// D-55: copies were counted in the union of both sets.
 #[test]
-fn copies_counted_in_the_union() {
+fn joint_commit_needs_both_majorities() {
     for (having, commits) in [(vec![1, 2], false), (vec![4, 5], false), (vec![2, 5], true)] {
         let mut solo = disjoint().lead();
         for peer in &having {
@@ -298,7 +298,7 @@ fn copies_counted_in_the_union() {
 
 /// D-55: check-quorum counted the union, and kept a leader that had lost one of the two majorities.
 #[test]
-fn contact_counted_in_the_union() {
+fn joint_check_quorum_needs_both_majorities() {
     let mut solo = disjoint().lead();
     for round in 1..40 {
         for peer in [1, 2] {
@@ -315,7 +315,7 @@ fn contact_counted_in_the_union() {
 
 /// D-55: a node alone in the new set took the shortcut of a group of one.
 #[test]
-fn shortcut_of_one_asked_the_first_set_only() {
+fn only_voter_of_the_new_set_still_needs_the_old_majority() {
     let members = seats(&[
         (1, Standing::Voter),
         (2, Standing::Outgoing),
@@ -329,7 +329,7 @@ fn shortcut_of_one_asked_the_first_set_only() {
 
 /// D-56: a leader proposed to leave the joint configuration again and again.
 #[test]
-fn joint_configuration_left_many_times() {
+fn joint_configuration_is_left_once() {
     let mut solo = Past::new(1).establish();
     solo.raft.reconfigure(&[ADD_4]).unwrap();
     solo.drain();
@@ -352,7 +352,7 @@ fn joint_configuration_left_many_times() {
 
 /// D-57: after a restart only one half of a joint configuration counted.
 #[test]
-fn joint_configuration_lost_in_a_restart() {
+fn joint_configuration_survives_a_restart() {
     let mut solo = Past::new(1).establish();
     solo.raft.reconfigure(&[ADD_4, remove(3)]).unwrap();
     solo.drain();
@@ -367,7 +367,7 @@ fn joint_configuration_lost_in_a_restart() {
 
 /// D-58: an uncommitted configuration outlived the snapshot that replaced its entry.
 #[test]
-fn configuration_outlived_the_snapshot() {
+fn snapshot_replaces_an_uncommitted_configuration() {
     let log = [commands(1, &[1]), vec![(1, Item::Seats(joint()))]].concat();
     let mut solo = Past::new(3).items(&log).start();
     assert!(solo.raft.is_joint());
@@ -380,7 +380,7 @@ fn configuration_outlived_the_snapshot() {
 
 /// D-58: a snapshot included a later configuration, which could then not be reverted.
 #[test]
-fn snapshot_took_a_later_configuration() {
+fn snapshot_does_not_include_a_later_configuration() {
     let log = [commands(1, &[1, 1]), vec![(1, Item::Seats(joint()))]].concat();
     let mut solo = Past::new(3).items(&log).commit(2).start();
     solo.raft.compact(LogIndex::new(2), 0, 0).unwrap();
@@ -395,7 +395,7 @@ fn snapshot_took_a_later_configuration() {
 
 /// D-59: the configuration before a truncated one was gone from the log.
 #[test]
-fn configuration_before_a_truncated_one() {
+fn truncation_restores_a_compacted_configuration() {
     let first = (1, Item::Seats(voters(&[1, 2, 3, 5])));
     let second = (1, Item::Seats(joint()));
     let log = [vec![first], commands(2, &[1]), vec![second]].concat();
@@ -408,7 +408,7 @@ fn configuration_before_a_truncated_one() {
 
 /// D-60: a member that lost its disk came back empty and voted as if nothing had happened.
 #[test]
-fn member_came_back_with_an_empty_disk() {
+fn member_with_an_empty_disk_is_no_voter_until_it_is_added_again() {
     let mut world = World::group(3);
     world.propose(b"x");
     world.settle();
@@ -446,7 +446,7 @@ fn member_came_back_with_an_empty_disk() {
 
 /// D-60: an acknowledgement from another incarnation counted for the member.
 #[test]
-fn acknowledgement_of_another_incarnation_counted() {
+fn acknowledgement_of_another_incarnation_does_not_count() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
@@ -462,7 +462,7 @@ fn acknowledgement_of_another_incarnation_counted() {
 
 /// A configuration without voters is refused, in an entry or a snapshot.
 #[test]
-fn configuration_without_voters_accepted() {
+fn configuration_without_voters_is_refused() {
     let mut solo = Past::new(2).term(1).start();
     let learners = seats(&[(1, Standing::Learner)]);
     let outcome = solo.say(

@@ -6,7 +6,7 @@
 //! | C-33 | the commit index is recomputed from all members each time; `quorum` compares it with a naive model |
 //! | C-34 | in `reads_rounds` |
 //! | C-35, C-36, C-41, C-48 | not in the catalogue |
-//! | C-46 | one write is in flight at a time; `completions_out_of_order` covers the rest |
+//! | C-46 | one write is in flight at a time; `late_write_completion_changes_nothing` covers the rest |
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -23,7 +23,7 @@ fn matched(solo: &Solo, peer: u64) -> u64 {
 
 /// C-26: an entry of an earlier term was committed because a majority had it (figure 8).
 #[test]
-fn old_entry_committed_by_counting() {
+fn old_entry_is_not_committed_by_counting() {
     let mut solo = Past::new(1).log(&[1, 2]).term(3).lead();
     for peer in [2, 3] {
         let outcome = solo.say(peer, 4, ack(2, 1));
@@ -33,7 +33,7 @@ fn old_entry_committed_by_counting() {
 
 /// C-26: the search for a commit stopped at the first old entry, and never advanced.
 #[test]
-fn old_entry_stopped_the_commit() {
+fn old_entries_commit_with_an_entry_of_the_current_term() {
     let mut solo = Past::new(1).log(&[1, 2, 2]).term(3).lead();
     let outcome = solo.say(2, 4, ack(4, 1));
     assert_eq!((solo.commit(), outcome.applied), (4, vec![1, 2, 3]));
@@ -41,7 +41,7 @@ fn old_entry_stopped_the_commit() {
 
 /// C-27: a new leader with a lower commit index lowered a follower's.
 #[test]
-fn commit_went_back() {
+fn commit_index_never_decreases() {
     let mut solo = Past::new(2).log(&[1, 1, 1]).start();
     solo.say(1, 1, append((3, 1), 3, 1, &[]));
     assert_eq!(solo.commit(), 3);
@@ -53,7 +53,7 @@ fn commit_went_back() {
 
 /// C-28: a follower committed its own stale tail, which the message had not verified.
 #[test]
-fn stale_tail_committed_by_a_heartbeat() {
+fn heartbeat_does_not_commit_a_stale_tail() {
     let mut solo = Past::new(2).log(&[1, 1, 1, 1, 1, 1]).start();
     let outcome = solo.say(1, 2, append((4, 1), 6, 1, &[]));
     assert_eq!((solo.commit(), outcome.applied), (4, vec![1, 2, 3, 4]));
@@ -63,7 +63,7 @@ fn stale_tail_committed_by_a_heartbeat() {
 
 /// C-28: the commit index in an append never exceeds its last entry.
 #[test]
-fn leader_sent_a_commit_beyond_the_message() {
+fn commit_index_of_an_append_never_exceeds_its_last_entry() {
     let mut solo = Past::new(1).log(&[1]).frame(200).establish();
     for number in 0..6_u8 {
         solo.raft.propose(&[number; 40]).unwrap();
@@ -87,7 +87,7 @@ fn leader_sent_a_commit_beyond_the_message() {
 
 /// C-29: the acknowledgement named the end of the follower's log, divergent tail included.
 #[test]
-fn acknowledged_the_own_last_index() {
+fn acknowledgement_names_the_last_verified_index() {
     let mut solo = Past::new(2).log(&[1, 1, 1, 1]).start();
     let outcome = solo.say(1, 2, append((2, 1), 0, 1, &[]));
     assert_eq!(outcome.sent, [(1, 2, ack(2, 1))]);
@@ -97,7 +97,7 @@ fn acknowledged_the_own_last_index() {
 
 /// C-30: a rejection's hint was taken for a match, which committed entries that no follower had.
 #[test]
-fn refusal_taken_for_a_match() {
+fn refusal_does_not_advance_the_match_index() {
     let mut solo = Past::new(1).log(&[1, 1]).lead();
     for peer in [2, 3] {
         solo.say(peer, 2, reject(0, 1, 2, (1, 1)));
@@ -107,7 +107,7 @@ fn refusal_taken_for_a_match() {
 
 /// C-31: a delayed append truncated entries that a later one had added.
 #[test]
-fn delayed_append_truncated_the_log() {
+fn delayed_append_does_not_truncate_the_log() {
     let mut solo = Past::new(2).log(&[1]).start();
     let outcome = solo.say(1, 1, append((1, 1), 0, 2, &commands(2, &[1, 1])));
     assert_eq!(outcome.to(1).last(), Some(&ack(3, 2)));
@@ -120,7 +120,7 @@ fn delayed_append_truncated_the_log() {
 
 /// C-32: reordered acknowledgements lowered the match index.
 #[test]
-fn late_acknowledgement_lowered_the_match() {
+fn match_index_never_decreases() {
     let mut solo = Past::new(1).establish();
     for number in 0..4_u8 {
         solo.raft.propose(&[number]).unwrap();
@@ -136,7 +136,7 @@ fn late_acknowledgement_lowered_the_match() {
 
 /// C-37: repeated conflicts gave the same hint. Each round trip must make progress.
 #[test]
-fn probing_did_not_end() {
+fn probing_ends_despite_repeated_conflicts() {
     let mine: Vec<u32> = (0..200).map(|i| 2 * (i / 4) + 2).collect();
     let other: Vec<u32> = (0..200).map(|i| 2 * (i / 4) + 1).collect();
     let mut world = World::of(&[
@@ -174,7 +174,7 @@ fn probing_did_not_end() {
 
 /// C-38: a heartbeat probed at the commit index, and its rejection was taken for a lost log.
 #[test]
-fn late_refusal_taken_for_a_lost_log() {
+fn late_refusal_is_not_taken_for_a_lost_log() {
     let mut solo = Past::new(1).log(&[1, 1, 1]).establish();
     solo.tick(20);
     solo.drain();
@@ -186,7 +186,7 @@ fn late_refusal_taken_for_a_lost_log() {
 
 /// C-39: lost bytes in flight were never released, so nothing was sent again.
 #[test]
-fn lost_bytes_in_flight_were_never_released() {
+fn lost_bytes_in_flight_are_released() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.run(Duration::from_millis(30));
@@ -211,7 +211,7 @@ fn lost_bytes_in_flight_were_never_released() {
 /// C-39: a leader with a full window still sends its commit index, and later accepts commands
 /// again.
 #[test]
-fn full_window_stopped_the_leader_for_good() {
+fn leader_with_a_full_window_resumes_after_a_compaction() {
     let mut solo = Past::new(1).window(2048).establish();
     while solo.raft.propose(&[1; 50]).is_ok() {}
     solo.drain();
@@ -224,7 +224,7 @@ fn full_window_stopped_the_leader_for_good() {
 
 /// C-40: the log was compacted past a follower without room, which was then sent term zero.
 #[test]
-fn slow_follower_after_compaction() {
+fn follower_without_room_gets_the_snapshot_after_a_compaction() {
     let mut solo = Past::new(1).establish();
     solo.room = 0;
     solo.say(2, 1, ack(1, 1));
@@ -306,7 +306,7 @@ fn acknowledgement_ends_the_snapshot() {
 
 /// C-43: an entry larger than a frame was taken, and could never be sent.
 #[test]
-fn entry_larger_than_a_frame_accepted() {
+fn entry_larger_than_a_frame_is_refused() {
     let mut solo = Past::new(1).frame(200).establish();
     let payload_bytes_max = solo.raft.payload_bytes_max();
     assert_eq!(payload_bytes_max, 200 - 40 - 8);
@@ -321,7 +321,7 @@ fn entry_larger_than_a_frame_accepted() {
 
 /// C-44, C-47: a lone voter committed before its own disk had the entry.
 #[test]
-fn committed_before_the_own_disk_had_it() {
+fn lone_voter_commits_only_what_is_durable() {
     let mut solo = Past::new(1).voters(&[1]).start();
     solo.raft.campaign(solo.now).unwrap();
     assert!(solo.store());
@@ -336,7 +336,7 @@ fn committed_before_the_own_disk_had_it() {
 
 /// C-44: a leader's copy counts among others only when durable.
 #[test]
-fn own_copy_counted_before_it_was_durable() {
+fn own_copy_counts_only_once_it_is_durable() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     assert_eq!(solo.sends().len(), 2, "the append may overtake the write");
@@ -355,7 +355,7 @@ fn own_copy_counted_before_it_was_durable() {
 /// C-45: an entry was overwritten while its write was in flight, and that write's completion was
 /// credited to the new entry.
 #[test]
-fn async_append_aba_race() {
+fn write_of_an_overwritten_entry_does_not_make_the_new_one_durable() {
     let mut solo = Past::new(1).log(&[1]).term(1).start();
     solo.hear(2, 2, &append((1, 1), 0, 1, &commands(2, &[2])));
     let first = solo.take_write().unwrap();
@@ -376,7 +376,7 @@ fn async_append_aba_race() {
 
 /// C-45: even when a third leader brings back index and term of the first write.
 #[test]
-fn async_append_aba_race_with_the_same_entry() {
+fn write_does_not_count_for_an_entry_that_was_overwritten_and_restored() {
     let mut solo = Past::new(1).log(&[1]).term(1).start();
     let entry = commands(2, &[2]);
     solo.hear(2, 2, &append((1, 1), 0, 1, &entry));
@@ -397,7 +397,7 @@ fn async_append_aba_race_with_the_same_entry() {
 
 /// C-46: a reordered completion undid what a later one had confirmed.
 #[test]
-fn completions_out_of_order() {
+fn late_write_completion_changes_nothing() {
     let mut solo = Past::new(1).voters(&[1]).establish();
     solo.raft.propose(b"x").unwrap();
     let (first, record) = solo.take_write().unwrap();
@@ -418,7 +418,7 @@ fn completions_out_of_order() {
 
 /// C-31 and snapshots: a snapshot that covers less than the log cuts nothing off.
 #[test]
-fn old_snapshot_truncated_the_log() {
+fn old_snapshot_does_not_truncate_the_log() {
     let mut solo = Past::new(2).log(&[1, 1, 1]).start();
     let outcome = solo.say(1, 1, chunk((2, 1), b"two", 1));
     assert_eq!((solo.terms(), solo.commit()), (vec![1, 1, 1], 2));

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | E-64, E-68, E-71 | not in the catalogue |
 //! | E-75 | no storage is queried for a range: entries are borrowed from the window, which has its own model test |
-//! | E-77 (first read) | in `reads`; the election of a lone voter is `lone_voter_came_back_with_an_old_commit` |
+//! | E-77 (first read) | in `reads`; the election of a lone voter is `restarted_lone_voter_is_established_only_after_its_first_commit` |
 
 use clocks::Duration;
 use raft_core::error::RestoreError;
@@ -17,7 +17,7 @@ use crate::support::{self, Machine, World};
 
 /// E-65: an append was sent where the follower needed exactly the snapshot's last entry.
 #[test]
-fn append_sent_where_the_snapshot_is_needed() {
+fn follower_that_lacks_the_last_compacted_entry_gets_the_snapshot() {
     let leader = || Past::new(1).base(5, 1, b"snapshot").log(&[1]).lead();
     // What the follower lacks is the last entry of the snapshot.
     let outcome = leader().say(2, 2, reject(0, 1, 6, (4, 1)));
@@ -33,7 +33,7 @@ fn append_sent_where_the_snapshot_is_needed() {
 
 /// E-66: installing a snapshot set the term back to that of its last entry.
 #[test]
-fn term_set_back_by_a_snapshot() {
+fn snapshot_does_not_lower_the_term() {
     let mut solo = Past::new(2).term(7).start();
     let outcome = solo.say(1, 7, chunk((9, 3), b"nine", 1));
     assert_eq!((solo.term(), solo.last(), solo.commit()), (7, (9, 3), 9));
@@ -44,7 +44,7 @@ fn term_set_back_by_a_snapshot() {
 
 /// E-67: a conflicting log stayed under a new snapshot, and came back in a crash.
 #[test]
-fn conflicting_log_kept_under_a_snapshot() {
+fn snapshot_replaces_a_conflicting_log() {
     let mut solo = Past::new(2).log(&[1; 12]).start();
     solo.hear(1, 3, &chunk((9, 2), b"nine", 1));
     assert_eq!((solo.last(), solo.terms()), ((9, 2), vec![]));
@@ -59,7 +59,7 @@ fn conflicting_log_kept_under_a_snapshot() {
 
 /// E-67: the same while a write of the old log is in flight.
 #[test]
-fn write_of_the_old_log_completed_after_the_snapshot() {
+fn snapshot_replaces_a_log_whose_write_is_in_flight() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.hear(1, 1, &append((1, 1), 0, 1, &commands(2, &[1, 1, 1])));
     let write = solo.take_write().unwrap();
@@ -75,7 +75,7 @@ fn write_of_the_old_log_completed_after_the_snapshot() {
 
 /// E-69: an old commit was read back, and what was compacted counted as a conflict.
 #[test]
-fn compacted_entry_taken_for_a_conflict() {
+fn compacted_entry_is_not_taken_for_a_conflict() {
     let mut solo = Past::new(2).base(5, 1, b"five").log(&[1, 1]).start();
     assert_eq!(solo.commit(), 5);
     let all = commands(3, &[1, 1, 1, 1, 1]);
@@ -87,7 +87,7 @@ fn compacted_entry_taken_for_a_conflict() {
 /// E-69: the restored commit index was below the applied index, so committed entries were
 /// overwritten.
 #[test]
-fn commit_read_back_below_the_applied() {
+fn restored_commit_index_is_at_least_the_applied_index() {
     let mut solo = Past::new(2).log(&[1, 1, 1]).applied(3).start();
     assert_eq!(solo.commit(), 3);
     let outcome = solo.say(1, 2, append((2, 1), 0, 1, &[(2, command(3, 2))]));
@@ -97,7 +97,7 @@ fn commit_read_back_below_the_applied() {
 
 /// E-70: a crash between the writes of hard state and snapshot left a node that could not start.
 #[test]
-fn hard_state_and_snapshot_stored_apart() {
+fn node_restarts_after_a_crash_during_a_compaction() {
     let mut solo = Past::new(1).voters(&[1]).log(&[1; 20]).establish();
     for index in [5, 12, 20] {
         solo.raft
@@ -117,7 +117,7 @@ fn hard_state_and_snapshot_stored_apart() {
 
 /// E-70: the commit index was beyond the log that a torn write had left.
 #[test]
-fn commit_beyond_the_torn_log() {
+fn restored_commit_index_stays_within_a_torn_log() {
     let past = Past::new(2).log(&[1, 1]);
     let mut recovered: Recovered<Vec<u8>, 5> = Recovered::new(vec![0; past.window]).unwrap();
     recovered.replay(&past.record()).unwrap();
@@ -141,7 +141,7 @@ fn commit_beyond_the_torn_log() {
 
 /// E-72: the applied index ran ahead of the data.
 #[test]
-fn applied_without_data() {
+fn restart_delivers_everything_after_the_applied_index() {
     // Entries after the applied index are delivered again.
     let mut solo = Past::new(2).log(&[1; 4]).commit(4).applied(2).restart();
     let outcome = solo.drain();
@@ -162,7 +162,7 @@ fn applied_without_data() {
 
 /// E-73: the follower crashed in the middle of a snapshot, and the leader waited for ever.
 #[test]
-fn follower_crashed_in_the_middle_of_a_snapshot() {
+fn follower_catches_up_after_a_crash_during_a_snapshot() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.isolate(3);
@@ -195,7 +195,7 @@ fn follower_crashed_in_the_middle_of_a_snapshot() {
 
 /// E-73: a lost chunk is resent when the next heartbeat is answered, and no sooner.
 #[test]
-fn lost_chunk_was_never_sent_again() {
+fn lost_chunk_is_sent_again() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").lead();
     let first = solo.say(2, 2, reject(0, 1, 5, (0, 0))).to(2);
     assert!(matches!(first[..], [Msg::Chunk { offset: 0, .. }]));
@@ -209,7 +209,7 @@ fn lost_chunk_was_never_sent_again() {
 
 /// E-74: stale responses kept moving the snapshot offset, so the transfer never finished.
 #[test]
-fn snapshot_moved_back_by_stale_answers() {
+fn stale_answers_do_not_move_the_snapshot_offset() {
     let snapshot = vec![7; 10_000];
     let mut solo = Past::new(1).base(5, 1, &snapshot).lead();
     let mut sent = solo.say(2, 2, reject(0, 1, 5, (0, 0))).to(2);
@@ -237,7 +237,7 @@ fn snapshot_moved_back_by_stale_answers() {
 
 /// E-74: duplicate, late and reordered chunks are stored once, in order.
 #[test]
-fn chunks_out_of_order_were_stored() {
+fn chunks_are_stored_once_and_in_order() {
     let mut solo = Past::new(2).term(1).start();
     let stored = |stored| Msg::chunk_ack(9, stored, 1);
     let outcome = solo.say(1, 1, chunk_at((9, 1), b"cd", 2, 6));
@@ -257,7 +257,7 @@ fn chunks_out_of_order_were_stored() {
 
 /// E-74: chunks of a later snapshot, or another leader's, were appended to an earlier one.
 #[test]
-fn chunks_of_another_snapshot_were_added() {
+fn chunks_of_different_snapshots_are_not_mixed() {
     let stored = |index, stored| Msg::chunk_ack(index, stored, 1);
     let with_last = |last| {
         let Msg::Chunk {
@@ -292,7 +292,7 @@ fn chunks_of_another_snapshot_were_added() {
 /// E-76: a follower lost acknowledged entries with its identity kept, and a heartbeat with a
 /// commit beyond its log stopped the process.
 #[test]
-fn heartbeat_with_a_commit_beyond_the_log() {
+fn heartbeat_with_a_commit_beyond_the_log_is_harmless() {
     let mut solo = Past::new(2).term(1).start();
     let outcome = solo.say(1, 1, append((0, 0), 50, 1, &[]));
     assert_eq!((solo.commit(), outcome.sent), (0, vec![(1, 1, ack(0, 1))]));
@@ -304,7 +304,7 @@ fn heartbeat_with_a_commit_beyond_the_log() {
 /// E-77: a lone voter restarted with an old commit index, and served requests before it had caught
 /// up.
 #[test]
-fn lone_voter_came_back_with_an_old_commit() {
+fn restarted_lone_voter_is_established_only_after_its_first_commit() {
     let past = Past::new(1).voters(&[1]).log(&[1; 10]).commit(5).applied(5);
     let mut solo = past.restart();
     assert_eq!((solo.raft.role(), solo.commit()), (Role::Follower, 5));
@@ -326,7 +326,7 @@ fn lone_voter_came_back_with_an_old_commit() {
 
 /// A restarted node does not vote until the stickiness period has passed.
 #[test]
-fn restarted_node_voted_at_once() {
+fn restarted_node_does_not_vote_at_once() {
     let mut solo = Past::new(2).term(3).restart();
     solo.drain();
     let outcome = solo.say(3, 4, Msg::Vote { last: (9, 3) });
@@ -339,7 +339,7 @@ fn restarted_node_voted_at_once() {
 
 /// A snapshot at index zero is invalid.
 #[test]
-fn snapshot_of_nothing_accepted() {
+fn snapshot_at_index_zero_is_refused() {
     let mut solo = Past::new(2).log(&[1, 1]).start();
     let outcome = solo.say(1, 1, chunk((0, 0), b"", 1));
     assert_eq!(outcome.dropped(), Some(DropReason::Malformed));

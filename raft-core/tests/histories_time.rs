@@ -32,7 +32,7 @@ fn ticks_until_a_leader(seeds: u64, tick_millis: u64) -> Option<u32> {
 /// F-83: all members' timeouts kept falling on the same tick of a coarse clock, so each voted for
 /// itself. Timeouts are 100 to 200 ms here.
 #[test]
-fn timeouts_on_the_same_tick_split_the_vote_for_ever() {
+fn coarse_ticks_do_not_split_the_vote_for_ever() {
     for tick_millis in [10, 20, 33] {
         let (mut slowest, mut sum) = (0, 0);
         for seeds in 0..200 {
@@ -47,7 +47,7 @@ fn timeouts_on_the_same_tick_split_the_vote_for_ever() {
 
 /// F-83: a range too narrow for the members to differ is refused.
 #[test]
-fn range_without_room_for_differences_accepted() {
+fn narrow_election_timeout_range_is_refused() {
     let between = |min, max| {
         raft_core::Config::builder(quorum::NodeId::new(1))
             .election_timeout(Duration::from_millis(min), Duration::from_millis(max))

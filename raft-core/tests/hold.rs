@@ -88,7 +88,7 @@ fn end(solo: &Solo) -> Instant {
 
 /// E-73: each compaction on the leader restarted a slow follower's snapshot transfer.
 #[test]
-fn slow_follower_began_a_snapshot_for_ever() {
+fn hold_keeps_compaction_from_restarting_a_snapshot_transfer() {
     let progress = |settings: fn(ConfigBuilder) -> ConfigBuilder| {
         let mut solo = sending(settings);
         let mut pieces = vec![(11, 0)];

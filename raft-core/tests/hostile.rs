@@ -1,5 +1,4 @@
-//! Inputs that once harmed a node, each named after its cause. Most were found by the fuzz target
-//! `raft_messages`.
+//! Inputs that once harmed a node. Most were found by the fuzz target `raft_messages`.
 
 use clocks::Duration;
 use quorum::NodeId;

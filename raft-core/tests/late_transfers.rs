@@ -60,7 +60,7 @@ fn remove(world: &mut World, id: u64) {
 }
 
 #[test]
-fn removed_member_deposed_the_leader_by_a_late_timeout_now() {
+fn late_timeout_now_to_a_removed_member_does_not_depose_the_leader() {
     for is_cut_off in [false, true] {
         let (mut world, order) = late_timeout_now();
         let term = world.raft(1).term();
@@ -79,7 +79,7 @@ fn removed_member_deposed_the_leader_by_a_late_timeout_now() {
 /// A voter that does not know of the removal yet would enter the term, and depose the leader with
 /// it.
 #[test]
-fn timeout_now_counted_long_after_the_last_heartbeat() {
+fn timeout_now_is_ignored_long_after_the_last_heartbeat() {
     let mut solo = Past::new(3).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     solo.pass(99);
@@ -93,7 +93,7 @@ fn timeout_now_counted_long_after_the_last_heartbeat() {
 
 /// A voter that knows the candidate to be a non-voter ignores the transfer mark.
 #[test]
-fn mark_of_a_candidate_without_a_vote_was_honoured() {
+fn transfer_mark_of_a_non_voter_is_ignored() {
     let mut solo = Past::new(2).voters(&[1, 2, 3]).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     let vote = Msg::SuccessorVote { last: (1, 1) };
@@ -104,7 +104,7 @@ fn mark_of_a_candidate_without_a_vote_was_honoured() {
 }
 
 #[test]
-fn removed_member_learned_of_it_only_when_it_asked() {
+fn removed_member_is_told_without_asking() {
     let mut world = World::group(4);
     world.join(5, crate::support::config(5), crate::support::WINDOW);
     world.settle();
@@ -181,7 +181,7 @@ fn removed_member_is_told_once_by_the_leader_that_commits() {
 // ----- transfer targets -----
 
 #[test]
-fn transfer_could_not_be_redirected() {
+fn transfer_can_be_redirected() {
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
@@ -204,7 +204,7 @@ fn transfer_could_not_be_redirected() {
 }
 
 #[test]
-fn transfer_could_not_be_called_off() {
+fn transfer_can_be_cancelled() {
     let mut solo = Past::new(1).log(&[1]).establish();
     assert_eq!(solo.raft.cancel_transfer(), None);
     transfer(&mut solo, 3).unwrap();
@@ -233,7 +233,7 @@ fn transfer_could_not_be_called_off() {
 }
 
 #[test]
-fn successor_whose_entries_were_lost_waited_for_the_next_heartbeat() {
+fn successor_gets_its_lost_entries_at_once() {
     let mut world = World::group(3);
     world.propose(b"lost on its way to node 3");
     world.drain(1);
@@ -248,7 +248,7 @@ fn successor_whose_entries_were_lost_waited_for_the_next_heartbeat() {
 // ----- campaigns -----
 
 #[test]
-fn campaign_on_a_pre_candidate_sent_nothing() {
+fn campaign_on_a_pre_candidate_repeats_its_requests() {
     let mut solo = Past::new(1).log(&[1]).start();
     let attempt = solo.start_pre_vote();
     let asked = Msg::pre_vote((1, 1), attempt);

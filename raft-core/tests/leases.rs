@@ -72,7 +72,7 @@ fn lease_begins_when_the_acknowledged_round_was_opened() {
 
 /// R-03, in a whole group: the old leader never serves a value that the new one has overwritten.
 #[test]
-fn old_leader_answered_by_lease_while_a_new_one_led() {
+fn lease_of_an_old_leader_serves_no_stale_read() {
     let pasts = [1, 2, 3].map(|id| Past::new(id).log(&[1]).lease(10_000));
     let mut world = World::of(&pasts);
     world.elect(1);
@@ -100,7 +100,7 @@ fn old_leader_answered_by_lease_while_a_new_one_led() {
 
 /// `TimeoutNow` was sent, and may arrive at any time.
 #[test]
-fn lease_survived_timeout_now() {
+fn timeout_now_ends_the_lease() {
     let mut solo = leader(0);
     for peer in [2, 3] {
         solo.say(peer, solo.term(), ack(2, 1));
@@ -124,7 +124,7 @@ fn lease_survived_timeout_now() {
 
 /// One clock is slow and one is fast, both within the declared drift.
 #[test]
-fn lease_of_a_slow_clock_outlasts_a_promise_by_a_fast_one() {
+fn lease_of_a_slow_clock_ends_before_the_promise_of_a_fast_one() {
     let answers_too_late = |declared: u32| {
         let mut leader = leader(declared);
         let begin = contact(&mut leader, &[2], 0);
@@ -145,7 +145,7 @@ fn lease_of_a_slow_clock_outlasts_a_promise_by_a_fast_one() {
 }
 
 #[test]
-fn lease_without_a_commit_of_the_own_term() {
+fn lease_needs_a_commit_in_the_current_term() {
     let mut solo = Past::new(1).log(&[1, 1]).lease(0).lead();
     contact(&mut solo, &[2, 3], 1);
     assert_eq!((solo.commit(), lease(&solo)), (0, None));
@@ -157,7 +157,7 @@ fn lease_without_a_commit_of_the_own_term() {
 /// A clock that goes back invalidates leases, until it has passed the old time and a later round is
 /// acknowledged.
 #[test]
-fn lease_measured_by_a_clock_that_ran_back() {
+fn clock_that_runs_back_ends_the_lease() {
     let mut solo = leader(0);
     assert!(lease(&solo).is_some());
     let latest = solo.now;
@@ -173,7 +173,7 @@ fn lease_measured_by_a_clock_that_ran_back() {
 
 /// A manual campaign includes the node's vote for itself, so it must respect stickiness.
 #[test]
-fn voter_broke_its_promise_by_its_own_campaign() {
+fn manual_campaign_respects_stickiness() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     solo.pass(99);
@@ -186,7 +186,7 @@ fn voter_broke_its_promise_by_its_own_campaign() {
 
 /// New voters do not count for a lease until they have responded.
 #[test]
-fn lease_counted_on_voters_that_never_answered() {
+fn lease_does_not_count_on_voters_that_never_answered() {
     let mut solo = leader(0);
     let change = [
         Change::AddVoter(identity(4)),
@@ -215,7 +215,7 @@ fn lease_counted_on_voters_that_never_answered() {
 /// Found by review: a node without a configuration does not know the stickiness period. It
 /// acknowledged the round that a lease was based on, and voted at once.
 #[test]
-fn newcomer_promised_nothing_and_a_lease_counted_on_it() {
+fn newcomer_respects_the_stickiness_of_its_first_configuration() {
     let mut solo = Past::new(3).members(Vec::new()).stickiness(0).start();
     let configuration = Item::Seats(voters(&[1, 2, 3]));
     solo.say(1, 2, append((0, 0), 0, 1, &[(1, configuration)]));
@@ -234,7 +234,7 @@ fn newcomer_promised_nothing_and_a_lease_counted_on_it() {
 
 /// For a forwarded read, the clock could not be checked again before the result is used.
 #[test]
-fn forwarded_read_was_answered_by_lease() {
+fn forwarded_read_is_not_answered_by_lease() {
     let mut solo = leader(0);
     let (nonce, number) = (5, 0);
     let outcome = solo.say(2, solo.term(), Msg::ReadRequest { nonce, number });
@@ -261,7 +261,7 @@ fn without_the_setting_there_is_no_lease() {
 /// A member that lacks the latest configuration withholds its vote for a shorter time than the
 /// leader counts on.
 #[test]
-fn lease_counted_on_members_that_know_a_shorter_stickiness() {
+fn lease_does_not_count_on_members_that_know_a_shorter_stickiness() {
     let mut solo = leader(0);
     assert!(lease(&solo).is_some());
     let longer = Duration::from_millis(300);

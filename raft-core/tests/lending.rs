@@ -170,7 +170,7 @@ fn member_that_conflicts_before_the_window_is_served_earlier_entries() {
 /// A member whose window was full of uncommitted entries was served nothing. So it never learned
 /// that they were committed, and never compacted.
 #[test]
-fn member_without_room_was_never_told_what_it_can_compact() {
+fn member_without_room_still_learns_the_commit_index() {
     let mut solo = leader(Past::new(1).set(lending));
     solo.room = 0;
     solo.say(2, 2, reject(0, 1, 10, (3, 1)));

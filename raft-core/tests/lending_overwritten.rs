@@ -37,7 +37,7 @@ fn tell(leader: &mut Solo, follower: &mut Solo, msg: Msg) -> Vec<Msg> {
 }
 
 #[test]
-fn overwritten_entries_were_committed_because_they_were_lent() {
+fn overwritten_entries_served_from_storage_are_not_committed() {
     let mut leader = leader();
     let mut follower = Past::new(2).log(&[1, 1, 1, 1]).commit(4).start();
     // The overwritten entries 5 to 7, of term 1. The committed ones there have term 2.

@@ -176,7 +176,7 @@ fn member_that_rejects_a_batch_is_served_again_after_a_chunk() {
 /// A heartbeat's `prev` is the base, and a batch ends there. If the follower answers both at once,
 /// it rejects and acknowledges the same index.
 #[test]
-fn rejected_heartbeat_was_taken_for_a_rejected_batch() {
+fn rejected_heartbeat_is_not_taken_for_a_rejected_batch() {
     let mut leader = leader();
     let mut follower = Past::new(2).log(&[1; 8]).commit(8).start();
     leader.say(2, 2, ack(8, 1));

@@ -19,7 +19,7 @@ fn is_told(events: &[Event], id: EntryId) -> bool {
 }
 
 #[test]
-fn proposals_were_lost_under_a_snapshot_without_an_event() {
+fn proposals_lost_under_a_snapshot_are_reported() {
     for is_compacted in [false, true] {
         let mut world = World::group(3);
         world.isolate(1);
@@ -44,7 +44,7 @@ fn proposals_were_lost_under_a_snapshot_without_an_event() {
 
 /// The others decide on entries that it accepted after its removal committed, and do not tell it.
 #[test]
-fn removed_leader_did_not_report_its_last_proposals() {
+fn removed_leader_reports_its_last_proposals() {
     let mut solo = Past::new(1).establish();
     let (term, remove) = (solo.term(), [Change::Remove(NodeId::new(1))]);
     solo.raft.reconfigure(&remove).expect("it leads");

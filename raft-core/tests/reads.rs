@@ -1,7 +1,7 @@
 //! ReadIndex on leaders, followers and learners, `[Ongaro14 §6.4]`.
 //!
-//! Most tests are named after the bug that they rule out. Some are bugs of other implementations: a
-//! reused read context that released another read, and a read served before a term's first commit.
+//! Some tests rule out bugs of other implementations: a reused read context that released another
+//! read, and a read served before a term's first commit.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -85,7 +85,7 @@ fn reads_are_batched_while_rounds_are_in_flight() {
 
 /// F-78: the commit of a new leader may be older than what its predecessor acknowledged.
 #[test]
-fn new_leader_answered_before_its_first_commit() {
+fn new_leader_answers_no_read_before_its_first_commit() {
     let mut solo = Past::new(1).log(&[1, 1]).lead();
     assert_eq!(solo.commit(), 0);
     let ticket = read(&mut solo);
@@ -107,7 +107,7 @@ fn new_leader_answered_before_its_first_commit() {
 
 /// E-77: after a restart the commit that was stored may lag behind what was acknowledged.
 #[test]
-fn lonely_leader_answered_before_its_first_commit() {
+fn lone_voter_answers_no_read_before_its_first_commit() {
     let mut solo = Past::new(1).voters(&[1]).log(&[1, 1, 1]).commit(1).start();
     solo.raft.campaign(solo.now).unwrap();
     while solo.raft.role() != Role::Leader {
@@ -124,7 +124,7 @@ fn lonely_leader_answered_before_its_first_commit() {
 
 /// The read index must be delivered, not only committed.
 #[test]
-fn read_was_ready_before_its_entries_were_delivered() {
+fn read_is_ready_only_after_its_entries_are_delivered() {
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft.propose(b"x").unwrap();
     solo.store();
@@ -140,7 +140,7 @@ fn read_was_ready_before_its_entries_were_delivered() {
 
 /// a read context was reused, and a late response to its first use released another read.
 #[test]
-fn repeated_request_released_another_read() {
+fn repeated_request_does_not_release_another_read() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let term = solo.term();
     let question = Msg::ReadRequest {
@@ -164,7 +164,7 @@ fn repeated_request_released_another_read() {
 }
 
 #[test]
-fn leader_in_a_partition_answered() {
+fn partitioned_leader_answers_no_read() {
     let mut world = World::group(3);
     let old = world.leader().unwrap();
     world.isolate(old);
@@ -183,7 +183,7 @@ fn leader_in_a_partition_answered() {
 
 /// In a joint configuration, one of the two sets may already have a new leader.
 #[test]
-fn one_of_two_majorities_confirmed_a_read() {
+fn joint_read_needs_both_majorities() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let change = [
         Change::AddVoter(identity(4)),
@@ -259,7 +259,7 @@ fn follower_asks_once_for_many() {
 }
 
 #[test]
-fn lost_request_was_never_resent() {
+fn lost_request_is_resent() {
     let mut world = World::group(3);
     let commit = world.raft(1).commit().value();
     world.cut.push((2, 1));
@@ -312,7 +312,7 @@ fn read_that_waits_for_entries_ends_in_time() {
 }
 
 #[test]
-fn request_was_forwarded_in_a_loop() {
+fn request_to_a_follower_or_from_a_non_member_is_dropped() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     let (nonce, number) = (1, 1);
@@ -342,7 +342,7 @@ fn reads_of_a_node_that_changes_its_leader_fail() {
 
 /// A request from an earlier term is not answered when the same node leads again.
 #[test]
-fn request_from_an_earlier_term_was_answered() {
+fn request_from_an_earlier_term_is_not_answered() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let (nonce, number) = (5, 0);
     let term = solo.term();
@@ -361,7 +361,7 @@ fn request_from_an_earlier_term_was_answered() {
 
 /// Found by hostile input: a reply was still pending when the leader stepped down.
 #[test]
-fn leader_that_stepped_down_answered_a_request() {
+fn leader_that_stepped_down_answers_no_request() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let (nonce, number, term) = (5, 0, solo.term());
     let sent = solo.say(2, term, Msg::ReadRequest { nonce, number }).sent;
@@ -402,7 +402,7 @@ fn unfetched_outcomes_block_new_reads() {
 /// A snapshot chunk carries a round like an append does, so its acknowledgement may predate the
 /// read.
 #[test]
-fn read_joined_a_round_that_was_sent_with_a_chunk() {
+fn read_does_not_join_a_round_that_was_sent_with_a_chunk() {
     let mut solo = Past::new(1).base(3, 1, b"snapshot").log(&[1]).lead();
     let (term, last) = (solo.term(), solo.last().0);
     solo.say(3, term, ack(last, 1));

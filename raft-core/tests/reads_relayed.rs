@@ -14,7 +14,7 @@ fn question(number: u64) -> Msg {
 }
 
 #[test]
-fn relayed_read_was_answered_when_the_asker_alone_had_acknowledged() {
+fn relayed_read_needs_more_than_the_askers_acknowledgement() {
     let mut solo = leader();
     let (term, (last, _)) = (solo.term(), solo.last());
     let asked = solo.say(2, term, question(0)).sent;
@@ -29,7 +29,7 @@ fn relayed_read_was_answered_when_the_asker_alone_had_acknowledged() {
 }
 
 #[test]
-fn relayed_read_was_answered_when_one_other_had_acknowledged() {
+fn relayed_read_needs_a_quorum_but_not_the_asker() {
     let mut solo = leader();
     let (term, (last, _)) = (solo.term(), solo.last());
     let contact = round(&solo.say(2, term, question(0)).sent);
@@ -40,7 +40,7 @@ fn relayed_read_was_answered_when_one_other_had_acknowledged() {
 }
 
 #[test]
-fn relayed_read_was_answered_by_a_round_that_began_before_it() {
+fn relayed_read_needs_a_round_that_began_after_it() {
     let mut solo = leader();
     let (term, (last, _)) = (solo.term(), solo.last());
     solo.tick(20);

@@ -6,7 +6,7 @@ use crate::support::solo::{Msg, ack, append};
 
 /// Reads start extra rounds. A follower that responds late must still count for check-quorum.
 #[test]
-fn reads_made_a_slow_follower_look_dead() {
+fn slow_follower_counts_for_check_quorum_despite_reads() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let term = solo.term();
     let mut sent = std::collections::VecDeque::new();
@@ -68,7 +68,7 @@ fn heartbeat_round_serves_batched_reads() {
 
 /// C-34: a read was released by one answer too few.
 #[test]
-fn one_answer_of_two_released_a_read() {
+fn read_needs_answers_from_a_whole_quorum() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).log(&[1]).establish();
     let ticket = read(&mut solo);
     let (round, term) = (round(&solo.drain().sent), solo.term());

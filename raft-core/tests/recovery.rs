@@ -224,7 +224,7 @@ fn crash_leaves_the_old_group_or_the_new_one() {
 /// A torn record of the old group had a commit index beyond the stored log. The new group put other
 /// entries there, and the node delivered them before they were replicated.
 #[test]
-fn commit_of_the_old_group_counted_in_the_new_one() {
+fn commit_index_of_the_old_group_does_not_count_in_the_new_one() {
     let past = Past::new(1).term(3).log(&[1, 2]).commit(1);
     let torn = Past::new(1)
         .term(3)

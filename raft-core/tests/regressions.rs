@@ -1,4 +1,4 @@
-//! Bugs of this crate that were found and fixed, each under the name of its cause.
+//! Regression tests for bugs of this crate that were found and fixed.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -15,7 +15,7 @@ use crate::support::solo::{Msg, append, chunk_at, reject};
 
 /// At `Instant::MAX` every timer was due as soon as it was set, so the call never returned.
 #[test]
-fn timers_at_the_end_of_time_fired_for_ever() {
+fn timers_at_the_end_of_time_do_not_spin() {
     for past in [Past::new(1), Past::new(1).voters(&[1])] {
         let mut solo = past.establish();
         for _ in 0..3 {
@@ -29,7 +29,7 @@ fn timers_at_the_end_of_time_fired_for_ever() {
 /// A candidate installed a snapshot's configuration. Its votes were recorded by position in the
 /// member table, and so were attributed to other members.
 #[test]
-fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
+fn installing_a_snapshot_voids_the_votes_of_a_candidate() {
     // {1, 2, 3}; node 3 stores the last snapshot chunk while it campaigns.
     let mut solo = Past::new(3).start();
     let seats = voters(&[3, 4, 5, 6]);
@@ -62,7 +62,7 @@ fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
 /// The reply to a member's new incarnation was computed for the old one, so a granted vote was
 /// reported as refused.
 #[test]
-fn vote_for_a_new_incarnation_was_reported_as_refused() {
+fn vote_for_a_new_incarnation_is_reported_as_granted() {
     let mut solo = Past::new(2).term(3).start();
     let incarnation = Incarnation::new(99);
     let (now, body) = (
@@ -87,7 +87,7 @@ fn vote_for_a_new_incarnation_was_reported_as_refused() {
 /// A follower that had learned the new term elsewhere voted in it although it had just heard
 /// from its leader.
 #[test]
-fn stickiness_held_only_for_higher_terms() {
+fn stickiness_also_holds_in_the_current_term() {
     let mut solo = Past::new(2).term(3).start();
     solo.say(1, 3, append((0, 0), 0, 1, &[]));
     solo.say(3, 4, Msg::VoteReply(false));
@@ -102,7 +102,7 @@ fn stickiness_held_only_for_higher_terms() {
 
 /// A torn full record replaced the whole log, including acknowledged entries of older records.
 #[test]
-fn torn_full_record_dropped_acknowledged_entries() {
+fn torn_full_record_keeps_acknowledged_entries() {
     let old = Past::new(2).log(&[1, 1, 1, 1]).record();
     let snapshot = Snapshot {
         last: EntryId::new(LogIndex::new(2), Term::new(1)),
@@ -129,7 +129,7 @@ fn torn_full_record_dropped_acknowledged_entries() {
 
 /// A record that was found to be damaged half way had already cut off the log.
 #[test]
-fn damaged_record_cut_the_log_before_it_was_refused() {
+fn damaged_record_is_refused_without_cutting_the_log() {
     let old = Past::new(2).log(&[2, 2, 2, 2]).record();
     let hard = HardState {
         term: Term::new(2),
@@ -155,7 +155,7 @@ fn damaged_record_cut_the_log_before_it_was_refused() {
 /// A write that completed late, with more pending, stopped the write timeout. The next write could
 /// then hang forever.
 #[test]
-fn disk_that_hung_twice_was_noticed_once() {
+fn disk_that_hangs_twice_is_noticed_twice() {
     let mut solo = Past::new(1).log(&[1]).start();
     solo.hear(2, 1, &append((1, 1), 0, 1, &commands(2, &[1])));
     let write = solo.take_write().unwrap();
@@ -173,7 +173,7 @@ fn disk_that_hung_twice_was_noticed_once() {
 /// `Event::Lost` was documented to mean that the proposals would never commit. But a third node may
 /// still have them, and lead later, `[Ongaro14 §3.6.2]` (figure 8).
 #[test]
-fn lost_proposal_was_taken_for_one_that_is_never_committed() {
+fn proposal_reported_as_lost_may_still_commit() {
     // This node led in term 2 and brought its entry to node 2 alone.
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).log(&[1, 2]).start();
     let proposed = command(2, 2);
@@ -192,7 +192,7 @@ fn lost_proposal_was_taken_for_one_that_is_never_committed() {
 
 /// A candidate that claimed a log from after its own term got a vote for it.
 #[test]
-fn log_from_the_future_won_votes() {
+fn log_from_the_future_wins_no_vote() {
     let mut solo = Past::new(3).start();
     let attempt = 5;
     let msg = solo.say(1, 3, Msg::pre_vote((9, 4), attempt));
@@ -208,7 +208,7 @@ fn log_from_the_future_won_votes() {
 /// A leader that compacted faster than the follower stored kept restarting the transfer, because
 /// each new snapshot replaced the one being stored.
 #[test]
-fn snapshot_being_stored_was_replaced_by_a_later_one() {
+fn later_snapshot_waits_for_the_chunk_being_stored() {
     let mut solo = Past::new(3).start();
     let piece = |last| chunk_at(last, b"half", 0, 8);
     let now = solo.now;
@@ -251,7 +251,7 @@ fn record_that_begins_at_the_end_of_all_indexes_is_damaged() {
 /// A follower that had lost acknowledged entries rejected an append and was sent it again at once,
 /// in an endless loop. Each heartbeat added another such loop.
 #[test]
-fn rejection_of_acknowledged_entries_caused_a_resend_loop() {
+fn rejection_of_acknowledged_entries_causes_no_resend_loop() {
     let mut solo = Past::new(1).establish();
     let (term, matched) = (solo.term(), solo.last().0);
     solo.raft.propose(b"one more").unwrap();

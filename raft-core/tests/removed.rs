@@ -14,7 +14,7 @@ fn remove(id: u64) -> Change {
 
 /// B-16, D-61: a removed node is sent nothing, so it requested pre-votes forever.
 #[test]
-fn removed_node_asked_for_ever() {
+fn removed_node_stops_requesting_pre_votes() {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
     world.elect(1);
     world.isolate(4);

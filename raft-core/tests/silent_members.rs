@@ -61,7 +61,7 @@ fn silence(solo: &mut Solo, millis: u64) -> Vec<Msg> {
 }
 
 #[test]
-fn payloads_were_sent_for_ever_to_a_member_that_is_gone() {
+fn silent_member_is_sent_no_payloads() {
     let mut solo = Past::new(1).establish();
     // It takes the shortest election timeout to find out.
     let before = silence(&mut solo, 130);
@@ -78,7 +78,7 @@ fn payloads_were_sent_for_ever_to_a_member_that_is_gone() {
 
 /// A new leader does not know which members are up.
 #[test]
-fn first_entries_were_repeated_with_each_heartbeat() {
+fn first_entries_are_not_repeated_with_each_heartbeat() {
     let mut solo = Past::new(1).log(&[1; 20]).lead();
     for _ in 0..9 {
         solo.tick(20);
@@ -104,7 +104,7 @@ fn sending() -> (Solo, Vec<Msg>) {
 }
 
 #[test]
-fn chunk_was_repeated_to_a_member_that_is_gone() {
+fn chunk_is_not_repeated_to_a_silent_member() {
     let (mut solo, first) = sending();
     assert!(
         matches!(first[..], [Msg::Chunk { offset: 0, .. }]),
@@ -125,7 +125,7 @@ fn chunk_was_repeated_to_a_member_that_is_gone() {
 
 /// Responses to heartbeats that were sent before a chunk say nothing about it.
 #[test]
-fn chunk_was_repeated_because_an_older_heartbeat_was_answered() {
+fn answer_to_an_older_heartbeat_repeats_no_chunk() {
     let (mut solo, _) = sending();
     let term = solo.term();
     let stored = |stored, round| Msg::chunk_ack(8, stored, round);
@@ -150,7 +150,7 @@ fn chunk_was_repeated_because_an_older_heartbeat_was_answered() {
 }
 
 #[test]
-fn entries_were_fetched_for_a_member_that_is_gone() {
+fn entries_are_not_fetched_for_a_silent_member() {
     let lending: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.lending();
     let past = Past::new(1).log(&[1; 10]).commit(10).applied(10);
     let mut solo = past.set(lending).lead();
@@ -170,7 +170,7 @@ fn entries_were_fetched_for_a_member_that_is_gone() {
 
 #[cfg(feature = "witnesses")]
 #[test]
-fn entries_were_repeated_to_a_witness_that_is_gone() {
+fn entries_are_not_repeated_to_a_silent_witness() {
     let mut solo = crate::support::witnesses::leader();
     silence(&mut solo, 130);
     let after = silence(&mut solo, 1000);
@@ -272,7 +272,7 @@ fn catch_up(rate: usize) -> (u64, u64, usize) {
 
 /// Each heartbeat resent the chunk that was still in flight, so the queue grew without bound.
 #[test]
-fn snapshot_never_arrived_over_a_link_slower_than_a_frame_each_heartbeat() {
+fn snapshot_arrives_over_a_link_slower_than_a_frame_per_heartbeat() {
     // A frame of 4,096 bytes takes 4, 34, 137 and 410 ms; a heartbeat comes every 20.
     for rate in [1000, 120, 30, 10] {
         let (millis, ideal, longest) = catch_up(rate);
@@ -284,7 +284,7 @@ fn snapshot_never_arrived_over_a_link_slower_than_a_frame_each_heartbeat() {
 
 /// A member reported as unreachable is treated like a silent one.
 #[test]
-fn entries_were_repeated_to_a_member_out_of_reach() {
+fn entries_are_not_repeated_to_an_unreachable_member() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();

@@ -43,7 +43,7 @@ fn a_heartbeat_that_overtakes_entries_is_not_refused_and_repeats_nothing() {
 }
 
 #[test]
-fn a_long_probe_was_sent_again_when_the_follower_answered_a_heartbeat_before_storing_it() {
+fn a_long_probe_is_not_repeated_when_a_heartbeat_is_answered_first() {
     let mut leader = Past::new(1).frame(200_000).window(1 << 20).start();
     leader.room = 1 << 20;
     leader.become_candidate();

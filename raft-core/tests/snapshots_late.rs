@@ -33,7 +33,7 @@ fn overtaken(commit: u64) -> (Solo, Receipt) {
 }
 
 #[test]
-fn snapshot_stored_late_dropped_acknowledged_entries() {
+fn snapshot_stored_late_keeps_acknowledged_entries() {
     let (mut solo, receipt) = overtaken(0);
     solo.raft.handle_stored(solo.now, receipt).unwrap();
     assert_eq!((solo.last(), solo.durable()), ((8, 1), 8));
@@ -53,7 +53,7 @@ fn snapshot_stored_late_dropped_acknowledged_entries() {
 }
 
 #[test]
-fn snapshot_stored_late_lowered_the_commit() {
+fn snapshot_stored_late_does_not_lower_the_commit_index() {
     let (mut solo, receipt) = overtaken(7);
     solo.raft.handle_stored(solo.now, receipt).unwrap();
     assert_eq!((solo.commit(), solo.last()), (7, (8, 1)));
@@ -62,7 +62,7 @@ fn snapshot_stored_late_lowered_the_commit() {
 }
 
 #[test]
-fn snapshot_offered_late_lowered_the_commit() {
+fn snapshot_offered_late_does_not_lower_the_commit_index() {
     let mut solo = Past::new(3).start();
     let entries = commands(1, &[1; 8]);
     solo.say(1, 1, append((0, 0), 7, 1, &entries));
@@ -72,7 +72,7 @@ fn snapshot_offered_late_lowered_the_commit() {
 }
 
 #[test]
-fn snapshot_offered_late_dropped_acknowledged_entries() {
+fn snapshot_offered_late_keeps_acknowledged_entries() {
     let mut solo = Past::new(3).start();
     let entries = commands(1, &[1; 8]);
     solo.say(1, 1, append((0, 0), 0, 1, &entries));

@@ -231,7 +231,7 @@ fn leader_that_removed_itself_names_its_successor() {
 
 /// The same while the successor lags behind a majority that would let the leader go.
 #[test]
-fn removed_leader_left_before_its_successor_caught_up() {
+fn removed_leader_stays_until_its_successor_has_caught_up() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4]).log(&[1]).establish();
     let term = solo.term();
     solo.raft

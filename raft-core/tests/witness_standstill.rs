@@ -20,7 +20,7 @@ fn leader(members: Vec<Seat>) -> Solo {
 /// In a group of four, two full members survived the leader. The witness knew an uncommitted entry
 /// that neither had, and refused both.
 #[test]
-fn witness_knew_more_than_a_majority_without_its_leader() {
+fn witness_never_knows_more_than_a_majority_without_its_leader() {
     let mut solo = leader(seats(&[(1, V), (2, V), (3, V), (4, W)]));
     solo.raft.propose(b"x").unwrap();
     solo.sends();
@@ -46,7 +46,7 @@ fn leader_of_two_tells_its_witness_what_it_has() {
 /// A removed leader's last entry reached only the witness, which then refused the last full member
 /// forever.
 #[test]
-fn witness_knew_more_than_the_last_member_with_a_payload() {
+fn witness_never_knows_more_than_the_last_full_member() {
     let members = seats(&[(1, Standing::Outgoing), (2, V), (3, W)]);
     let mut solo = leader(members);
     solo.raft.propose(b"x").unwrap();
@@ -57,7 +57,7 @@ fn witness_knew_more_than_the_last_member_with_a_payload() {
 
 /// The terms of compacted entries were not checked, so the log's last term decreased.
 #[test]
-fn run_across_the_base_had_another_term() {
+fn run_across_the_base_with_another_term_is_dropped() {
     let members = seats(&[(1, V), (2, V), (3, W)]);
     let mut solo = Past::new(3)
         .members(members)

@@ -10,7 +10,7 @@ use crate::support::solo::{Msg, append};
 const DAY: Duration = Duration::from_millis(86_400_000);
 
 #[test]
-fn one_reading_far_in_the_future_stopped_all_timers_until_then() {
+fn timers_keep_running_after_a_reading_far_ahead() {
     for wrong in [&[1][..], &[2], &[1, 2, 3]] {
         let mut world = World::group(3);
         world.run(Duration::from_millis(50));
@@ -35,7 +35,7 @@ fn one_reading_far_in_the_future_stopped_all_timers_until_then() {
 
 /// A write that started at the wrong time times out by the right one.
 #[test]
-fn write_begun_far_in_the_future_was_never_given_up() {
+fn write_begun_at_a_reading_far_ahead_still_times_out() {
     let mut solo = Past::new(2).log(&[1]).start();
     let right = solo.now;
     solo.now = right.saturating_add(DAY);
@@ -66,7 +66,7 @@ fn leader_stays_when_its_clock_is_behind() {
 
 /// The stickiness period holds by both the old and the corrected clock.
 #[test]
-fn promise_ended_early_because_the_clock_went_back_and_forth() {
+fn stickiness_holds_when_the_clock_goes_back_and_forth() {
     let mut solo = Past::new(2).term(3).start();
     solo.now = solo.now.saturating_add(DAY);
     solo.say(1, 3, append((0, 0), 0, 1, &[]));
@@ -96,7 +96,7 @@ fn promise_ended_early_because_the_clock_went_back_and_forth() {
 
 /// A driver reads the clock once for all calls of a turn.
 #[test]
-fn one_low_reading_passed_to_several_calls_deposed_the_leader() {
+fn one_low_reading_passed_to_several_calls_does_not_depose_the_leader() {
     let mut solo = Past::new(1).start();
     solo.now = solo.now.saturating_add(DAY);
     solo.win();
@@ -121,7 +121,7 @@ fn low_readings_with_a_right_one_between_them_correct_nothing() {
 }
 
 #[test]
-fn next_timeout_after_the_first_right_reading_lay_in_the_wrong_future() {
+fn next_timeout_after_the_first_correct_reading_is_soon() {
     let mut solo = Past::new(2).start();
     let right = solo.now;
     solo.raft.handle_timeout(right.saturating_add(DAY)).unwrap();

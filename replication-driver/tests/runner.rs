@@ -349,7 +349,7 @@ fn a_range_that_opens_blank_also_opens_with_records_in_it() {
 }
 
 #[test]
-fn a_range_that_was_too_small_was_formatted_before_its_refusal() {
+fn a_range_that_is_too_small_is_refused_before_it_is_formatted() {
     let (world, chip) = (Rc::new(World::default()), flash());
     let blank = chip.cells().bytes.clone();
     let refusal = open_with::<72, 12>(board(&world, 1), (GROUP, &[]), &chip).unwrap_err();

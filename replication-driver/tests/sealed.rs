@@ -280,7 +280,7 @@ fn two_devices_with_one_id_do_not_raise_their_start_numbers_for_ever() {
 }
 
 #[test]
-fn an_old_device_that_was_switched_on_again_stopped_its_replacement() {
+fn an_old_device_that_is_switched_on_again_does_not_stop_its_replacement() {
     let world = Rc::new(World::default());
     let [_, replacement] =
         [1, 2].map(|node| spawn(&world, open(board(&world, node), &flash()), node));
@@ -299,7 +299,7 @@ fn an_old_device_that_was_switched_on_again_stopped_its_replacement() {
 }
 
 #[test]
-fn a_busy_flash_driver_stopped_the_runner() {
+fn a_busy_flash_driver_does_not_stop_the_runner() {
     for is_sealed in [false, true] {
         let (world, chip) = (Rc::new(World::default()), flash());
         let mut runner = open(board(&world, 1), &chip);

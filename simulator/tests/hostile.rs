@@ -112,6 +112,6 @@ fn a_traitor_breaks_agreement_and_no_rule_of_a_single_node() {
 }
 
 #[test]
-fn a_leader_was_blamed_for_repeating_the_false_acknowledgement_of_a_witness() {
+fn a_leader_is_not_blamed_for_the_false_acknowledgement_of_a_witness() {
     assert_eq!(betrayed(traitor::bench(), 2274..2275), None);
 }

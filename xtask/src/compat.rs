@@ -346,7 +346,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_library_without_a_list_passed_the_check() {
+    fn a_library_without_a_list_fails_the_check() {
         let context = Context::from_environment(false).unwrap();
         let libraries = workspace::libraries(&context).unwrap();
         let lists = listed(&context.root.join(LISTS)).unwrap();
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_further_private_field_counted_as_a_break_of_a_tuple_struct() {
+    fn a_further_private_field_does_not_break_a_tuple_struct() {
         assert_eq!(public("pub struct a::B(_, _)"), "pub struct a::B(_)");
         for line in ["pub struct a::B(pub u8, _)", "pub struct a::B(_, pub u8)"] {
             assert_eq!(public(line), line);
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_private_fields_counted_as_a_break_of_an_auto_trait() {
+    fn the_order_of_private_fields_does_not_break_an_auto_trait() {
         let line = |bounds| public(&format!("impl<A, B> Send for a::C<A, B> where {bounds}"));
         assert_eq!(line("B: Send, A: Send"), line("A: Send, B: Send"));
         assert_ne!(line("B: Send, A: Send"), line("A: Send"));

@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn hand_written_mutants_of_a_server_could_not_be_chosen() {
+    fn hand_written_mutants_of_a_server_can_be_chosen() {
         assert_eq!(parse("mesh --hand-written").unwrap().crates, ["mesh"]);
     }
 

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn program_was_rebuilt_while_a_step_still_needed_it() {
+    fn copy_of_a_program_outlives_a_rebuild() {
         let scratch = Scratch::new("built-anew").unwrap();
         let program = scratch.script("built", "the first").unwrap();
         let copy = copy_of(&program, &scratch).unwrap();

@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_failed_when_another_process_had_rebuilt_xtask() {
+    fn path_of_xtask_is_found_after_another_process_rebuilt_it() {
         for path in ["/a/xtask", "/a/xtask (deleted)"] {
             assert_eq!(replacement_of(path.into()), Path::new("/a/xtask"));
         }

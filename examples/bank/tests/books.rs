@@ -182,7 +182,7 @@ fn every_transfer_is_made_or_undone_as_a_whole() {
 
 /// The other bank may have heard of the abort, while the coordinator still asks for the vote.
 #[test]
-fn refused_transaction_was_accepted_after_a_restart() {
+fn refused_transaction_stays_refused_after_a_restart() {
     let (now, transaction) = (Instant::ZERO, Transaction(1 << 32));
     let mut stored = Vec::new();
     // The second request stands for the same one when there is money again.

@@ -1,4 +1,4 @@
-//! Bugs known from other Paxos implementations, each named after its cause.
+//! Bugs known from other Paxos implementations.
 
 use clocks::Instant;
 use paxos_core::multi::{Entry, Slot};

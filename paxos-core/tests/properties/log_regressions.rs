@@ -1,4 +1,4 @@
-//! Regression tests for Multi-Paxos, each named after its cause.
+//! Regression tests for Multi-Paxos.
 
 use paxos_core::multi::{Entry, ProposeError, ReadState, Role, Slot};
 

@@ -1,4 +1,4 @@
-//! Regression tests for bugs that users of Multi-Paxos found, each named after its cause.
+//! Regression tests for bugs that users of Multi-Paxos found.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{

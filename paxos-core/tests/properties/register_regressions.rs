@@ -1,4 +1,4 @@
-//! Regression tests for registers, with scripted message delivery. Each is named after its cause.
+//! Regression tests for registers, with scripted message delivery.
 
 use clocks::{Duration, Instant};
 use paxos_core::register::{Outcome, Register, State};

@@ -1,4 +1,4 @@
-//! Regression tests for synods, registers and elections, each named after its cause.
+//! Regression tests for synods, registers and elections.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::elect::{self, Election};

@@ -431,7 +431,7 @@ fn joining_member_is_not_confirmed_by_a_predecessor_that_has_not_caught_up_itsel
 }
 
 #[test]
-fn joining_member_that_sent_no_pongs_was_removed_and_blocked_reads() {
+fn joining_member_with_a_slow_transfer_stays_and_blocks_no_read() {
     let mut cluster = Cluster::new(&[0, 1]);
     cluster.write("abc");
     cluster.is_transfer_slow = true;
@@ -444,7 +444,7 @@ fn joining_member_that_sent_no_pongs_was_removed_and_blocked_reads() {
 }
 
 #[test]
-fn stalled_member_counted_pings_that_it_never_sent() {
+fn stalled_member_does_not_count_pings_that_it_never_sent() {
     let mut cluster = Cluster::new(&[0, 1]);
     cluster.write("a");
     (cluster.hung_disk, cluster.without_raft) = (Some(1), Some(0));
@@ -464,7 +464,7 @@ fn stalled_member_counted_pings_that_it_never_sent() {
 }
 
 #[test]
-fn short_step_back_and_forth_ended_a_promise() {
+fn short_clock_step_back_and_forth_ends_no_promise() {
     let (mut nodes, mut view) = three();
     for millis in [10_000, 20_000] {
         settle(&mut nodes, &[0, 1, 2], millis);

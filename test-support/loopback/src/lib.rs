@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_processes_chose_the_same_port_before_either_had_bound_it() {
+    fn two_processes_never_choose_the_same_port() {
         let mut processes = [Blocks::NONE; 2];
         let mut given = std::collections::BTreeSet::new();
         for _ in 0..2 * BLOCK_LEN {

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_had_ended_counted_as_paused() {
+    fn a_process_that_has_ended_does_not_count_as_paused() {
         let (mut process, _) = Process::spawn_piped(&mut Command::new("cat")).unwrap();
         let (id, stat) = (process.id(), format!("/proc/{}/stat", process.id()));
         for (sent, state) in [(Signal::STOP, ") T "), (Signal::KILL, ") Z ")] {

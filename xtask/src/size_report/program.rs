@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn constants_that_were_all_texts_took_no_flash() {
+    fn string_constants_take_flash() {
         assert_eq!(takes(SectionKind::ReadOnlyString), (true, false));
         assert_eq!(takes(SectionKind::Debug), (false, false));
     }

@@ -222,7 +222,7 @@ fn restarts_and_hazards() {
 }
 
 #[test]
-fn immediate_restarts_used_up_the_events_of_a_run() {
+fn immediate_restarts_do_not_use_up_the_events_of_a_run() {
     let history = restarts::run::<Node, Truth>(200_000_110, Default::default());
     assert_eq!(history.breach, None);
 }

@@ -86,7 +86,7 @@ fn what_does_not_fit_is_refused() {
 
 #[cfg(feature = "serde")]
 #[test]
-fn json_numbers_rounded_the_counter_away() {
+fn text_form_keeps_the_counter_in_json() {
     #[derive(serde::Serialize, serde::Deserialize, PartialEq, Debug)]
     struct Edit(
         #[serde(with = "clocks::hybrid::text")] Time,

@@ -195,7 +195,7 @@ fn hazards_have_the_declared_effects() {
 }
 
 #[test]
-fn a_foreign_tick_froze_the_simulated_clock() {
+fn a_foreign_tick_does_not_freeze_the_simulated_clock() {
     let history = hazard::run::<Miner, Checker>(Hazard::ForeignCluster, 195, Default::default());
     assert_eq!(history.breach, None);
 }

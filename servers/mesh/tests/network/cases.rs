@@ -39,7 +39,7 @@ pub(super) fn without(mut wire: &[u8], is_lost: impl Fn(&Message<'_>) -> bool) -
 }
 
 #[test]
-fn a_new_node_answered_from_its_empty_store() {
+fn a_new_node_forwards_reads_until_it_has_caught_up() {
     let mut network = Network::of(3);
     keys(20).for_each(|key| _ = network.ask(1, &key, Add(100)));
     network.join(4, 4, 1);
@@ -66,7 +66,7 @@ fn a_new_node_answered_from_its_empty_store() {
 }
 
 #[test]
-fn a_new_node_took_a_slow_or_absent_peer_for_proof_that_a_key_does_not_exist() {
+fn a_new_node_does_not_report_a_key_as_missing_while_its_peer_is_away() {
     let mut network = Network::of(1);
     network.ask(1, "key", set("value"));
     network.join(2, 2, 1);
@@ -105,7 +105,7 @@ fn a_node_that_forwards_after_a_cut_still_reads_its_own_writes() {
 }
 
 #[test]
-fn former_owners_kept_their_copies_and_showed_deleted_values() {
+fn former_owners_drop_their_copies_and_show_no_deleted_values() {
     let mut network = Network::of(3);
     keys(100).for_each(|key| _ = network.ask(1, &key, set("value")));
     network.join(4, 4, 1);
@@ -158,7 +158,7 @@ fn a_node_that_has_handed_a_key_over_can_write_it_again_alone() {
 }
 
 #[test]
-fn each_change_of_a_set_journalled_and_sent_the_whole_set() {
+fn a_change_of_a_set_journals_and_sends_only_its_delta() {
     with_main_stack(|| {
         let mut network = Network::of(3);
         let large: Vec<Vec<u8>> = (0..100).map(|it| vec![it; 1000]).collect();

@@ -51,7 +51,7 @@ fn rosters_join_in_any_order_when_an_id_is_given_twice() {
 }
 
 #[test]
-fn one_id_given_twice_split_the_other_nodes() {
+fn one_id_given_twice_does_not_split_the_other_nodes() {
     let mut network = Network::of(3);
     network.cut(&[1, 4]);
     network.join(4, 4, 1);
@@ -111,7 +111,7 @@ fn a_wiped_first_node_stops_and_a_stranger_stops_no_mesh() {
 }
 
 #[test]
-fn a_damaged_last_batch_let_a_dot_be_used_twice() {
+fn a_damaged_last_batch_lets_no_dot_be_used_twice() {
     let mut outcomes = Vec::new();
     for is_replicated in [false, true] {
         let mut network = Network::of(3);

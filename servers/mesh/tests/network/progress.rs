@@ -9,7 +9,7 @@ use super::cases::keys;
 use super::{Network, set};
 
 #[test]
-fn full_batches_of_writes_starved_the_repair() {
+fn full_batches_of_writes_do_not_starve_the_repair() {
     let (mut network, long) = (Network::of(2), "x".repeat(1 << 20));
     network.sever(1, 2);
     network.ask(1, "missed", set("value"));
@@ -32,7 +32,7 @@ fn full_batches_of_writes_starved_the_repair() {
 }
 
 #[test]
-fn a_flapping_peer_sent_the_sweep_back_to_the_start_of_the_store() {
+fn a_flapping_peer_does_not_restart_the_sweep() {
     let mut network = Network::of(2);
     // More than one step examines.
     keys(8300).for_each(|key| _ = network.node(1).perform(key.as_bytes(), set("")));

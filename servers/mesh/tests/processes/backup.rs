@@ -166,7 +166,7 @@ async fn a_failed_backup_named_no_cure() {
 }
 
 #[test]
-fn the_help_of_restore_asked_for_an_empty_directory() {
+fn restore_accepts_a_directory_with_other_files_as_its_help_says() {
     let root = tempfile::tempdir().unwrap();
     let help = run(root.path(), "restore --help").unwrap();
     assert!(help.contains("must not hold a node's data"), "{help}");

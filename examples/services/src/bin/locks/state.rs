@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_request_shortened_a_granted_lease() {
+    fn a_late_request_does_not_shorten_a_granted_lease() {
         let locks = &mut Locks::default();
         let token = token(apply(locks, 1, 0, acquire(1)));
         let (lock, owner, lease) = ([1; 32], Owner(1), Duration::from_secs(1));

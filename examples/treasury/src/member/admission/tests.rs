@@ -223,7 +223,7 @@ fn notices_of_the_first_version_keep_their_bytes() {
 }
 
 #[test]
-fn a_replayed_query_was_taken_for_a_second_process() {
+fn a_replayed_query_is_not_taken_for_a_second_process() {
     let mut network = Network::new();
     let body = Body::Query {
         run: network.processes[3].run,
