@@ -104,9 +104,9 @@ impl Stage {
     async fn start(program: &Path, calm: Duration) -> anyhow::Result<Self> {
         // One after the other, so that the second group sees which ports are taken.
         let mut first = Group::prepare(program.to_owned())?;
-        first.found(Protocol::Raft).await?;
+        first.bootstrap(Protocol::Raft).await?;
         let mut second = Group::prepare(program.to_owned())?;
-        second.found(Protocol::Raft).await?;
+        second.bootstrap(Protocol::Raft).await?;
         let stores = [first.addresses(), first.addresses(), second.addresses()];
         let cluster = ClusterId::new(node_io::random()?);
         let mut stage = Self {

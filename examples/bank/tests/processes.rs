@@ -122,7 +122,7 @@ async fn start() -> (Group, [Process; MEMBERS], Link) {
     static PORTS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let turn = PORTS.lock().await;
     let mut group = Group::prepare(PROGRAM.into()).unwrap();
-    group.found(Protocol::Raft).await.unwrap();
+    group.bootstrap(Protocol::Raft).await.unwrap();
     drop(turn);
     let processes = std::array::from_fn(|member| Process::start(&group, member, CLUSTER));
     processes.iter().for_each(|it| it.introduce(&processes));

@@ -40,7 +40,7 @@ async fn main() -> Result<()> {
 }
 
 async fn run(group: &mut Group) -> Result<()> {
-    group.found("raft").await?;
+    group.bootstrap("raft").await?;
     let registry = Registry(group.addresses());
     let (view, mut router) = watch::channel(View::new());
     tokio::spawn(registry.clone().mirror(PREFIX, view));

@@ -36,14 +36,14 @@ pub(crate) enum Command {
     /// Bootstrap a group: create the data directory of its first node.
     Init {
         #[command(flatten)]
-        place: Place,
+        new_node: NewNode,
         #[command(flatten)]
-        agreement: Agreement,
+        protocol_option: ProtocolOption,
     },
     /// Join a group: create the data directory of a new node and ask the group to add it.
     Join {
         #[command(flatten)]
-        place: Place,
+        new_node: NewNode,
         /// The client address of any member.
         #[arg(long, value_name = "ADDRESS")]
         member: Endpoint,
@@ -75,11 +75,11 @@ pub(crate) enum Command {
         #[arg(long, value_name = "SIZE", value_parser = kv::base::memory::parse_size)]
         max_memory: Option<usize>,
         #[command(flatten)]
-        moves: Moves,
+        new_addresses: NewAddresses,
         #[command(flatten)]
         secret: Secret,
         #[command(flatten)]
-        shield: Shield,
+        tls_options: TlsOptions,
         /// Forward requests to the leader instead of answering MOVED, for clients without cluster support.
         #[arg(long)]
         forward: bool,
@@ -132,9 +132,9 @@ pub(crate) enum Command {
     /// Bootstrap a new group from a backup: create the data directory of one of its nodes.
     Restore {
         #[command(flatten)]
-        place: Place,
+        new_node: NewNode,
         #[command(flatten)]
-        agreement: Agreement,
+        protocol_option: ProtocolOption,
         /// The backup.
         #[arg(long, value_name = "FILE")]
         from: PathBuf,
@@ -215,7 +215,7 @@ impl Member {
 
 // The choice between Raft and Paxos.
 #[derive(Debug, Args)]
-pub(crate) struct Agreement {
+pub(crate) struct ProtocolOption {
     /// The consensus protocol.
     #[arg(long, value_name = "raft|paxos", default_value = "raft", value_parser = protocol)]
     pub(crate) protocol: Protocol,
@@ -246,7 +246,7 @@ fn protocol(name: &str) -> Result<Protocol, String> {
 
 // The data directory, id and addresses of a new node.
 #[derive(Debug, Args)]
-pub(crate) struct Place {
+pub(crate) struct NewNode {
     /// The data directory; it must not exist or be empty.
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) dir: PathBuf,
@@ -266,12 +266,12 @@ pub(crate) struct Place {
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) peer_announce: Option<Endpoint>,
     #[command(flatten)]
-    pub(crate) shield: Shield,
+    pub(crate) tls_options: TlsOptions,
 }
 
 /// New addresses of a node. They are stored, so they have to be given only once.
 #[derive(Debug, Args)]
-pub(crate) struct Moves {
+pub(crate) struct NewAddresses {
     /// Listen for clients at this address from now on.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) listen: Option<SocketAddr>,
@@ -289,7 +289,7 @@ pub(crate) struct Moves {
     pub(crate) peer: Vec<(u64, Endpoint)>,
 }
 
-impl Place {
+impl NewNode {
     /// The node's settings, after checking its addresses against the TLS options.
     pub(crate) fn settings(&self) -> anyhow::Result<Settings> {
         let settings = Settings {
@@ -300,23 +300,23 @@ impl Place {
             peer_announce: self.peer_announce.clone(),
             is_moved: false,
         };
-        settings.check(&self.shield.protection())?;
+        settings.check(&self.tls_options.protection())?;
         Ok(settings)
     }
 
     /// The node as the target of a restore.
     pub(crate) fn target<'a>(
         &'a self,
-        agreement: &Agreement,
+        protocol_option: &ProtocolOption,
         plan: &'a Plan,
     ) -> anyhow::Result<Target<'a>> {
         let settings = self.settings()?;
-        let protection = self.shield.protection();
+        let protection = self.tls_options.protection();
         Ok(Target {
             directory: &self.dir,
             settings,
             security: protection.security(protection.load(self.id)?),
-            protocol: agreement.protocol,
+            protocol: protocol_option.protocol,
             plan,
         })
     }
@@ -324,7 +324,7 @@ impl Place {
 
 // The TLS options of a node.
 #[derive(Debug, Args)]
-pub(crate) struct Shield {
+pub(crate) struct TlsOptions {
     /// The certificate of this node, in PEM: it names node-ID.kv and the addresses that clients use.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub(crate) tls_cert: Option<PathBuf>,
@@ -345,7 +345,7 @@ pub(crate) struct Shield {
     pub(crate) insecure: bool,
 }
 
-impl Shield {
+impl TlsOptions {
     pub(crate) fn protection(&self) -> Protection {
         let files = match (&self.tls_cert, &self.tls_key, &self.tls_ca) {
             (Some(certificate), Some(key), Some(authority)) => Some(Files {
@@ -399,7 +399,7 @@ impl Secret {
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
     #[command(flatten)]
-    pub(crate) agreement: Agreement,
+    pub(crate) protocol_option: ProtocolOption,
     /// Write the lines of this file instead of those of the Markdown files below the current directory.
     #[arg(long, value_name = "FILE")]
     pub(crate) input: Option<PathBuf>,
@@ -424,7 +424,7 @@ pub(crate) struct Demo {
 #[derive(Debug, Args)]
 pub(crate) struct Storm {
     #[command(flatten)]
-    pub(crate) agreement: Agreement,
+    pub(crate) protocol_option: ProtocolOption,
     /// How long to inject faults.
     #[arg(long, default_value_t = 60)]
     pub(crate) seconds: u64,

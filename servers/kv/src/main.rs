@@ -21,7 +21,7 @@ fn main() -> ExitCode {
     proof_kit::pipe::end_with_reader();
     let arguments = Arguments::parse();
     if matches!(arguments.command, Command::Serve { .. }) {
-        kv::base::allocator::fix_bounds();
+        kv::base::allocator::pin_thresholds();
     }
 
     let is_colourless = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -48,24 +48,27 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Init { place, agreement } => {
-            let settings = place.settings()?;
+        Command::Init {
+            new_node,
+            protocol_option,
+        } => {
+            let settings = new_node.settings()?;
 
             // Load the certificates first, so that a wrong one is reported before anything is
             // created.
-            place.shield.protection().load(place.id)?;
-            setup::init(&place.dir, &settings, agreement.protocol)?;
+            new_node.tls_options.protection().load(new_node.id)?;
+            setup::init(&new_node.dir, &settings, protocol_option.protocol)?;
         }
         Command::Join {
-            place,
+            new_node,
             member,
             secret,
         } => {
-            let settings = place.settings()?;
-            let protection = place.shield.protection();
-            protection.load(place.id)?;
+            let settings = new_node.settings()?;
+            let protection = new_node.tls_options.protection();
+            protection.load(new_node.id)?;
             let access = Access::of_node(&protection, secret.read()?)?;
-            let joined = setup::join(&place.dir, &settings, &member, &access);
+            let joined = setup::join(&new_node.dir, &settings, &member, &access);
             tokio::runtime::Runtime::new()?.block_on(joined)?;
         }
         Command::Serve {
@@ -75,9 +78,9 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             lease_drift,
             election_timeout,
             max_memory,
-            moves,
+            new_addresses,
             secret,
-            shield,
+            tls_options,
             forward,
             sentinel_name,
             exit_with_stdin,
@@ -85,14 +88,14 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             directory: dir,
             window_len: usize::from(window) * 1024 * 1024,
             changes: Changes {
-                listen: moves.listen,
-                peer_listen: moves.peer_listen,
-                announce: moves.announce,
-                peer_announce: moves.peer_announce,
+                listen: new_addresses.listen,
+                peer_listen: new_addresses.peer_listen,
+                announce: new_addresses.announce,
+                peer_announce: new_addresses.peer_announce,
             },
-            peers: moves.peer,
+            peers: new_addresses.peer,
             password: secret.read()?,
-            protection: shield.protection(),
+            protection: tls_options.protection(),
             timing: Timing {
                 drift: lease_drift,
                 election_timeout,
@@ -128,12 +131,12 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             println!("{}", tokio::runtime::Runtime::new()?.block_on(saving)?);
         }
         Command::Restore {
-            place,
-            agreement,
+            new_node,
+            protocol_option,
             from,
             plan,
         } => {
-            let target = place.target(&agreement, &plan)?;
+            let target = new_node.target(&protocol_option, &plan)?;
             let line = restore::restore(&target, &from);
             println!("{}", tokio::runtime::Runtime::new()?.block_on(line)?);
         }
@@ -160,7 +163,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Cluster(command) => tokio::runtime::Runtime::new()?.block_on(command.run())?,
         Command::Demo(demo) => {
             let options = chaos::demo::Options {
-                protocol: demo.agreement.protocol,
+                protocol: demo.protocol_option.protocol,
                 input: demo.input,
                 writes_min: demo.writes,
                 time_min: Duration::from_secs(demo.seconds),
@@ -178,7 +181,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Storm(storm) => {
             let options = chaos::fault_test::Options {
-                protocol: storm.agreement.protocol,
+                protocol: storm.protocol_option.protocol,
                 time: Duration::from_secs(storm.seconds),
                 seed: storm.seed.unwrap_or_else(seed_from_clock),
                 mix: storm.mix,

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use kv::transport::handshake::Hello;
-use kv::transport::released::Released;
+use kv::transport::released::LegacyHandshake;
 use node_io::ClusterId;
 use node_io::peer::{Dialer, Greeting, History, Legacy, Peers, Settings};
 use quorum::NodeId;
@@ -160,7 +160,7 @@ fn hellos(node: &Node, group: u64, (from, to): (u64, u64), own_part: &[u8]) -> [
     let today = Dialer::new(&peers, hello.to).connect(Instant::now(), node.peer, own_part);
     [
         today.poll_output().to_vec(),
-        Released::default().hello(&hello),
+        LegacyHandshake::default().hello(&hello),
     ]
 }
 

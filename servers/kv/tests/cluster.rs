@@ -91,7 +91,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
 
 /// What a cluster client is answered.
 fn call(node: &Node, words: &[&str]) -> String {
-    block_on(Router::new(vec![node.client]).insist(words)).unwrap()
+    block_on(Router::new(vec![node.client]).call_idempotent(words)).unwrap()
 }
 
 fn keys() -> impl Iterator<Item = String> {

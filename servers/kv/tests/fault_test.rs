@@ -65,13 +65,13 @@ fn histories_are_checked_outside_the_workers_of_the_runtime() {
             drop(release);
         })
     });
-    assert!(!clients.is_checking() && clients.tally().explained == 1);
+    assert!(!clients.is_checking() && clients.tally().linearizable == 1);
 }
 
 /// The group adds the node, but `kv join` fails. With Paxos, an election follows the addition.
 #[slow]
 #[tokio::test]
-async fn a_join_that_an_election_left_uncertain_ended_the_run() {
+async fn the_run_survives_a_join_that_an_election_leaves_uncertain() {
     let root = tempfile::tempdir().unwrap();
     let [program, marker] = ["kv", "kv.fail"].map(|name| root.path().join(name));
     let script = format!(
@@ -83,7 +83,7 @@ async fn a_join_that_an_election_left_uncertain_ended_the_run() {
     shell.args(["-c", r#"printf %s "$0" > "$1" && chmod +x "$1""#, &script]);
     assert!(shell.arg(&program).status().unwrap().success());
     let mut group = Group::prepare(program).unwrap();
-    group.found("paxos").await.unwrap();
+    group.bootstrap("paxos").await.unwrap();
     std::fs::write(&marker, "").unwrap();
 
     let (network, _) = Network::between(&[]).await.unwrap();
@@ -91,8 +91,8 @@ async fn a_join_that_an_election_left_uncertain_ended_the_run() {
     let (screen, mut chance) = (Screen::new(3), Random::new(1, Stream::Faults));
     let mut faults = Faults::new(&mut group, network, clients, &screen);
     faults.choose(&[Fault::Remove]);
-    faults.strike(&mut chance).await.unwrap();
-    faults.mend().await.unwrap();
+    faults.inject(&mut chance).await.unwrap();
+    faults.heal().await.unwrap();
     assert!(!marker.exists());
     group.clean_up().await.unwrap();
 }

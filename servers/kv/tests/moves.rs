@@ -123,14 +123,14 @@ fn a_slot_that_leaves_and_returns_touches_its_absent_watched_keys_and_is_news() 
     let (mut maps, moved, stayed) = (Maps::new(), Mark::default(), Mark::default());
     maps.stores[0].watch(b"a", &moved);
     maps.stores[0].watch(b"b", &stayed);
-    maps.stores[0].expect_news();
+    maps.stores[0].record_events();
     maps.transfer(1, slot("a"), 2);
     assert!(moved.is_touched());
     maps.transfer(2, slot("a"), 1);
     assert!(!stayed.is_touched());
     assert!(
         maps.store(1)
-            .news()
+            .events()
             .eq([Item::Left(slot("a")), Item::Arrived(slot("a"))])
     );
 }

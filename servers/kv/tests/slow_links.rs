@@ -5,7 +5,7 @@ use harness::slow_link::SlowLink;
 use crate::support::{Node, expect, for_both, form_group, free_addresses, leader, wait_for};
 
 for_both! {
-    #[slow] heartbeats_waited_behind_long_values_until_the_leader_was_replaced;
+    #[slow] long_values_on_a_slow_link_cause_no_election;
 }
 
 const VALUE_BYTES: usize = 900_000;
@@ -38,7 +38,7 @@ fn write_slowly(protocol: &str) -> (bool, usize) {
 }
 
 /// A loaded machine can cause an election at any time, so one of three attempts has to succeed.
-fn heartbeats_waited_behind_long_values_until_the_leader_was_replaced(protocol: &str) {
+fn long_values_on_a_slow_link_cause_no_election(protocol: &str) {
     let mut outcomes = Vec::new();
     let is_met = (0..3)
         .map(|_| write_slowly(protocol))

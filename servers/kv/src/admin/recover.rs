@@ -19,7 +19,7 @@ use crate::io::storage::history::{self, Succession};
 use crate::io::storage::{self, AMNESIA, Failure, Index};
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::paxos;
-use crate::replicate::setup::{self, Located, Survivor, first_record};
+use crate::replicate::setup::{self, JournalSummary, Located, first_record};
 use crate::state::archive;
 use crate::state::operation::Operation;
 use crate::state::store::Store;
@@ -36,7 +36,7 @@ pub enum Consent {
 /// A stopped node whose journal has been read.
 struct StoppedNode {
     node: Located,
-    survivor: Survivor,
+    survivor: JournalSummary,
     index: Index,
     /// The log position up to which the map can be built from storage. `log` continues from there.
     base: Snapshot,
@@ -47,7 +47,7 @@ struct StoppedNode {
 enum Log {
     /// The Raft node, already turned in memory into the only member of a new group.
     Raft(Box<Machine>),
-    Paxos(paxos::setup::Member),
+    Paxos(paxos::setup::RestoredNode),
 }
 
 impl StoppedNode {
@@ -58,19 +58,23 @@ impl StoppedNode {
         let (survivor, index, base, log) = match node.kind {
             Kind::Raft => {
                 let (recovered, index) = node.replay_raft(window_len)?;
-                let survivor = survivor_of(&recovered.survivor().with_context(unrecoverable)?);
+                let survivor = summary_of(&recovered.survivor().with_context(unrecoverable)?);
                 let base = recovered.snapshot();
                 let config = node.settings.config(Timing::DEFAULT)?;
                 let raft = Raft::recover(config, recovered, base.last.index, seed(), Instant::ZERO);
                 let raft = raft.with_context(unrecoverable)?;
                 (survivor, index, base, Log::Raft(Box::new(raft)))
             }
-            Kind::Paxos { group, life } => {
+            Kind::Paxos { group, incarnation } => {
                 let directory = &mut node.directory;
                 let settings = &node.settings;
-                let (member, index, base) =
-                    paxos::setup::replay(directory, settings, (group, life), Timing::DEFAULT)?;
-                let survivor = member.survivor();
+                let (member, index, base) = paxos::setup::replay(
+                    directory,
+                    settings,
+                    (group, incarnation),
+                    Timing::DEFAULT,
+                )?;
+                let survivor = member.journal_summary();
                 ensure!(
                     survivor.last.1 > 0,
                     "{}: it has no entry of its group",
@@ -116,8 +120,8 @@ impl Log {
 }
 
 /// Converts Raft's description of a survivor into the one that both protocols share.
-fn survivor_of(raft: &raft_core::Survivor) -> Survivor {
-    Survivor {
+fn summary_of(raft: &raft_core::Survivor) -> JournalSummary {
+    JournalSummary {
         group: raft.group,
         own: raft.identity,
         standing: raft.standing.map(|standing| format!("{standing:?}")),
@@ -166,7 +170,7 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
 pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Result<String> {
     let stopped = StoppedNode::read(directory, window_len)?;
     let mut store = stopped.whole_map()?;
-    let Survivor {
+    let JournalSummary {
         group,
         last: (term, index),
         ..
@@ -252,11 +256,11 @@ pub fn recover(
             let last = EntryId::new(LogIndex::new(survivor.last.1 + 1), Term::new(0));
             let record = member.record_of_founder(save(&mut store, last)?);
             let group = seed();
-            let life = survivor.own.incarnation.value();
+            let incarnation = survivor.own.incarnation.value();
             (
                 GroupId::new(group),
                 survivor.own,
-                Kind::Paxos { group, life },
+                Kind::Paxos { group, incarnation },
                 record,
             )
         }
@@ -312,8 +316,8 @@ fn unknown_outcome(failure: Failure, shown: &str) -> anyhow::Error {
 }
 
 /// The report by which the operator chooses among the survivors.
-fn describe(survivor: &Survivor) -> String {
-    let Survivor {
+fn describe(survivor: &JournalSummary) -> String {
+    let JournalSummary {
         group,
         own,
         standing,

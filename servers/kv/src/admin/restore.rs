@@ -318,5 +318,5 @@ fn bootstrap_paxos(
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     let group = seed();
     directory.store(|folder| succession.store(folder, group))?;
-    paxos::setup::found(directory, settings, group, saved)
+    paxos::setup::bootstrap(directory, settings, group, saved)
 }

@@ -11,7 +11,7 @@ use kv::admin::restore::Plan;
 use kv::base::endpoint::Endpoint;
 use kv::chaos::demo;
 
-use super::{Agreement, Member, Place, consent};
+use super::{Member, NewNode, ProtocolOption, consent};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -98,9 +98,9 @@ pub(crate) enum Command {
         #[command(flatten)]
         source: backup::Source,
         #[command(flatten)]
-        place: Box<Place>,
+        new_node: Box<NewNode>,
         #[command(flatten)]
-        agreement: Agreement,
+        protocol_option: ProtocolOption,
         #[command(flatten)]
         plan: Plan,
     },
@@ -124,7 +124,7 @@ pub(crate) enum Command {
     /// Start three shards, add a fourth under load while leaders are killed, and read everything back.
     Demo {
         #[command(flatten)]
-        agreement: Agreement,
+        protocol_option: ProtocolOption,
         #[command(flatten)]
         options: demo::cluster::Options,
     },
@@ -180,10 +180,10 @@ impl Command {
             Self::Backup { member, to } => connect(&member).await?.backup(&to).await,
             Self::Restore {
                 source,
-                place,
-                agreement,
+                new_node,
+                protocol_option,
                 plan,
-            } => backup::restore(&place.target(&agreement, &plan)?, &source).await,
+            } => backup::restore(&new_node.target(&protocol_option, &plan)?, &source).await,
             Self::Adopt {
                 member,
                 to,
@@ -193,8 +193,11 @@ impl Command {
                 let mut cluster = connect(&member).await?;
                 cluster.adopt(to, &lost, consent(accept_data_loss)).await
             }
-            Self::Demo { agreement, options } => {
-                let summary = demo::cluster::run(agreement.protocol, &options).await?;
+            Self::Demo {
+                protocol_option,
+                options,
+            } => {
+                let summary = demo::cluster::run(protocol_option.protocol, &options).await?;
                 println!("\n{summary}");
                 ensure!(
                     summary.is_flawless(),

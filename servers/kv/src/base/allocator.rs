@@ -16,7 +16,7 @@ const THRESHOLD_BYTES: usize = 2 * 1024 * 1024;
 
 /// Re-executes this program with fixed allocator thresholds, unless the environment already sets
 /// one. Call it first. If it fails, the program continues unchanged.
-pub fn fix_bounds() {
+pub fn pin_thresholds() {
     let is_glibc = cfg!(all(target_os = "linux", target_env = "gnu"));
     // The variables are also set after the re-execution, so it happens only once.
     if !is_glibc

@@ -7,8 +7,8 @@
 //!   the bytes. A read that looks at more than it returns also calls `spend`.
 //! - A **log entry** has a [`Cost`](crate::state::store::Cost), known before it is applied.
 //! - A **script** pays for its reads and writes from one budget.
-//! - A **connection** [reserves](crate::base::outbox::Outbox::promise) the steps of each request
-//!   that waits, so a pipeline is taken only as fast as it is answered.
+//! - A **connection** [reserves](crate::base::outbox::Outbox::with_reservation) the steps of each
+//!   request that waits, so a pipeline is taken only as fast as it is answered.
 //!
 //! Replicas have to agree on the cost of an entry. [`STEPS_MAX`], [`ITEM`], [`VISIT`] and [`scan`]
 //! can therefore change only with a new [`Version`](crate::base::version::Version).

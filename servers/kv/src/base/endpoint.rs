@@ -34,9 +34,10 @@ impl Endpoint {
     }
 
     /// Whether it has a wildcard address or port 0, which can be listened on but not dialled.
-    pub fn is_open(&self) -> bool {
-        let is_open = |address: SocketAddr| address.ip().is_unspecified() || address.port() == 0;
-        self.address.is_some_and(is_open)
+    pub fn is_wildcard(&self) -> bool {
+        let is_wildcard =
+            |address: SocketAddr| address.ip().is_unspecified() || address.port() == 0;
+        self.address.is_some_and(is_wildcard)
     }
 
     /// The name that the TLS certificate of a server at this address must have.
@@ -123,7 +124,7 @@ mod tests {
         let open = ["0.0.0.0:7001", "[::]:7001", "10.0.0.1:0"];
         assert!(
             open.into_iter()
-                .all(|text| text.parse::<Endpoint>().unwrap().is_open())
+                .all(|text| text.parse::<Endpoint>().unwrap().is_wildcard())
         );
     }
 }

@@ -88,7 +88,7 @@ pub struct Place(u64);
 
 /// The destination of a pending reply.
 #[derive(Clone, Debug)]
-pub struct Asker {
+pub struct ReplyHandle {
     /// The replies of its connection.
     pub outbox: Rc<Outbox>,
     /// Its place among them.
@@ -97,7 +97,7 @@ pub struct Asker {
     pub protocol: Protocol,
 }
 
-impl Asker {
+impl ReplyHandle {
     /// Reserves the next place in `outbox` for a request that holds `held` bytes.
     pub fn reserve(outbox: &Rc<Outbox>, held: usize, protocol: Protocol) -> Self {
         Self {
@@ -142,14 +142,14 @@ impl Outbox {
         let mut inner = self.0.borrow_mut();
         inner.held += held;
         inner.slots.push_back(Slot::Waiting(held));
-        inner.weigh();
+        inner.update_share();
         Place(inner.first + inner.slots.len() as u64 - 1)
     }
 
     /// Writes a reply that is known at once.
     pub fn reply<T>(&self, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         let written = self.append(write);
-        self.0.borrow_mut().weigh();
+        self.0.borrow_mut().update_share();
         written
     }
 
@@ -200,7 +200,7 @@ impl Outbox {
             write(&mut Encoder::new(&mut bytes, protocol));
             inner.held += bytes.len();
             inner.slots[index] = Slot::Filled(bytes);
-            inner.weigh();
+            inner.update_share();
             return;
         }
 
@@ -235,7 +235,7 @@ impl Outbox {
             inner.known.clear();
             inner.known.shrink_to(KEPT_BYTES_MAX);
         }
-        inner.weigh();
+        inner.update_share();
         if let Some(waker) = inner.waker.take() {
             waker.wake();
         }
@@ -371,7 +371,7 @@ impl Outbox {
         inner.out = Vec::new();
         inner.sent = 0;
         inner.held = 0;
-        inner.weigh();
+        inner.update_share();
     }
 }
 

@@ -113,7 +113,7 @@ async fn demonstrate(
         grouped(input.lines_len()),
         input.files_len()
     ));
-    group.found(options.protocol).await?;
+    group.bootstrap(options.protocol).await?;
     screen.say("three processes agree on a leader");
 
     let load = Load::new(input, group.addresses(), options.window, options.rate);

@@ -190,12 +190,12 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
     // A timeout is a failure only if the clients have made no progress meanwhile.
     loop {
         let was_checking = clients.is_checking();
-        let explained = clients.tally().explained;
+        let linearizable = clients.tally().linearizable;
         match timeout(FINAL_READS_TIME_MAX, &mut final_reads).await {
             Ok(ended) => break ended?,
             // A check is bounded in steps, and its duration says nothing about the group.
             Err(_) if was_checking || clients.is_checking() => {}
-            Err(_) if clients.tally().explained > explained => {}
+            Err(_) if clients.tally().linearizable > linearizable => {}
             Err(_) => bail!("clients are not answered after the faults have ended"),
         }
     }
@@ -262,12 +262,12 @@ impl fmt::Display for Report {
         let Tally {
             answered,
             unknown,
-            explained,
+            linearizable,
             undecided,
             ..
         } = &self.tally;
-        let counts = [answered, unknown, explained, undecided].map(|count| grouped(*count));
-        let [answered, unknown, explained, undecided] = counts;
+        let counts = [answered, unknown, linearizable, undecided].map(|count| grouped(*count));
+        let [answered, unknown, linearizable, undecided] = counts;
         writeln!(
             formatter,
             "  answered       {answered}; {unknown} more have an unknown outcome"
@@ -276,7 +276,7 @@ impl fmt::Display for Report {
         writeln!(formatter, "  longest pause  {pause:.1} s")?;
         writeln!(
             formatter,
-            "  histories      {explained} linearizable, {undecided} too long to check"
+            "  histories      {linearizable} linearizable, {undecided} too long to check"
         )?;
 
         match &self.tally.violation {

@@ -13,7 +13,7 @@ use crate::base::timestamp::Timestamp;
 use crate::io::frame::Framer;
 use crate::io::pubsub::Hub;
 use crate::io::script::{Ahead, Attempt, Scripts};
-use crate::state::answer::accepted;
+use crate::state::answer::for_each_request;
 use crate::state::archive;
 use crate::state::command::{self, Command, Script, Write};
 use crate::state::operation::Operation;
@@ -49,7 +49,7 @@ fn log(data: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     lines.zip(1..).map(|(line, time)| {
         let mut parts = line.splitn(2, |byte| *byte == b'|');
         let mut entry = Vec::new();
-        accepted(
+        for_each_request(
             &[parts.next().unwrap_or_default(), b"\r\n"].concat(),
             |args| {
                 if let Ok(Command::Write(write)) = command::parse(args) {
@@ -147,7 +147,7 @@ pub fn kv_backups(data: &[u8]) -> bool {
     };
 
     let mut count = 0;
-    accepted(&commands, |args| {
+    for_each_request(&commands, |args| {
         command::find(args).expect("a command of kv");
         count += 1;
     });
@@ -193,7 +193,7 @@ fn evaluate(scripts: &mut Scripts, store: &mut Store, data: &[u8]) -> Option<Vec
     let now = store.clock().into();
     let mut attempt = Attempt::new(store, &mut ahead, &hub, now);
     scripts.begin();
-    accepted(&bytes, |args| {
+    for_each_request(&bytes, |args| {
         if let Ok(Command::Script(Script::Run(call))) = command::parse(args) {
             done = scripts
                 .run(&call, &mut attempt, Protocol::Resp3, &mut reply)

@@ -38,7 +38,10 @@ pub(super) async fn with<T>(
 /// Bootstraps all groups at the same time.
 pub(super) async fn bootstrap(groups: &mut [Group], protocol: Protocol) -> anyhow::Result<()> {
     if let [first, rest @ ..] = groups {
-        tokio::try_join!(first.found(protocol), Box::pin(bootstrap(rest, protocol)))?;
+        tokio::try_join!(
+            first.bootstrap(protocol),
+            Box::pin(bootstrap(rest, protocol))
+        )?;
     }
     Ok(())
 }

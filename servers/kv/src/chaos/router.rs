@@ -79,7 +79,7 @@ impl Router {
     ///
     /// # Errors
     /// No node served the slot in time.
-    pub async fn insist(&mut self, words: &[impl AsRef<[u8]>]) -> anyhow::Result<String> {
+    pub async fn call_idempotent(&mut self, words: &[impl AsRef<[u8]>]) -> anyhow::Result<String> {
         let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
         let start = Instant::now();
         while start.elapsed() < WAIT_TIME_MAX {

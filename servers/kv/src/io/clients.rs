@@ -63,7 +63,7 @@ pub(crate) struct Subscribing {
     pub(crate) since: Option<Instant>,
     /// If the subscription to the next name is already confirmed, the position up to which past
     /// changes have been sent to the client.
-    pub(crate) heard: Option<Place>,
+    pub(crate) sent_until: Option<Place>,
 }
 
 impl Clients {
@@ -191,7 +191,7 @@ impl Client {
     pub fn rename(&self, session: &ClientSession) {
         self.names.replace(session.names());
         if let Some(subscriber) = &*self.subscriber.borrow() {
-            subscriber.speak(session.protocol());
+            subscriber.set_protocol(session.protocol());
         }
     }
 

@@ -30,7 +30,7 @@ use resp::encode::{Encoder, push_decimal};
 
 use crate::base::glob;
 use crate::state::answer::Reply;
-use crate::state::command::{Audience, PubSub, Write};
+use crate::state::command::{PubSub, SubscriptionKind, Write};
 use crate::state::store::{Item, Store};
 pub use history::Place;
 use history::{History, Record};
@@ -104,17 +104,17 @@ impl Hub {
         self.outgoing.borrow_mut()
     }
 
-    /// Notifies subscribers of the [events](Store::news) of the entry that was just applied to
+    /// Notifies subscribers of the [events](Store::events) of the entry that was just applied to
     /// `store`. Messages are batched until [`flush`](Self::flush).
-    pub fn hear(&self, entry: LogIndex, store: &Store) {
+    pub fn notify_applied(&self, entry: LogIndex, store: &Store) {
         // The group has just become a shard.
         if self.inner.borrow().shard.is_none() && store.shard().is_some() {
-            self.follow(entry, store);
+            self.update_shard(entry, store);
         }
 
         let inner = &mut *self.inner.borrow_mut();
         inner.tables.matching.begin();
-        for item in store.news() {
+        for item in store.events() {
             match item {
                 Item::Changed { key, event } => {
                     let record = inner.history.push(entry, event, Some(key));
@@ -147,14 +147,14 @@ impl Hub {
     /// messages.
     pub fn skip_to(&self, last: LogIndex) {
         let inner = &mut *self.inner.borrow_mut();
-        let place = Place::behind(last);
+        let place = Place::after_entry(last);
         inner.history.restart(place);
         inner.notify_watchers(&notice(place, "missed"));
         inner.cut_off(&[publish_tables(false), publish_tables(true)].concat());
     }
 
     /// Sends `leaderless` to all watchers: this node may lack the changes after `now`.
-    pub fn tell_leaderless(&self, now: Place) {
+    pub fn notify_leaderless(&self, now: Place) {
         let inner = &mut *self.inner.borrow_mut();
         inner.notify_watchers(&notice(now, LEADERLESS));
         inner.batch.flush();
@@ -195,24 +195,28 @@ impl Hub {
     pub fn answer(&self, command: &PubSub<'_>, encoder: &mut Encoder<'_>) {
         let tables = &self.inner.borrow().tables;
         match *command {
-            PubSub::Channels(audience, pattern) => {
-                let topics = tables.find(Table::of(audience), None);
+            PubSub::Channels(kind, pattern) => {
+                let topics = tables.find(Table::of(kind), None);
                 let topics = topics
                     .filter(|topic| crate::state::answer::matches(pattern, &topic.name, encoder));
                 let topics: Vec<_> = topics.collect();
                 encoder.array(topics.len());
                 topics.iter().for_each(|topic| encoder.bulk(&topic.name));
             }
-            PubSub::Count(audience, names) => {
+            PubSub::Count(kind, names) => {
                 encoder.array(2 * names.len());
                 for name in names.iter() {
-                    let topic = Name::new(audience, name).and_then(|name| tables.topic(&name));
+                    let topic = Name::new(kind, name).and_then(|name| tables.topic(&name));
                     encoder.bulk(name);
                     encoder.count(topic.map_or(0, |topic| topic.listeners.borrow().len()));
                 }
             }
             PubSub::CountPatterns => {
-                encoder.count(tables.find(Table::of(Audience::Pattern), None).count());
+                encoder.count(
+                    tables
+                        .find(Table::of(SubscriptionKind::Pattern), None)
+                        .count(),
+                );
             }
             // The client's `Subscriber` handles these.
             PubSub::Subscribe(..) | PubSub::Unsubscribe(..) => {}
@@ -230,8 +234,8 @@ impl Hub {
 
     /// Unsubscribes the client with this `id`, and drops the topic if it has no other subscriber.
     /// Returns `None` if there is no such topic.
-    fn remove(&self, audience: Audience, name: &[u8], id: u64) -> Option<()> {
-        let name = Name::new(audience, name)?;
+    fn remove(&self, kind: SubscriptionKind, name: &[u8], id: u64) -> Option<()> {
+        let name = Name::new(kind, name)?;
         let table = &mut self.inner.borrow_mut().tables.topics[name.table as usize];
         let topics = table.get_mut(name.target)?;
         let mut listeners = topics.get(name.text)?.listeners.borrow_mut();

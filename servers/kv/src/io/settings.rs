@@ -23,7 +23,7 @@ use crate::io::transport::FRAME_BYTES_MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Raft,
-    Paxos { group: u64, life: u32 },
+    Paxos { group: u64, incarnation: u32 },
 }
 
 /// A node's settings. Its id never changes.
@@ -101,7 +101,10 @@ impl Settings {
                      --{announce}"
                 );
             }
-            if let Some(open) = announced.as_ref().filter(|announced| announced.is_open()) {
+            if let Some(open) = announced
+                .as_ref()
+                .filter(|announced| announced.is_wildcard())
+            {
                 bail!("--{announce} {open}: name the host and port that others reach this node at");
             }
             protection.check(&format!("--{name}"), address)?;
@@ -117,8 +120,8 @@ impl Settings {
         let listen = self.listen;
         let peer_listen = self.peer_listen;
         let mut text = format!("{id} {listen} {peer_listen}");
-        if let Kind::Paxos { group, life } = kind {
-            text += &format!(" paxos {group} {life}");
+        if let Kind::Paxos { group, incarnation } = kind {
+            text += &format!(" paxos {group} {incarnation}");
         }
         text.push('\n');
 
@@ -151,7 +154,7 @@ impl Settings {
             None => Kind::Raft,
             Some("paxos") => Kind::Paxos {
                 group: words.next()?.parse().ok()?,
-                life: words.next()?.parse().ok()?,
+                incarnation: words.next()?.parse().ok()?,
             },
             Some(_) => return None,
         };
@@ -251,7 +254,13 @@ mod tests {
     #[test]
     fn changed_addresses_are_stored_and_count() {
         let (created, kind) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2 paxos 8 9").unwrap();
-        assert_eq!(kind, Kind::Paxos { group: 8, life: 9 });
+        assert_eq!(
+            kind,
+            Kind::Paxos {
+                group: 8,
+                incarnation: 9
+            }
+        );
         let stored = |settings: &Settings| Settings::decode(&settings.encode(kind)).unwrap();
         assert_eq!(stored(&created), (created.clone(), kind));
         let changes = Changes {

@@ -161,7 +161,9 @@ impl Topology {
             let bus_port = u32::from(*port) + 10_000;
             let (role, master_name, slots) = match (role, self.owner()) {
                 ("master", _) | (_, None) => {
-                    let ranges = ranges.iter().map(|slots| " ".to_owned() + &spell(*slots));
+                    let ranges = ranges
+                        .iter()
+                        .map(|slots| " ".to_owned() + &format_range(*slots));
                     ("master", "-".to_owned(), ranges.collect())
                 }
                 (_, Some(owner)) => ("slave", self.name(owner.id), String::new()),
@@ -181,7 +183,7 @@ impl Topology {
 }
 
 /// Formats a range of slots as in `CLUSTER NODES`: `7` or `0-16383`.
-pub(crate) fn spell(slots: Slots) -> String {
+pub(crate) fn format_range(slots: Slots) -> String {
     match slots.count() {
         1 => slots.first.to_string(),
         _ => format!("{}-{}", slots.first, slots.last),

@@ -51,8 +51,8 @@ pub use data::{DataDirectory, NewDirectory, Opened, identity};
 pub use index::{Base, CUT_SIZE, Format, Index, Plan};
 pub use journal::{Failure, Journal};
 pub(crate) use layout::{AMNESIA, JOINING};
-pub use reader::Loan;
 use reader::Reader;
+pub use reader::StoredEntries;
 use snapshots::Incoming;
 pub use snapshots::Snapshots;
 pub use source::Source;
@@ -69,7 +69,7 @@ const RESERVE_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub enum Job {
     /// Reads old entries from the journal, for a member that is catching up.
-    Lend {
+    ReadEntries {
         /// Where the entries are in the journal.
         plan: Plan,
         /// The index of the entry that they follow.
@@ -88,7 +88,7 @@ pub enum Job {
         latest: Snapshot,
     },
     /// Stores a chunk of a snapshot that another node sends. Only one chunk is pending at a time.
-    Piece {
+    Chunk {
         /// The snapshot that the chunk belongs to.
         snapshot: Snapshot,
         /// The chunk's offset in the snapshot.
@@ -103,10 +103,10 @@ pub enum Job {
 pub enum Done {
     /// An append has ended. The record's buffer is returned for reuse.
     Appended(Vec<u8>, Result<Position, Failure>),
-    /// The result of a [`Job::Piece`]. After the last chunk, the snapshot is verified and durable.
+    /// The result of a [`Job::Chunk`]. After the last chunk, the snapshot is verified and durable.
     Stored(anyhow::Result<()>),
-    /// The result of a [`Job::Lend`].
-    Lent(anyhow::Result<Loan>),
+    /// The result of a [`Job::ReadEntries`].
+    EntriesRead(anyhow::Result<StoredEntries>),
     /// The result of [`Storage::load`].
     Loaded(anyhow::Result<Box<Store>>),
     /// The result of [`Storage::save`].
@@ -372,11 +372,13 @@ impl Worker {
         let mut incoming = Incoming::default();
         for job in queue {
             match job {
-                Job::Lend {
+                Job::ReadEntries {
                     plan,
                     after,
                     bytes_max,
-                } => self.report(Done::Lent(reader.lend(&plan, after, bytes_max))),
+                } => self.report(Done::EntriesRead(
+                    reader.read_entries(&plan, after, bytes_max),
+                )),
                 Job::Prune {
                     first,
                     position,
@@ -395,7 +397,7 @@ impl Worker {
                     journal.restore_reserve();
                     self.usage.update_from(&journal);
                 }
-                Job::Piece {
+                Job::Chunk {
                     snapshot,
                     offset,
                     data,

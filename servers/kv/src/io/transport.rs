@@ -130,7 +130,7 @@ impl Link {
     }
 
     /// Records that data from the peer has just arrived.
-    pub fn hear(&self) {
+    pub fn note_received(&self) {
         self.heard.set(Some(Clock::now()));
     }
 
@@ -266,7 +266,7 @@ pub struct Links {
 }
 
 /// The limit on links to non-members: nodes that wait to join, or believe that they are members.
-pub const STRANGERS_MAX: usize = 16;
+pub const NON_MEMBERS_MAX: usize = 16;
 
 impl Links {
     /// The link to a peer, if there is one.
@@ -292,8 +292,8 @@ impl Links {
     }
 
     /// As [`Links::add`] for an unknown node, unless there are too many links to non-members.
-    pub fn add_stranger(&mut self, peer: NodeId, members: usize) -> Option<Rc<Link>> {
-        if self.links.len() < members + STRANGERS_MAX {
+    pub fn add_non_member(&mut self, peer: NodeId, members: usize) -> Option<Rc<Link>> {
+        if self.links.len() < members + NON_MEMBERS_MAX {
             self.add(peer)
         } else {
             None
@@ -324,7 +324,7 @@ impl Links {
     pub fn hint(&self, hello: &Hello) {
         if let Some(link) = self.links.get(&hello.from.node) {
             *link.hint.borrow_mut() = Some(hello.clone());
-            link.hear();
+            link.note_received();
             link.greeted.notify_waiters();
         }
     }

@@ -17,7 +17,7 @@ use crate::base::budget::{EXCEEDED, ITEM, STEPS_MAX};
 use crate::base::outbox::{Cause, Outbox};
 use crate::base::timestamp::Now;
 use crate::base::version::Version;
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::Write;
 use crate::state::operation::{Change, Strings};
 use crate::state::store::Cost;
@@ -40,17 +40,20 @@ pub(crate) struct Admission<'a> {
 
 impl Admission<'_> {
     /// Passes a read to the engine, or refuses it. `key` is the read's first key.
-    pub(crate) fn read(self, inquiry: Inquiry, key: Option<&[u8]>) -> Taken {
+    pub(crate) fn read(self, pending_read: PendingRead, key: Option<&[u8]>) -> Taken {
         // Only the leader builds the reply, so other nodes have nothing to measure.
         if !self.engine.leads() {
-            return self.engine.read(inquiry, key, self.outbox, self.protocol);
+            return self
+                .engine
+                .read(pending_read, key, self.outbox, self.protocol);
         }
 
         let measured =
-            self.measure(|encoder| inquiry.preview(self.engine.store(), self.now(), encoder));
+            self.measure(|encoder| pending_read.preview(self.engine.store(), self.now(), encoder));
         match measured {
-            Ok(steps) => self.outbox.promise(steps, || {
-                self.engine.read(inquiry, key, self.outbox, self.protocol)
+            Ok(steps) => self.outbox.with_reservation(steps, || {
+                self.engine
+                    .read(pending_read, key, self.outbox, self.protocol)
             }),
             Err(text) => self.refuse(text),
         }
@@ -97,7 +100,7 @@ impl Admission<'_> {
         // Writes in flight may enlarge the keys after this estimate, so the replicas must check the
         // budget again. A script is exempt: it takes effect only if its keys still hold the values
         // that its cost was computed from.
-        let is_script = matches!(reply, Reply::Foreseen(_));
+        let is_script = matches!(reply, Reply::Precomputed(_));
         let may_exceed = cost.variable_parts > HARMLESS_PARTS_MAX && !is_script;
         if may_exceed && self.enforce_budget() == Taken::NoRoom {
             return Taken::NoRoom;
@@ -106,7 +109,7 @@ impl Admission<'_> {
         // A write that is refused or redirected at once leaves no pending reply, and must not count
         // against the quota.
         let replies_ahead = self.outbox.waiting();
-        let taken = self.outbox.promise(steps, || {
+        let taken = self.outbox.with_reservation(steps, || {
             long::write(self.engine, &write, reply, self.outbox, self.protocol)
         });
         if self.outbox.is_reserved(replies_ahead) {

@@ -28,7 +28,7 @@ use crate::base::backlog::Backlog;
 use crate::base::outbox::Outbox;
 use crate::io::session::{ClientSession, Consistency};
 use crate::replicate::replica::{Replica, Taken};
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{self, Block, Command, Write};
 use crate::state::store::{Mark, slot_of};
 use crate::state::types::TypedChange;
@@ -90,7 +90,7 @@ enum Phase {
     /// Another attempt is to be made.
     Due,
     /// An attempt is in flight.
-    Asked,
+    InFlight,
     /// The last attempt found nothing.
     Waiting,
 }
@@ -101,7 +101,7 @@ pub(crate) enum Progress {
     /// The client has its reply.
     Done,
     /// The client waits for a request in flight.
-    Asked,
+    InFlight,
     /// There is no data for the client yet.
     Waiting,
     /// The engine has no room for the request now.
@@ -164,7 +164,7 @@ impl Blocked {
 
     /// Counts this client among the node's blocked clients, and its replies in the node's backlog.
     /// Its attempts become subject to `quota`.
-    pub(crate) fn enrol(
+    pub(crate) fn register(
         mut self,
         demands: &Demands,
         backlog: &Backlog,
@@ -187,13 +187,13 @@ impl Blocked {
         match self.phase {
             Phase::New => self.has_stalled && self.is_unsent_pop(),
             Phase::Waiting | Phase::Due => true,
-            Phase::Asked => false,
+            Phase::InFlight => false,
         }
     }
 
     /// Whether the request is a pop with no attempt in flight.
     pub(crate) fn is_unsent_pop(&self) -> bool {
-        matches!(self.request, Request::Pop(_)) && self.phase != Phase::Asked
+        matches!(self.request, Request::Pop(_)) && self.phase != Phase::InFlight
     }
 
     /// Advances the request as far as possible. The final reply goes to `outbox`.
@@ -209,7 +209,7 @@ impl Blocked {
             // Whether to propose the pop is decided from the map, which must first contain the
             // client's own earlier writes. Their replies wake the task.
             if outbox.waiting() > 0 {
-                return Progress::Asked;
+                return Progress::InFlight;
             }
         }
 
@@ -221,7 +221,7 @@ impl Blocked {
 
             // An attempt in flight may still take effect, so its reply must be awaited.
             if let Verdict::Refuse(text) = &verdict
-                && phase != Phase::Asked
+                && phase != Phase::InFlight
             {
                 break format!("-{text}\r\n").into_bytes();
             }
@@ -231,10 +231,10 @@ impl Blocked {
                 Phase::New | Phase::Due
                     if verdict == Verdict::Pass && self.attempt(engine) == Taken::Yes =>
                 {
-                    self.phase = Phase::Asked
+                    self.phase = Phase::InFlight
                 }
-                Phase::Asked => match self.answers.poll_take(context) {
-                    Poll::Pending => return Progress::Asked,
+                Phase::InFlight => match self.answers.poll_take(context) {
+                    Poll::Pending => return Progress::InFlight,
                     Poll::Ready(answer) if !EMPTY_REPLIES.contains(&&*answer) => break answer,
                     Poll::Ready(_) => {
                         self.phase = Phase::Waiting;
@@ -246,7 +246,7 @@ impl Blocked {
                             // Yield before the next attempt, so that the connection can check
                             // whether the client has disconnected meanwhile.
                             context.waker().wake_by_ref();
-                            return Progress::Asked;
+                            return Progress::InFlight;
                         }
                     }
                 },
@@ -308,8 +308,8 @@ impl Blocked {
                 Taken::Yes
             }
             Request::Follow(following, Consistency::Linearizable) => {
-                let inquiry = Inquiry::Following(Rc::clone(following));
-                admission(engine).read(inquiry, following.keys().next())
+                let pending_read = PendingRead::Following(Rc::clone(following));
+                admission(engine).read(pending_read, following.keys().next())
             }
             Request::ReadGroup(args, _) => group_read(args).map_or(Taken::Yes, |read| {
                 admission(engine).write(&Write::ReadGroup(read, None), Reply::default())
@@ -350,10 +350,10 @@ impl Blocked {
         let store = engine.store();
         let now = engine.time().time;
         match &self.request {
-            Request::Follow(following, Consistency::Local) => following.has_news(store, now),
+            Request::Follow(following, Consistency::Local) => following.has_new_entries(store, now),
             // All other requests need the leader, so the attempt will be redirected.
             _ if !engine.leads() => true,
-            Request::Follow(following, _) => following.has_news(store, now),
+            Request::Follow(following, _) => following.has_new_entries(store, now),
             Request::Pop(pop) => pop.is_due(engine),
             Request::ReadGroup(args, demands) => {
                 self.demand =

@@ -23,7 +23,7 @@ use super::handover::Handover;
 use super::health::{Monitor, Start};
 use super::info::{Facts, PeerFacts, RaftFacts};
 use super::log::Log;
-use super::long::Long;
+use super::long::LongWrites;
 use super::metrics::Metrics;
 use super::pacing::Pacing;
 use crate::base::watch::Watch;
@@ -64,7 +64,7 @@ pub struct Common {
     pub(super) ready: Vec<NodeId>,
     pub(super) pacing: Pacing,
     pub(super) pending: Pending,
-    pub(super) long: Long,
+    pub(super) long: LongWrites,
     /// The last turn has left work undone: entries to apply, or parts of the map to merge or free.
     pub(super) is_behind: bool,
     pub(super) have_members_changed: bool,
@@ -103,7 +103,7 @@ impl Common {
             settings.id,
             Rc::clone(&metrics),
         );
-        log.weigh(&store);
+        log.record_map_size(&store);
 
         let common = Self {
             store,
@@ -121,7 +121,7 @@ impl Common {
             ready: Vec::new(),
             pacing: Pacing::default(),
             pending: Pending::new(metrics.commit_time.clone(), window_len),
-            long: Long::default(),
+            long: LongWrites::default(),
             is_behind: false,
             have_members_changed: true,
             handover: Handover::default(),
@@ -167,7 +167,7 @@ impl Common {
     /// the protocol must compact its window now, if any.
     pub(super) fn compact(&mut self, window: Window<'_>) -> Option<u64> {
         let now = Clock::now();
-        self.log.review(window.matched, &self.storage, now);
+        self.log.prune(window.matched, &self.storage, now);
 
         // Changes made during a snapshot are kept apart from the frozen map, and are merged back a
         // part per turn. Removed values are also freed in parts.
@@ -219,9 +219,9 @@ impl Common {
 
         // The snapshot's entries were never applied here one by one, so subscribers have missed
         // their events, and the outcomes of pending writes among them are unknown.
-        self.pending.hub.follow(last, &self.store);
+        self.pending.hub.update_shard(last, &self.store);
         self.pending.skip_to(last);
-        self.log.weigh(&self.store);
+        self.log.record_map_size(&self.store);
         self.is_loading = false;
         Ok(())
     }
@@ -235,7 +235,7 @@ impl Common {
     ///
     /// After a restart, the node's own address in the map shows that it has applied the log up to
     /// its join. It may then serve stale reads before it has caught up.
-    pub(crate) fn is_unfilled(&self) -> bool {
+    pub(crate) fn may_lack_data(&self) -> bool {
         self.readiness != Readiness::CaughtUp
             && match self.health.start() {
                 Start::Alone => false,
@@ -300,7 +300,7 @@ impl Common {
             bytes_on_disk: self.storage.bytes_on_disk(),
             write_error: refusal.or_else(|| self.storage_trouble()),
             health: self.health.group(),
-            is_loading: self.is_loading || self.is_unfilled(),
+            is_loading: self.is_loading || self.may_lack_data(),
             raft,
         }
     }

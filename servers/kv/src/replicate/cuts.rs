@@ -42,7 +42,7 @@ pub(super) struct Cuts {
 
 impl Cuts {
     /// Notes that an entry did not fit into the window.
-    pub(super) fn run_short(&mut self) {
+    pub(super) fn note_window_full(&mut self) {
         self.is_cramped = true;
     }
 
@@ -118,6 +118,6 @@ fn a_cut_waits_briefly_for_a_backlog_and_for_followers_within_the_window() {
         ..window(180, &[170])
     };
     assert_eq!(cuts.poll(roomy, now), None);
-    cuts.run_short();
+    cuts.note_window_full();
     assert_eq!(cuts.poll(roomy, now), Some(180));
 }

@@ -245,7 +245,7 @@ impl Engine {
             return;
         }
         match self.raft.read(now) {
-            Ok(ticket) => self.reads.ask(ticket),
+            Ok(ticket) => self.reads.attach_ticket(ticket),
             // The reads accumulate, and a later turn asks again.
             Err(refused) => debug!("reads have to wait: {refused}"),
         }
@@ -351,7 +351,7 @@ impl Engine {
             // A read sees the entries that were in the log when it arrived, and no later ones.
             reads.answer_before(entry.id, store);
             if entry.payload.is_empty() {
-                pending.pass(entry.id);
+                pending.apply_empty(entry.id);
             } else {
                 let operation = Operation::decode(entry.payload)
                     .with_context(|| format!("cannot apply entry {}", entry.id.index))?;
@@ -388,13 +388,13 @@ impl Engine {
             let text = self.redirection();
             overwritten
                 .into_iter()
-                .for_each(|asker| asker.refuse(&text));
+                .for_each(|reply_to| reply_to.refuse(&text));
         }
 
         // A follower that cannot store entries applies no more until its disk has room, so it will
         // not learn the outcomes of its pending writes.
         if self.common.trouble.text().is_some() && !self.raft.is_leader() {
-            self.common.pending.lose(LogIndex::ZERO);
+            self.common.pending.give_up_from(LogIndex::ZERO);
         }
 
         let leader_term = self.raft.is_leader().then(|| self.raft.term());
@@ -403,7 +403,7 @@ impl Engine {
 
     /// Answers all waiting clients at once, without waiting for the outcome of their requests.
     pub fn give_up(&mut self) {
-        self.common.pending.lose(LogIndex::ZERO);
+        self.common.pending.give_up_from(LogIndex::ZERO);
         self.members.give_up();
         self.leadership.give_up();
         self.reads.refuse("TRYAGAIN this node is ending");

@@ -40,7 +40,7 @@ pub(crate) struct Gate {
     /// When the target of a move last made progress.
     pub(crate) progress: Cell<Option<Instant>>,
     /// The views that other shards have sent while this one has no leader to put them into the log.
-    pub(crate) heard: RefCell<BTreeMap<u16, View>>,
+    pub(crate) unlogged_views: RefCell<BTreeMap<u16, View>>,
     /// For each source shard: the number of the move whose decision requests have waited for, and
     /// since when.
     awaited: RefCell<BTreeMap<u16, (u64, Instant)>>,
@@ -50,7 +50,7 @@ pub(crate) struct Gate {
     /// At the last tick this node heard no leader, or led without hearing a majority.
     pub(crate) is_cut_off: Cell<bool>,
     /// When a request last had keys of several slots.
-    crossed: Cell<Option<Instant>>,
+    last_cross_slot: Cell<Option<Instant>>,
 }
 
 impl Gate {
@@ -79,13 +79,13 @@ impl Gate {
     }
 
     /// Notes that a request has keys of several slots.
-    pub(crate) fn cross(&self) {
-        self.crossed.set(Some(Instant::now()));
+    pub(crate) fn note_cross_slot(&self) {
+        self.last_cross_slot.set(Some(Instant::now()));
     }
 
     /// How long ago a request had keys of several slots, if that was recently.
-    pub(crate) fn crossed(&self) -> Option<Duration> {
-        Some(self.crossed.get()?.elapsed()).filter(|ago| *ago < CROSSING_TIME_MAX)
+    pub(crate) fn since_cross_slot(&self) -> Option<Duration> {
+        Some(self.last_cross_slot.get()?.elapsed()).filter(|ago| *ago < CROSSING_TIME_MAX)
     }
 }
 
@@ -119,7 +119,7 @@ pub(crate) fn is_open<'k>(engine: &dyn Replica, key: impl FnOnce() -> Option<&'k
 
 /// Updates the fast path after a turn of the engine. The node cannot lose and regain the leadership
 /// before the next turn.
-pub(crate) fn follow(engine: &dyn Replica) {
+pub(crate) fn after_turn(engine: &dyn Replica) {
     let common = engine.common();
     if common.store.shard().is_some() {
         let is_established = engine.leads() && !engine.is_taking_over() && !is_recovering(engine);
@@ -157,8 +157,8 @@ pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict 
         Route::Here | Route::Wait => Verdict::Refuse(engine.topology().redirection(slot)),
         Route::Elsewhere(_) | Route::Down => {
             // While the log cannot advance, the other shards may know a newer owner.
-            let heard = common.gate.heard.borrow();
-            let owner = heard
+            let unlogged_views = common.gate.unlogged_views.borrow();
+            let owner = unlogged_views
                 .values()
                 .find(|view| claims(view, shard).any(|slots| slots.contains(slot)));
             let moved = owner.map(|view| topology(&view.own).redirection(slot));
@@ -206,7 +206,7 @@ pub(super) fn own_slot(shard: Option<&Shard>, key: Option<&[u8]>) -> u16 {
 }
 
 /// Whether a reply sends its client to another shard.
-pub(crate) fn leads_abroad(engine: &dyn Replica, reply: &[u8]) -> bool {
+pub(crate) fn redirects_to_other_shard(engine: &dyn Replica, reply: &[u8]) -> bool {
     if !reply.starts_with(b"-MOVED ") {
         return false;
     }
@@ -254,13 +254,15 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
         return own.into();
     };
 
-    let heard = engine.common().gate.heard.borrow();
-    let peers = shard.peers().chain(heard.values().map(|view| &view.own));
+    let unlogged_views = engine.common().gate.unlogged_views.borrow();
+    let peers = shard
+        .peers()
+        .chain(unlogged_views.values().map(|view| &view.own));
     let peers = peers.filter(|peer| !peer.members.is_empty());
     let mut shards: BTreeMap<_, _> = peers.map(|peer| (peer.id, topology(peer))).collect();
     for (id, group) in &mut shards {
         for node in &mut group.nodes {
-            node.health = engine.common().health.abroad(*id, node.id);
+            node.health = engine.common().health.of_other_shard(*id, node.id);
         }
     }
     shards.insert(shard.id(), own);
@@ -271,9 +273,9 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
         .map(|run| (run.slots, run.claim.owner))
         .collect();
     // Views that are not in the log yet override the owners that the log has.
-    if !heard.is_empty() {
+    if !unlogged_views.is_empty() {
         let mut owners: Vec<_> = (0..SLOTS).map(|slot| shard.claim(slot).owner).collect();
-        for (id, view) in heard.iter() {
+        for (id, view) in unlogged_views.iter() {
             for slots in claims(view, shard) {
                 owners[slots.first.into()..=slots.last.into()].fill(*id);
             }

@@ -122,7 +122,7 @@ impl Monitor {
 
     /// The health of a node of another shard. The nodes of a shard that has not reported count as
     /// online.
-    pub(crate) fn abroad(&self, shard: u16, node: u64) -> Health {
+    pub(crate) fn of_other_shard(&self, shard: u16, node: u64) -> Health {
         let shards = &self.0.borrow().shards;
         shards
             .get(&shard)
@@ -136,7 +136,7 @@ impl Monitor {
 
     /// Whether a recent report of the leader covers the other shards, so that this node need not
     /// ask them.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn has_leader_verdicts(&self) -> bool {
         self.0.borrow().lease > 0
     }
 
@@ -154,7 +154,11 @@ impl Monitor {
 ///
 /// # Errors
 /// The peer contradicts what this node has applied.
-pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> anyhow::Result<bool> {
+pub(crate) fn receive_report(
+    engine: &dyn Replica,
+    from: NodeId,
+    frame: &[u8],
+) -> anyhow::Result<bool> {
     let Some(mut rest) = frame.strip_prefix(&PREFIX) else {
         return Ok(false);
     };

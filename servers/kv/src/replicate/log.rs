@@ -5,7 +5,7 @@
 //! because the window is [cut](super::cuts) without one. An older snapshot and the log after it
 //! stay while a connected member needs them, up to a limit.
 //!
-//! A *loan* is a read of old entries from the journal, for a member that is behind the window.
+//! Old entries are read back from the journal for a member that is behind the window.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,7 +17,7 @@ use raft_core::{EntryId, Snapshot};
 use tracing::{error, info};
 
 use super::metrics::Metrics;
-use crate::io::storage::{CUT_SIZE, Index, Job, Loan, Source, Storage};
+use crate::io::storage::{CUT_SIZE, Index, Job, Source, Storage, StoredEntries};
 use crate::state::store::Store;
 
 /// The pause after a failed snapshot, in addition to the time that the attempt took.
@@ -73,8 +73,8 @@ pub(super) struct Log {
     /// The fewest bytes of log that make a snapshot due, however small the map is.
     bytes_min: u64,
     window_bytes: u64,
-    /// For each loan in flight: `first` at its start, and the last entry that it asks for.
-    loans: VecDeque<(Snapshot, u64)>,
+    /// For each journal read in flight: `first` at its start, and the last entry that it asks for.
+    reads_in_flight: VecDeque<(Snapshot, u64)>,
     /// The open file of `first`, and when it was read last.
     source: Option<(Source, Clock)>,
     metrics: Rc<Metrics>,
@@ -99,7 +99,7 @@ impl Log {
             // Not the same on all nodes, so that they do not all save at once.
             bytes_min: window_bytes / 2 - window_bytes / 16 * (id % 3),
             window_bytes,
-            loans: VecDeque::new(),
+            reads_in_flight: VecDeque::new(),
             source: None,
             metrics,
         }
@@ -137,7 +137,7 @@ impl Log {
     }
 
     /// Records the size of the map when it is saved or loaded.
-    pub(super) fn weigh(&mut self, store: &Store) {
+    pub(super) fn record_map_size(&mut self, store: &Store) {
         self.weight = weight(store);
     }
 
@@ -161,7 +161,7 @@ impl Log {
 
         info!("saving the map as of entry {}", last.index);
         self.saving = Saving::Writing(Clock::now());
-        self.weigh(store);
+        self.record_map_size(store);
         if let Err(failure) = storage.save(store.freeze(), last) {
             self.saved(Err(failure));
         }
@@ -207,7 +207,7 @@ impl Log {
 
     /// Prunes the snapshots and the log that neither this node nor a connected member needs.
     /// `matched` has the last entry of each such member.
-    pub(super) fn review(&mut self, matched: &[u64], storage: &Storage, now: Clock) {
+    pub(super) fn prune(&mut self, matched: &[u64], storage: &Storage, now: Clock) {
         self.adopt(now);
 
         // When the disk is nearly full, nothing is retained for other members.
@@ -300,28 +300,37 @@ impl Log {
     }
 
     /// Begins to read entries that the log [reaches](Self::reaches), with the one before them
-    /// unless a snapshot ends there. Loans complete in the order in which they began.
-    pub(super) fn lend(&mut self, after: u64, last: u64, bytes_max: usize, storage: &Storage) {
+    /// unless a snapshot ends there. Reads complete in the order in which they began.
+    pub(super) fn read_entries(
+        &mut self,
+        after: u64,
+        last: u64,
+        bytes_max: usize,
+        storage: &Storage,
+    ) {
         let plan = self.index.plan(after.max(index_of(&self.first) + 1), last);
-        self.loans.push_back((self.first, last));
-        storage.submit(Job::Lend {
+        self.reads_in_flight.push_back((self.first, last));
+        storage.submit(Job::ReadEntries {
             plan,
             after,
             bytes_max,
         });
     }
 
-    /// Handles the end of the oldest loan, and returns its entries if they were read.
-    pub(super) fn lent(&mut self, loan: anyhow::Result<Loan>) -> Option<Loan> {
-        let (first, last) = self.loans.pop_front()?;
+    /// Handles the end of the oldest journal read, and returns its entries if they were read.
+    pub(super) fn finish_read(
+        &mut self,
+        stored: anyhow::Result<StoredEntries>,
+    ) -> Option<StoredEntries> {
+        let (first, last) = self.reads_in_flight.pop_front()?;
         // If `first` has moved meanwhile, the entries may just have been pruned, which is no fault.
-        if let Err(failure) = &loan
+        if let Err(failure) = &stored
             && first == self.first
         {
             error!("cannot send the log, and sends a snapshot instead: {failure:#}");
             self.withhold(last);
         }
-        loan.ok()
+        stored.ok()
     }
 }
 

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use resp::Protocol;
 
 use super::replica::{Replica, Taken};
-use crate::base::outbox::{Asker, Outbox};
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 use crate::io::transport::FRAME_BYTES_MAX;
@@ -29,7 +29,7 @@ const PART_BYTES_MAX: usize = 960 * 1024;
 
 /// The progress of a long write, and of raising the bounds.
 #[derive(Debug, Default)]
-pub(super) struct Long {
+pub(super) struct LongWrites {
     /// The write whose last part is not in the log yet.
     unsent: Option<Unsent>,
     /// The last part is in the log, and has not been applied.
@@ -49,11 +49,11 @@ struct Unsent {
     /// Where the next part begins.
     offset: usize,
     checksum: u64,
-    asker: Asker,
+    reply_to: ReplyHandle,
     reply: Reply,
 }
 
-impl Long {
+impl LongWrites {
     /// Whether requests have to wait.
     pub(super) fn is_busy(&self) -> bool {
         self.unsent.is_some() || self.is_in_flight
@@ -137,13 +137,13 @@ pub(super) fn write(
         return Taken::Yes;
     }
 
-    let asker = Asker::reserve(outbox, reply.size() + operation.len(), protocol);
+    let reply_to = ReplyHandle::reserve(outbox, reply.size() + operation.len(), protocol);
     engine.common_mut().long.unsent = Some(Unsent {
         checksum: Part::checksum_of(&operation),
         operation,
         stamp: now.time,
         offset: 0,
-        asker,
+        reply_to,
         reply,
     });
     Taken::Yes
@@ -179,17 +179,21 @@ pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
     // The part gets an outbox of its own. A reply that is there at once is a refusal, which ends
     // the write.
     let outbox = Rc::<Outbox>::default();
-    let asker = &unsent.asker;
-    let taken = engine.write(&part, reply, &outbox, asker.protocol);
+    let reply_to = &unsent.reply_to;
+    let taken = engine.write(&part, reply, &outbox, reply_to.protocol);
     let common = engine.common_mut();
     match outbox.poll_take(&mut Context::from_waker(Waker::noop())) {
         _ if taken == Taken::NoRoom => common.long.unsent = Some(unsent),
-        Poll::Ready(refusal) => asker.outbox.fill(asker.place, asker.protocol, |encoder| {
-            encoder.encoded(&refusal)
-        }),
+        Poll::Ready(refusal) => {
+            reply_to
+                .outbox
+                .fill(reply_to.place, reply_to.protocol, |encoder| {
+                    encoder.encoded(&refusal)
+                })
+        }
         Poll::Pending if is_last => {
             // The client gets the reply to the last part.
-            common.pending.readdress_last(unsent.asker);
+            common.pending.readdress_last(unsent.reply_to);
             common.long.is_in_flight = true;
         }
         Poll::Pending => {

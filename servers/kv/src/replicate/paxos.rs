@@ -156,7 +156,7 @@ pub struct Engine {
 
 impl Engine {
     /// Creates the engine of a node that was restored from its data directory.
-    pub(super) fn new(restored: setup::Member, mut common: Common) -> Self {
+    pub(super) fn new(restored: setup::RestoredNode, mut common: Common) -> Self {
         common.links.require(restored.version);
         // Slots of earlier epochs cannot be proposed again, so a member that lacks one needs a
         // snapshot.

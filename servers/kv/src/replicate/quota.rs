@@ -240,7 +240,7 @@ impl Quota {
             Outlook::Clear(horizon) => horizon.end,
             // A new leader does not know the index yet, but it is after all applied entries.
             Outlook::Soon => engine.applied().next(),
-            Outlook::Elsewhere => return,
+            Outlook::NotLeader => return,
         };
 
         let in_flight = &mut *self.in_flight.borrow_mut();

@@ -26,7 +26,7 @@ use crate::replicate::common::Common;
 use crate::replicate::founding::Founding;
 use crate::replicate::info::{Facts, RaftFacts};
 use crate::replicate::metrics::Metrics;
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{Raft, Write};
 use crate::state::store::{Mark, Store};
 use resp::Protocol;
@@ -49,7 +49,7 @@ pub enum Outlook {
     /// Not yet: ask again after a turn.
     Soon,
     /// The node does not lead.
-    Elsewhere,
+    NotLeader,
 }
 
 /// One member of a group: its map, and the consensus state machine that replicates it.
@@ -69,7 +69,7 @@ pub trait Replica: Debug {
 
     /// Whether reads that this node would answer alone get `LOADING`.
     fn lacks_data(&self) -> bool {
-        self.is_loading() || self.common().is_unfilled()
+        self.is_loading() || self.common().may_lack_data()
     }
 
     /// The node's id and incarnation.
@@ -181,7 +181,7 @@ pub trait Replica: Debug {
     /// first key, for a redirection.
     fn read(
         &mut self,
-        question: Inquiry,
+        question: PendingRead,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
         protocol: Protocol,

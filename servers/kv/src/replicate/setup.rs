@@ -46,7 +46,7 @@ pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow
         match protocol {
             Protocol::Raft => bootstrap_raft(&new_directory, settings),
             Protocol::Paxos => {
-                paxos::setup::found(&new_directory, settings, seed(), Snapshot::default())
+                paxos::setup::bootstrap(&new_directory, settings, seed(), Snapshot::default())
             }
         }
     };
@@ -146,7 +146,7 @@ pub(crate) fn first_record(mut raft: Machine) -> anyhow::Result<Vec<u8>> {
 
 /// A node as restored from its data directory, before its engine starts.
 #[derive(Debug)]
-pub struct Member {
+pub struct RestoredNode {
     settings: Settings,
     /// Its storage, and the map as of the start of its window.
     pub(super) stored: (Opened, Store),
@@ -157,10 +157,10 @@ pub struct Member {
 #[derive(Debug)]
 enum Restored {
     Raft(Box<Machine>),
-    Paxos(paxos::setup::Member),
+    Paxos(paxos::setup::RestoredNode),
 }
 
-impl Member {
+impl RestoredNode {
     /// A handle to the node's locked directory.
     pub fn folder(&self) -> Folder {
         self.stored.0.snapshots.folder()
@@ -208,7 +208,7 @@ impl Member {
 
 /// A summary of a stopped node's journal, with either protocol, for `kv recover`.
 #[derive(Debug)]
-pub(crate) struct Survivor {
+pub(crate) struct JournalSummary {
     pub(crate) group: GroupId,
     pub(crate) own: raft_core::Identity,
     /// Its role in the membership, such as `Voter`; `None` if the node is about to be removed.
@@ -261,7 +261,7 @@ impl Located {
     /// # Errors
     /// A one-line message if the directory is damaged, the disk is full, or an option does not
     /// suit this node.
-    pub fn open(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
+    pub fn open(mut self, window_len: usize, timing: Timing) -> anyhow::Result<RestoredNode> {
         timing.check()?;
         self.directory.check_not_retired()?;
         self.check_pin()?;
@@ -270,12 +270,12 @@ impl Located {
             self.directory.set_settings(settings)?;
         }
 
-        let Kind::Paxos { group, life } = self.kind else {
+        let Kind::Paxos { group, incarnation } = self.kind else {
             return self.open_raft(window_len, timing);
         };
         let (member, stored) =
-            paxos::setup::find(self.directory, &self.settings, group, life, timing)?;
-        Ok(Member {
+            paxos::setup::open(self.directory, &self.settings, group, incarnation, timing)?;
+        Ok(RestoredNode {
             settings: self.settings,
             stored,
             machine: Restored::Paxos(member),
@@ -304,7 +304,7 @@ impl Located {
         Ok(history::pin(&mut folder, None)?)
     }
 
-    fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
+    fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<RestoredNode> {
         let (recovered, index) = self.replay_raft(window_len)?;
         let config = self.settings.config(timing)?;
         let base = recovered.snapshot();
@@ -313,7 +313,7 @@ impl Located {
                 || format!("the journal in {} cannot be used", self.directory.shown()),
             )?;
         let identity = storage::identity(raft.group(), raft.identity());
-        Ok(Member {
+        Ok(RestoredNode {
             settings: self.settings,
             stored: self.directory.rebuild(index, base, identity)?,
             machine: Restored::Raft(Box::new(raft)),

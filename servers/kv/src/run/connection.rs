@@ -257,7 +257,7 @@ impl Connection {
                 // The blocking request has ended, so the requests behind it can be taken.
                 Some(Progress::Done) => continue,
                 Some(Progress::NoRoom) => Pause::NoRoom,
-                Some(Progress::Asked) => Pause::Blocked,
+                Some(Progress::InFlight) => Pause::Blocked,
                 // Reading goes on while a request waits, to notice a client that leaves. It stops
                 // when too much input is buffered.
                 Some(Progress::Waiting) if self.end - self.start >= KEPT_BYTES_MAX => {
@@ -284,7 +284,7 @@ impl Connection {
                 .subscriber
                 .borrow()
                 .iter()
-                .for_each(Subscriber::weigh);
+                .for_each(Subscriber::account_unread);
 
             let has_pending = sent.is_pending() || self.outbox.waiting() > 0 || self.is_blocked();
             match (self.state, pause) {

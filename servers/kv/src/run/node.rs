@@ -101,7 +101,7 @@ impl Node {
         engine.time();
         engine.common().health.begin(&engine.raft_facts());
         engine.hub().skip_to(engine.applied());
-        engine.hub().follow(engine.applied(), engine.store());
+        engine.hub().update_shard(engine.applied(), engine.store());
 
         Rc::new(Self {
             engine: RefCell::new(engine),
@@ -319,7 +319,7 @@ impl Node {
             let has_room = pumped?;
             let has_advanced = long::advance(&mut **self.engine.borrow_mut());
             turns.end();
-            self.look(gate::follow);
+            self.look(gate::after_turn);
             let applied = self.look(|engine| engine.applied());
             self.ahead.borrow_mut().settle(applied);
 

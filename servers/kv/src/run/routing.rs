@@ -114,7 +114,7 @@ impl Routing {
             node.look(|engine| {
                 engine
                     .hub()
-                    .tell_leaderless(Place::behind(engine.applied()))
+                    .notify_leaderless(Place::after_entry(engine.applied()))
             });
             warn!("this node has no leader: disconnected {count} subscribers");
         }

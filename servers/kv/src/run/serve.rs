@@ -28,7 +28,7 @@ use crate::run::routing::Routing;
 use crate::run::sentinel;
 use crate::run::shard::operate;
 use crate::run::wait::{Wait, replicas_with};
-use crate::state::answer::{self, Inquiry};
+use crate::state::answer::{self, PendingRead};
 use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
@@ -92,7 +92,7 @@ impl Service<'_> {
             Err(error) => return self.refuse(&error.to_string()),
         };
         self.latest_command = specification.name;
-        let command = match specification.understand(args) {
+        let command = match specification.parse_request(args) {
             Ok(command) => command,
             Err(error) => return self.refuse(&error.to_string()),
         };
@@ -138,7 +138,7 @@ impl Service<'_> {
             // from the ordinary read below.
             Command::Read(Read::Follow(follow, Some(block)))
                 if self.session.consistency() != Consistency::Local
-                    || !self.engine.common().is_unfilled() =>
+                    || !self.engine.common().may_lack_data() =>
             {
                 self.block(Blocked::follow(&follow, block, self.session))
             }
@@ -158,10 +158,8 @@ impl Service<'_> {
                 self.node.scripts.borrow().begin();
                 self.answer_now(&command)
             }
-            Command::PubSub(PubSub::Subscribe(audience, names)) => self.subscribe(audience, names),
-            Command::PubSub(PubSub::Unsubscribe(audience, names)) => {
-                self.unsubscribe(audience, names)
-            }
+            Command::PubSub(PubSub::Subscribe(kind, names)) => self.subscribe(kind, names),
+            Command::PubSub(PubSub::Unsubscribe(kind, names)) => self.unsubscribe(kind, names),
             // `WAIT` covers the client's earlier writes, so these have to commit first.
             Command::Wait(..) if self.outbox.waiting() > 0 => Served::Later,
             Command::Wait(..) if !self.engine.leads() => self.redirect(None),
@@ -220,7 +218,7 @@ impl Service<'_> {
         match self.session.consistency() {
             // A follower answers a read without a key itself, because a redirection needs a slot.
             Consistency::Linearizable if key.is_some() || engine.leads() => {
-                let question = Inquiry::One(args.to_owned());
+                let question = PendingRead::One(args.to_owned());
                 served(self.admission().read(question, key))
             }
             _ if engine.lacks_data() => self.reply(|encoder| encoder.error(LOADING)),
@@ -263,7 +261,7 @@ impl Service<'_> {
                 encoder.text(&engine.facts().text(*sections, &self.node.usage(engine)))
             }
             Command::Client(command) => return self.answer_client(command, encoder),
-            Command::Role => engine.raft_facts().tell_role(encoder),
+            Command::Role => engine.raft_facts().encode_role(encoder),
             Command::Sentinel(question) => {
                 sentinel::answer(question, &self.routing.sentinel_name, engine, encoder);
             }

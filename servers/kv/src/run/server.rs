@@ -28,7 +28,7 @@ use crate::base::watch::set_wall_clock_ahead;
 use crate::io::access::Access;
 use crate::io::settings::{Changes, Settings, Timing};
 use crate::io::storage::Done;
-use crate::io::transport::STRANGERS_MAX;
+use crate::io::transport::NON_MEMBERS_MAX;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 use crate::replicate::setup::{self, Joining};
 use crate::run::node::network::Network;
@@ -40,7 +40,7 @@ use crate::run::{connection, http, shard, shutdown};
 /// Open files for peer connections. `node-io` keeps handshakes and non-members below this.
 const PEERS_MAX: usize = 256;
 /// The limit on all connections other than those of clients, including the ones to other nodes.
-const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + STRANGERS_MAX + http::CONNECTIONS_MAX;
+const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + NON_MEMBERS_MAX + http::CONNECTIONS_MAX;
 
 /// How long a removed node keeps running, so that its last messages arrive and its clients are
 /// redirected.

@@ -2,13 +2,13 @@
 //!
 //! A request often cannot be answered when it arrives: a write waits until its log entry is
 //! applied, and a read until the node is known to be up to date. Meanwhile the node keeps a
-//! [`Reply`] for the write, or an [`Inquiry`] for the read.
+//! [`Reply`] for the write, or a [`PendingRead`] for the read.
 //!
 //! Every reply has a [budget](crate::base::budget), counted in steps. The encoder charges it for
 //! the bytes written, and reads charge it for other work with `Encoder::spend`.
 
 mod cursor;
-mod foreseen;
+mod precomputed;
 mod script;
 
 use std::rc::Rc;
@@ -25,8 +25,8 @@ use resp::Protocol;
 use resp::decode::OwnedArgs;
 use resp::encode::Encoder;
 
-pub use foreseen::Foreseen;
-pub use script::{Script, accepted};
+pub use precomputed::PrecomputedReply;
+pub use script::{TransactionReplies, for_each_request};
 
 pub(crate) const WRONG_TYPE: &str =
     "WRONGTYPE Operation against a key holding the wrong kind of value";
@@ -44,23 +44,23 @@ pub enum Reply {
     #[default]
     Outcome,
     /// One reply to each command of a transaction.
-    Each(Script),
+    Each(TransactionReplies),
     /// Reply with this count: the number of subscribers, for `PUBLISH`.
     Count(usize),
     /// The reply that a Lua script returned. It is valid only if the script's transaction succeeds.
-    Foreseen(Rc<Foreseen>),
+    Precomputed(Rc<PrecomputedReply>),
 }
 
 /// The reply to an operation that has been applied.
 #[derive(Debug)]
-pub enum Told<'a> {
+pub enum AppliedReply<'a> {
     /// The operation's outcome, which is still to be encoded.
     Outcome(Outcome),
     /// The encoded replies of a transaction, or `None` if a watched key aborted it.
     Each(Option<&'a [u8]>),
     /// No reply yet: a key that a Lua script depends on has changed, so its transaction was
     /// aborted.
-    Again(&'a Foreseen),
+    Retry(&'a PrecomputedReply),
 }
 
 impl Reply {
@@ -68,8 +68,8 @@ impl Reply {
     pub fn size(&self) -> usize {
         match self {
             Self::Outcome | Self::Count(_) => 0,
-            Self::Foreseen(foreseen) => foreseen.size(),
-            Self::Each(script) => script.size(),
+            Self::Precomputed(precomputed) => precomputed.size(),
+            Self::Each(plan) => plan.size(),
         }
     }
 
@@ -78,16 +78,16 @@ impl Reply {
     pub fn preview(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
         match self {
             Self::Outcome | Self::Count(_) => {}
-            Self::Each(script) => script.answer(store, now, encoder),
-            Self::Foreseen(foreseen) => encoder.encoded(&foreseen.reply),
+            Self::Each(plan) => plan.answer(store, now, encoder),
+            Self::Precomputed(precomputed) => encoder.encoded(&precomputed.reply),
         }
     }
 
     /// The time that the operation must be stamped with, if that is already fixed.
     pub fn time(&self) -> Option<Now> {
         match self {
-            Self::Foreseen(foreseen) => Some(foreseen.now),
-            Self::Each(script) => script.time(),
+            Self::Precomputed(precomputed) => Some(precomputed.now),
+            Self::Each(plan) => plan.time(),
             Self::Outcome | Self::Count(_) => None,
         }
     }
@@ -101,80 +101,85 @@ impl Reply {
         store: &mut Store,
         protocol: Protocol,
         replies: &'a mut Vec<u8>,
-    ) -> Told<'a> {
+    ) -> AppliedReply<'a> {
         match self {
-            Self::Outcome => Told::Outcome(store.apply(operation)),
-            Self::Each(script) => {
+            Self::Outcome => AppliedReply::Outcome(store.apply(operation)),
+            Self::Each(plan) => {
                 let mut outcome = Outcome::Done;
                 let apply =
-                    |encoder: &mut Encoder<'_>| outcome = script.apply(operation, store, encoder);
+                    |encoder: &mut Encoder<'_>| outcome = plan.apply(operation, store, encoder);
                 replies.clear();
                 let steps = Encoder::new(replies, protocol).within(STEPS_MAX, apply);
                 match outcome {
-                    Outcome::Refused => Told::Each(None),
-                    Outcome::TooCostly | Outcome::Diverted(_) => Told::Outcome(outcome),
+                    Outcome::Refused => AppliedReply::Each(None),
+                    Outcome::TooCostly | Outcome::Diverted(_) => AppliedReply::Outcome(outcome),
                     // The transaction was applied, but its replies exceeded the budget.
-                    _ if steps.is_none() => Told::Outcome(Outcome::Failed(REPLY_DROPPED.into())),
-                    _ => Told::Each(Some(replies)),
+                    _ if steps.is_none() => {
+                        AppliedReply::Outcome(Outcome::Failed(REPLY_DROPPED.into()))
+                    }
+                    _ => AppliedReply::Each(Some(replies)),
                 }
             }
-            Self::Count(count) => Told::Outcome(match store.apply(operation) {
+            Self::Count(count) => AppliedReply::Outcome(match store.apply(operation) {
                 diverted @ Outcome::Diverted(_) => diverted,
                 _ => Outcome::Integer(i64::try_from(*count).unwrap_or(i64::MAX)),
             }),
-            Self::Foreseen(foreseen) => match store.apply(operation) {
-                Outcome::Refused => Told::Again(foreseen),
-                outcome @ (Outcome::TooCostly | Outcome::Diverted(_)) => Told::Outcome(outcome),
-                _ => Told::Each(Some(&foreseen.reply)),
+            Self::Precomputed(precomputed) => match store.apply(operation) {
+                Outcome::Refused => AppliedReply::Retry(precomputed),
+                outcome @ (Outcome::TooCostly | Outcome::Diverted(_)) => {
+                    AppliedReply::Outcome(outcome)
+                }
+                _ => AppliedReply::Each(Some(&precomputed.reply)),
             },
         }
     }
 }
 
-impl Told<'_> {
+impl AppliedReply<'_> {
     /// Encodes the reply.
     pub fn encode(&self, encoder: &mut Encoder<'_>) {
         match self {
             Self::Outcome(outcome) => write(outcome, encoder),
             Self::Each(Some(replies)) => encoder.encoded(replies),
-            Self::Each(None) | Self::Again(_) => encoder.null_array(),
+            Self::Each(None) | Self::Retry(_) => encoder.null_array(),
         }
     }
 }
 
 /// A read that waits until this node may answer it.
 #[derive(Clone, Debug)]
-pub enum Inquiry {
+pub enum PendingRead {
     /// A single read command, kept as its arguments.
     One(OwnedArgs),
     /// The commands of a transaction that changes nothing.
-    Each(Script),
+    Each(TransactionReplies),
     /// The read of a client that waits for new stream entries.
     Following(Rc<Following>),
     /// A read-only Lua script: the key fingerprints that its reply depends on, and that reply.
-    Foreseen(Rc<(Draft, Foreseen)>),
+    Precomputed(Rc<(Draft, PrecomputedReply)>),
 }
 
-impl Inquiry {
+impl PendingRead {
     /// The bytes of memory that it holds while it waits.
     pub fn size(&self) -> usize {
         match self {
             Self::One(args) => args.size(),
-            Self::Foreseen(script_read) => script_read.1.size(),
+            Self::Precomputed(script_read) => script_read.1.size(),
             Self::Following(following) => following.size(),
-            Self::Each(script) => script.size(),
+            Self::Each(plan) => plan.size(),
         }
     }
 
     /// Returns the precomputed reply of a Lua script if that is stale, because a key that the
     /// script read has changed. `None` for all other reads.
-    pub fn outdated(&self, store: &Store) -> Option<&Foreseen> {
-        let Self::Foreseen(script_read) = self else {
+    pub fn outdated(&self, store: &Store) -> Option<&PrecomputedReply> {
+        let Self::Precomputed(script_read) = self else {
             return None;
         };
-        let (draft, foreseen) = &**script_read;
-        let is_unchanged = |(key, expected)| store.fingerprint(key, foreseen.now.time) == expected;
-        (!draft.transaction().watched().all(is_unchanged)).then_some(foreseen)
+        let (draft, precomputed) = &**script_read;
+        let is_unchanged =
+            |(key, expected)| store.fingerprint(key, precomputed.now.time) == expected;
+        (!draft.transaction().watched().all(is_unchanged)).then_some(precomputed)
     }
 
     /// Encodes the reply only to measure its cost. This does not affect the real reply.
@@ -184,7 +189,7 @@ impl Inquiry {
                 // Answering fixes the ids that the read starts from, so use a copy.
                 Following::clone(following).answer(store, now.time, encoder)
             }
-            Self::One(_) | Self::Each(_) | Self::Foreseen(_) => self.answer(store, now, encoder),
+            Self::One(_) | Self::Each(_) | Self::Precomputed(_) => self.answer(store, now, encoder),
         }
     }
 
@@ -192,9 +197,9 @@ impl Inquiry {
     pub fn answer(&self, store: &Store, now: Now, encoder: &mut Encoder<'_>) {
         let refusal = refusal(store, |visit| match self {
             Self::One(_) => {}
-            Self::Each(script) => script.keys_read(visit),
+            Self::Each(plan) => plan.keys_read(visit),
             Self::Following(following) => following.keys().for_each(visit),
-            Self::Foreseen(script_read) => script_read
+            Self::Precomputed(script_read) => script_read
                 .0
                 .transaction()
                 .watched()
@@ -210,8 +215,8 @@ impl Inquiry {
                 Ok(Command::Read(request)) => read(store, &request, now, encoder),
                 _ => encoder.error("ERR not a read"),
             },
-            Self::Each(script) => script.answer(store, now, encoder),
-            Self::Foreseen(script_read) => encoder.encoded(&script_read.1.reply),
+            Self::Each(plan) => plan.answer(store, now, encoder),
+            Self::Precomputed(script_read) => encoder.encoded(&script_read.1.reply),
             Self::Following(following) => following.answer(store, now.time, encoder),
         }
     }

@@ -34,14 +34,14 @@ pub use crate::state::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
 pub use inspect::{Aspect, SlowLog};
-pub use pubsub::{Audience, PubSub};
+pub use pubsub::{PubSub, SubscriptionKind};
 pub use read::Read;
 pub use script::{Call, Script, Source};
 pub use sentinel::Sentinel;
 pub use shard::{Shard, SlotList};
 pub use words::Block;
 pub(crate) use words::Words;
-pub use write::{Stay, When, Write};
+pub use write::{SetExpiry, When, Write};
 
 /// The result of parsing a request.
 pub(crate) type Parsed<'a> = Result<Command<'a>, CommandError>;
@@ -312,7 +312,7 @@ pub enum Backup {
 /// # Errors
 /// The request is invalid. The error's text is the one that Redis replies with. Nothing changed.
 pub fn parse<'a>(args: Args<'a>) -> Result<Command<'a>, CommandError> {
-    find(args)?.understand(args)
+    find(args)?.parse_request(args)
 }
 
 /// Looks up the command that a request names in the command table.

@@ -23,12 +23,12 @@ mod changes;
 mod cost;
 mod dump;
 mod entry;
+mod events;
 mod expiring;
 mod footprint;
 mod input;
 mod lookup;
 pub(crate) mod member;
-mod news;
 mod order;
 mod outcome;
 mod parts;
@@ -61,12 +61,12 @@ pub use cost::Cost;
 pub(crate) use cost::{Estimate, ITEM_BYTES_MIN, is_long, total_len};
 pub use dump::Dump;
 use entry::Entry;
+use events::Events;
+pub use events::Item;
 use expiring::Expiring;
 pub(crate) use footprint::Footprint;
 pub(crate) use input::Input;
 pub use member::Member;
-pub use news::Item;
-use news::News;
 pub use outcome::Outcome;
 pub use parts::FETCHED_MAX;
 pub use shard::{
@@ -125,7 +125,7 @@ pub struct Store {
     /// The keys that clients of this node watch.
     watches: Watches,
     /// The notifications that applied operations have produced, and the steps that they cost.
-    news: News,
+    events: Events,
     /// The parts received so far of an operation that spans several log entries.
     staged: Vec<u8>,
     untidy: Untidy,
@@ -158,7 +158,7 @@ impl Observer for () {
 impl Store {
     /// Applies a committed operation. The result depends only on the operations applied so far.
     pub fn apply(&mut self, operation: &Operation<'_>) -> Outcome {
-        self.apply_before(operation, &mut ())
+        self.apply_observed(operation, &mut ())
     }
 
     /// Applies a committed operation that no client of this node waits for, so no reply is built.
@@ -167,7 +167,7 @@ impl Store {
     }
 
     /// Like [`apply`](Self::apply), but reports each change of a transaction to `observer`.
-    pub fn apply_before(
+    pub fn apply_observed(
         &mut self,
         operation: &Operation<'_>,
         observer: &mut impl Observer,
@@ -203,7 +203,7 @@ impl Store {
 
         // The leader checked the cost, but entries in flight may have enlarged the keys since.
         let steps = self.cost(operation).steps;
-        self.news.steps = self.news.steps.saturating_add(steps);
+        self.events.steps = self.events.steps.saturating_add(steps);
         // The budget holds only from the fourth version on. Earlier releases applied older entries
         // whatever their cost, and all replicas must reach the same result.
         if self.version >= Version::FOURTH && steps > STEPS_MAX {
@@ -249,7 +249,7 @@ impl Store {
 
     /// Applies one change, which is either a whole operation or one step of a transaction.
     fn change(&mut self, change: &Change<'_>, audience: Audience) -> Outcome {
-        self.news.begin(change.event());
+        self.events.begin(change.event());
         match *change {
             Change::Set {
                 key,
@@ -299,7 +299,7 @@ impl Store {
                 let exists =
                     |key: &[u8]| entries.find(key).is_some_and(|entry| entry.is_live(clock));
                 self.watches.touch_if(exists);
-                self.news.add(Item::Cleared);
+                self.events.add(Item::Cleared);
 
                 self.entries.clear();
                 discard(core::mem::take(&mut self.expiring));
@@ -317,7 +317,7 @@ impl Store {
                     shard.relays.published =
                         shard.relays.published.saturating_add(is_numbered.into());
                 }
-                self.news.add(Item::Published {
+                self.events.add(Item::Published {
                     channel,
                     message,
                     is_sharded,
@@ -394,7 +394,7 @@ impl Store {
         if was_live {
             self.touch_as(key, "del");
         } else {
-            self.tell(key, "expired");
+            self.notify_subscribers(key, "expired");
         }
         was_live
     }
@@ -419,7 +419,7 @@ impl Store {
                 return;
             };
             self.entries.remove(&key);
-            self.tell(&key, "expired");
+            self.notify_subscribers(&key, "expired");
         }
     }
 }

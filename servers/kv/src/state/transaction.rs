@@ -1,7 +1,7 @@
 //! A client's pending transaction: its watched keys, and the commands queued after `MULTI`.
 //!
 //! Each command is parsed on arrival, so that errors are reported at once. Its change is added to
-//! the operation that `EXEC` will replicate, and the form of its reply to a [`Script`].
+//! the operation that `EXEC` will replicate, and the form of its reply to a [`TransactionReplies`].
 //!
 //! A watched key counts as modified if this node has applied a change to it, if it has expired, or
 //! if the term has changed, since this node may then not have applied all that the client has seen.
@@ -9,7 +9,7 @@
 //! [operation](crate::state::operation::Transaction).
 
 use crate::base::timestamp::{Now, Timestamp};
-use crate::state::answer::Script;
+use crate::state::answer::TransactionReplies;
 use crate::state::command::{self, Command, When, Write};
 use crate::state::operation::{Draft, TimePlace};
 use crate::state::store::{Mark, STRING_BYTES_MAX, Store};
@@ -37,7 +37,7 @@ pub struct Queue {
     /// Their changes, as the operation that `EXEC` will replicate.
     pub draft: Draft,
     /// The form of each command's reply.
-    pub script: Script,
+    pub plan: TransactionReplies,
     /// Each time as the client gave it, with its position in the draft. `set_times` fills them in.
     times: Vec<(TimePlace, When)>,
     /// Their raw requests, concatenated.
@@ -46,7 +46,7 @@ pub struct Queue {
     string_bytes: usize,
     /// Whether one of them runs a script or publishes a message. All are then [executed
     /// speculatively](crate::io::script::Attempt) first.
-    pub is_tried_out: bool,
+    pub is_speculative: bool,
     /// Whether one of them was refused, so that `EXEC` will abort.
     pub is_refused: bool,
 }
@@ -80,7 +80,7 @@ impl Transaction {
 impl Queue {
     /// The number of queued commands.
     pub fn count(&self) -> i64 {
-        i64::try_from(self.script.len()).unwrap_or(i64::MAX)
+        i64::try_from(self.plan.len()).unwrap_or(i64::MAX)
     }
 
     /// Queues a command and the raw request that it was parsed from. Returns `false` if the queue
@@ -97,11 +97,11 @@ impl Queue {
         }
 
         self.requests.extend_from_slice(request);
-        self.is_tried_out |= matches!(
+        self.is_speculative |= matches!(
             command,
             Command::Script(command::Script::Run(_)) | Command::Write(Write::Publish { .. })
         );
-        self.script.push(command, request);
+        self.plan.push(command, request);
         if let Command::Write(write) = command {
             // The real time is known only at `EXEC`, so a placeholder is used until `set_times`.
             let position = self.draft.add(&write.change(Now::default()));
@@ -112,7 +112,7 @@ impl Queue {
 
     /// Converts its times to live into absolute times, counting from `now`.
     pub fn set_times(&mut self, now: Now) {
-        self.script.set_time(now);
+        self.plan.set_time(now);
         for (position, when) in &self.times {
             self.draft.set_time(*position, when.since(now));
         }
@@ -153,7 +153,7 @@ impl Watching {
     }
 
     /// Whether no watched key was modified, as far as this node has applied the log.
-    pub fn is_kept(&self, store: &Store, now: Timestamp, term: u64) -> bool {
+    pub fn is_unmodified(&self, store: &Store, now: Timestamp, term: u64) -> bool {
         let is_expired = |(key, existed): &(Box<[u8]>, bool)| *existed && !store.contains(key, now);
         self.keys.is_empty()
             || (self.term == term && !self.mark.is_touched() && !self.keys.iter().any(is_expired))

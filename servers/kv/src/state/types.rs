@@ -46,7 +46,7 @@ registry::value_types! {
 const BLOCKED_KEYS_MAX: usize = 4096;
 
 /// A callback that receives the arguments of one exported command.
-pub(crate) type Say<'a> = dyn FnMut(&[&[u8]]) -> io::Result<()> + 'a;
+pub(crate) type EmitCommand<'a> = dyn FnMut(&[&[u8]]) -> io::Result<()> + 'a;
 
 /// A callback that consumes the bytes of a snapshot that have accumulated in the buffer.
 pub(crate) type Flush<'a> = dyn FnMut(&mut Vec<u8>) + 'a;
@@ -133,8 +133,8 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
     /// Reads a value that [`save`](Self::save) wrote.
     fn load(input: &mut Input<'_>) -> Result<Self, DecodeError>;
 
-    /// Passes to `say` the commands that recreate the value under a missing key.
-    fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()>;
+    /// Passes to `emit` the commands that recreate the value under a missing key.
+    fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()>;
 }
 
 /// Conversions between one type and the enums of all types. `value_types!` implements it.

@@ -39,7 +39,7 @@ fn operations_of_the_seventh_version_are_read_and_written_as_in_their_fixture() 
     let (log, mut store) = (seventh(), Store::default());
     assert_eq!(log.concat(), specimen("seventh.operations"));
     let (last, before) = log.split_last().unwrap();
-    store.expect_news();
+    store.record_events();
     for entry in before {
         assert_eq!(version_of(entry), Version::SEVENTH);
         store.replay(&Operation::decode(entry).unwrap());
@@ -53,7 +53,7 @@ fn operations_of_the_seventh_version_are_read_and_written_as_in_their_fixture() 
     ];
     assert!(
         store
-            .news()
+            .events()
             .eq(events.map(|(key, event)| Item::Changed { key, event }))
     );
     assert_eq!(saved(&store), specimen("seventh.map"));

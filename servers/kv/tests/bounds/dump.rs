@@ -29,7 +29,7 @@ const VALUES: [&str; 7] = [
 /// The reply to a read, and its steps.
 fn read(store: &Store, text: &str) -> (Vec<u8>, usize) {
     let (mut out, mut steps) = (Vec::new(), None);
-    kv::answer::accepted(&request(text), |args| {
+    kv::answer::for_each_request(&request(text), |args| {
         let Ok(Command::Read(read)) = command::parse(args) else {
             panic!("{text}")
         };
@@ -58,7 +58,7 @@ fn restore_request(ttl: &str, payload: &[u8], options: &[&str]) -> Vec<u8> {
 
 fn restore_entry(payload: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    kv::answer::accepted(&restore_request("0", payload, &[]), |args| {
+    kv::answer::for_each_request(&restore_request("0", payload, &[]), |args| {
         let Ok(Command::Write(write)) = command::parse(args) else {
             panic!()
         };

@@ -28,7 +28,7 @@ pub(super) fn encoded(change: Change<'_>) -> Vec<u8> {
 pub(super) fn entry(text: &str) -> Vec<u8> {
     let mut draft = Draft::default();
     for text in text.split_terminator("; ") {
-        kv::answer::accepted(&request(text), |args| match command::parse(args) {
+        kv::answer::for_each_request(&request(text), |args| match command::parse(args) {
             Ok(Command::Write(write)) => drop(draft.add(&write.change(NOW.into()))),
             other => panic!("{other:?}"),
         });
@@ -45,7 +45,7 @@ pub(super) fn apply(store: &mut Store, text: &str) -> Outcome {
 
 pub(super) fn read(store: &Store, text: &str) -> String {
     let mut out = Vec::new();
-    kv::answer::accepted(&request(text), |args| {
+    kv::answer::for_each_request(&request(text), |args| {
         let Ok(Command::Read(read)) = command::parse(args) else {
             panic!("{text}")
         };
@@ -202,7 +202,7 @@ fn operations_of_the_fourth_version_are_read_and_written_as_in_their_fixture() {
         &include_bytes!("../specimens/fourth.operations")[..],
         Store::default(),
     );
-    store.expect_news();
+    store.record_events();
     for entry in written {
         let stored = rest.split_off(..entry.len()).unwrap();
         assert_eq!((stored, version_of(stored)), (&entry[..], Version::FOURTH));
@@ -221,7 +221,7 @@ fn operations_of_the_fourth_version_are_read_and_written_as_in_their_fixture() {
     ];
     assert!(
         store
-            .news()
+            .events()
             .eq(events.map(|(key, event)| Item::Changed { key, event }))
     );
 }
@@ -235,7 +235,7 @@ fn a_value_that_append_has_filled_is_exported_in_writes_that_fit() {
     fs::write(&file, [line.as_bytes(), &snapshot].concat()).unwrap();
     let mut commands = Vec::new();
     kv::archive::export(file.path(), &mut commands).unwrap();
-    kv::answer::accepted(&commands, |args| {
+    kv::answer::for_each_request(&commands, |args| {
         let Ok(Command::Write(write)) = command::parse(args) else {
             panic!("no write")
         };

@@ -55,16 +55,16 @@ fn parts_take_place_together_also_across_a_snapshot_and_never_mixed() {
 /// `DBSIZE` and `KEYS` in a script have no condition that would catch a stale answer later.
 #[slow]
 #[test]
-fn scripts_of_a_new_leader_did_not_wait_for_an_inherited_long_write() {
+fn scripts_of_a_new_leader_wait_for_an_inherited_long_write() {
     let (mut ahead, write) = (Ahead::default(), entry("SET k a^90"));
     let last = encoded(parts(&write)[2]);
-    ahead.take(LogIndex::new(1), &last, &Store::default());
+    ahead.add_entry(LogIndex::new(1), &last, &Store::default());
     assert!(ahead.is_overloaded());
 }
 
 #[slow]
 #[test]
-fn the_reads_of_a_long_transaction_took_place_later_than_its_writes() {
+fn a_long_transaction_reads_at_the_time_of_its_writes() {
     let root = tempfile::tempdir().unwrap();
     let node = Node::alone(root.path(), "raft");
     let client = &mut node.connect();
@@ -76,7 +76,7 @@ fn the_reads_of_a_long_transaction_took_place_later_than_its_writes() {
 
 #[slow]
 #[test]
-fn a_transaction_read_the_clock_once_for_its_ttls_and_again_for_its_reads() {
+fn a_transaction_uses_one_time_for_its_ttls_and_its_reads() {
     let root = tempfile::tempdir().unwrap();
     let node = Node::alone(root.path(), "raft");
     let client = &mut node.connect();
@@ -199,7 +199,7 @@ fn a_long_string_passes_a_follower_a_small_window_a_restart_and_a_backup(protoco
     );
     let (mut commands, mut longest) = (Vec::new(), Vec::<u8>::new());
     kv::archive::export(file.as_ref(), &mut commands).unwrap();
-    kv::answer::accepted(&commands, |args| {
+    kv::answer::for_each_request(&commands, |args| {
         if args.at(1) == Some(b"k") {
             longest.extend(args.at(2).unwrap());
         }

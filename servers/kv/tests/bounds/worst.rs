@@ -35,7 +35,7 @@ fn every_command_has_a_worst_case_that_it_understands() {
         );
     }
     for (_, line) in cases().filter(|(name, _)| table::find(name.as_bytes()).is_some()) {
-        kv::answer::accepted(&request(line), |args| {
+        kv::answer::for_each_request(&request(line), |args| {
             assert_eq!(kv::command::parse(args).err(), None, "{line}")
         });
     }

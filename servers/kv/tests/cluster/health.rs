@@ -7,9 +7,9 @@ use crate::forward::talk;
 use crate::support::{Node, Signal, ask_leader, for_both, form_group, leader, signal, wait_for};
 
 for_both! {
-    #[slow] hung_and_dead_nodes_were_listed_as_healthy;
-    #[slow] an_empty_node_answered_reads;
-    #[slow] a_normal_start_join_and_move_logged_warnings;
+    #[slow] hung_and_dead_nodes_are_not_listed_as_healthy;
+    #[slow] an_empty_node_refuses_reads;
+    #[slow] a_normal_start_join_and_move_log_no_warnings;
 }
 
 /// Two shards of three nodes. The `kv cluster` commands, which time out if elections go on for
@@ -52,7 +52,7 @@ fn await_verdict<'a>(asked: impl IntoIterator<Item = &'a Node>, of: &Node, expec
     }
 }
 
-fn hung_and_dead_nodes_were_listed_as_healthy(protocol: &str) {
+fn hung_and_dead_nodes_are_not_listed_as_healthy(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let [mut a, b] = shards(root.path(), protocol, &["move --slots 0-99 --to 2"]);
     await_verdict(&a, &b[2], ONLINE);
@@ -82,7 +82,7 @@ fn hung_and_dead_nodes_were_listed_as_healthy(protocol: &str) {
     }
 }
 
-fn an_empty_node_answered_reads(protocol: &str) {
+fn an_empty_node_refuses_reads(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let first = [Node::alone(root.path(), protocol)];
     ask_leader(&first, &["SET", "a", "1"]);
@@ -113,7 +113,7 @@ fn an_empty_node_answered_reads(protocol: &str) {
     assert_eq!(talk(&mut new.connect(), "READONLY; GET a"), "+OK; $1 1");
 }
 
-fn a_normal_start_join_and_move_logged_warnings(protocol: &str) {
+fn a_normal_start_join_and_move_log_no_warnings(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let [mut a, mut b] = ["a", "b"].map(|name| group(root.path(), name, protocol));
     // Several windows of the node that joins.

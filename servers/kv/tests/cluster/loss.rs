@@ -128,7 +128,7 @@ fn the_slots_of_a_lost_shard_are_adopted_only_with_consent() {
 
 #[slow]
 #[test]
-fn an_adoption_did_not_say_that_it_takes_a_copy() {
+fn an_adoption_says_that_it_takes_a_copy() {
     let root = tempfile::tempdir().unwrap();
     let [a, b] = pair(root.path());
     for words in [

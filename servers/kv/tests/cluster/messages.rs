@@ -6,7 +6,7 @@ use crate::subscribers::subscribe;
 use crate::support::{Client, Node, Signal, ask_leader, for_both, leader, signal, wait_for};
 
 for_both! {
-    #[slow] messages_were_lost_when_a_leader_of_either_shard_failed;
+    #[slow] messages_survive_the_failure_of_either_shards_leader;
 }
 
 fn unite(a: &Node, b: &Node) {
@@ -40,7 +40,7 @@ fn listen(node: &Node, publishers: &[Node]) -> Client {
 
 #[slow]
 #[test]
-fn a_burst_overflowed_the_queue_of_a_slow_shard() {
+fn a_burst_waits_for_a_slow_shard_and_arrives_whole() {
     let root = tempfile::tempdir().unwrap();
     let [a, b] = &["a", "b"].map(|name| [group(root.path(), name, "raft")]);
     unite(&a[0], &b[0]);
@@ -61,7 +61,7 @@ fn a_burst_overflowed_the_queue_of_a_slow_shard() {
     });
 }
 
-fn messages_were_lost_when_a_leader_of_either_shard_failed(protocol: &str) {
+fn messages_survive_the_failure_of_either_shards_leader(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut shards = shards(root.path(), protocol, &[]);
     wait_for("a round without a disconnect", || {
@@ -93,7 +93,7 @@ fn messages_were_lost_when_a_leader_of_either_shard_failed(protocol: &str) {
 
 #[slow]
 #[test]
-fn a_subscriber_that_missed_messages_stayed_connected() {
+fn a_subscriber_that_missed_messages_is_disconnected() {
     let root = tempfile::tempdir().unwrap();
     let [a, b] = &["a", "b"].map(|name| [group(root.path(), name, "raft")]);
     unite(&a[0], &b[0]);
@@ -111,7 +111,7 @@ fn a_subscriber_that_missed_messages_stayed_connected() {
 
 #[slow]
 #[test]
-fn a_restart_lost_the_first_message_silently() {
+fn a_first_message_lost_in_a_restart_disconnects_subscribers() {
     let root = tempfile::tempdir().unwrap();
     let [mut a, b] = ["a", "b"].map(|name| [group(root.path(), name, "raft")]);
     a[0].end();

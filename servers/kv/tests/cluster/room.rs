@@ -50,7 +50,7 @@ fn hold(source: &Node, step: &str, target_and_slot: &str) {
 
 #[slow]
 #[test]
-fn a_quota_counted_encoded_bytes_and_its_refusal_was_retried_for_ever() {
+fn a_move_beyond_the_memory_quota_is_refused_and_not_retried() {
     let root = tempfile::tempdir().unwrap();
     let [one, two] = shards(root.path());
     // 60 kB when they are encoded.
@@ -92,7 +92,7 @@ fn arriving_keys_count_against_other_moves_and_against_clients() {
 
 #[slow]
 #[test]
-fn a_target_that_died_before_it_heard_the_decision_held_up_all_other_moves() {
+fn a_target_that_dies_before_the_decision_arrives_blocks_no_other_move() {
     let root = tempfile::tempdir().unwrap();
     let [mut one, mut two, three] = shards(root.path());
     for (step, tag, slot, other) in [("given", "a", A, "11"), ("piece", "b", B, "22")] {
@@ -114,7 +114,7 @@ fn a_target_that_died_before_it_heard_the_decision_held_up_all_other_moves() {
 
 #[slow]
 #[test]
-fn a_repaired_target_was_reported_until_a_batch_was_complete() {
+fn a_repaired_target_is_no_longer_reported() {
     let root = tempfile::tempdir().unwrap();
     let [one, mut two] = shards(root.path());
     two.kill();
@@ -129,7 +129,7 @@ fn a_repaired_target_was_reported_until_a_batch_was_complete() {
 #[cfg(target_os = "linux")]
 #[slow]
 #[test]
-fn a_move_took_three_times_its_size_and_the_default_quota_ignored_the_address_space() {
+fn a_move_needs_little_extra_memory_and_the_default_quota_fits_the_address_space() {
     const MEBIBYTES: usize = 60;
     let root = tempfile::tempdir().unwrap();
     let nodes = ["one", "two"].map(|name| {

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use hashring::handoff::{Move, Slots};
-use kv::state::answer::{self, accepted};
+use kv::state::answer::{self, for_each_request};
 use kv::state::command::{self, Command};
 use kv::state::operation::{Change, Operation, Plan, ShardChange};
 use kv::state::store::{Arrival, Outcome, PIECE_BYTES_MAX, Shard, Step, Store, slot_of};
@@ -125,7 +125,7 @@ impl Maps {
     /// The reply, with blanks between its lines.
     pub(super) fn say(&mut self, id: u16, request: &str) -> String {
         let (mut out, now) = (Vec::new(), self.now(id).into());
-        accepted(format!("{request}\r\n").as_bytes(), |args| {
+        for_each_request(format!("{request}\r\n").as_bytes(), |args| {
             let encoder = &mut Encoder::new(&mut out, Protocol::Resp2);
             match command::parse(args).unwrap() {
                 Command::Read(read) => answer::read(self.store(id), &read, now, encoder),
@@ -142,7 +142,7 @@ impl Maps {
     /// Says whether there was anything to learn.
     pub(super) fn tell(&mut self, from: u16, to: u16) -> bool {
         let view = self.store(from).view(Some(1)).unwrap();
-        self.store(to).is_news(&view)
+        self.store(to).would_learn_from(&view)
             && self.accepts(
                 to,
                 ShardChange::Learn {

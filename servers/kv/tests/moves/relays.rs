@@ -9,7 +9,7 @@ use super::maps::Maps;
 fn relay(maps: &mut Maps, first: u64, has_gap: bool, texts: &str) -> String {
     let messages = &Vec::from_iter(texts.bytes().flat_map(|text| [1, b'c', 1, text]));
     let origin = Some((2, first));
-    maps.stores[0].expect_news();
+    maps.stores[0].record_events();
     maps.must(
         1,
         ShardChange::Relay {
@@ -18,7 +18,7 @@ fn relay(maps: &mut Maps, first: u64, has_gap: bool, texts: &str) -> String {
             messages,
         },
     );
-    let heard = maps.store(1).news().filter_map(|item| match item {
+    let heard = maps.store(1).events().filter_map(|item| match item {
         Item::Relayed { has_gap } => has_gap.then_some('!'),
         Item::Published { message, .. } => Some(char::from(message[0])),
         other => panic!("{other:?}"),

@@ -44,7 +44,7 @@ fn a_snapshot_has_the_pieces_as_they_were_sent_before_and_after_they_are_decoded
 }
 
 #[test]
-fn a_stalled_snapshot_held_up_the_decoder_and_kept_the_pieces_beside_their_keys() {
+fn the_decoder_interrupts_a_stalled_snapshot() {
     let mut maps = super::filled();
     for key in 0..5 {
         maps.say(1, &format!("SETRANGE {{a}}{key} 1000000 x"));

@@ -106,9 +106,9 @@ impl Map {
 
     /// The notifications that a request causes.
     pub(super) fn events(&mut self, request: &str) -> String {
-        self.store.expect_news();
+        self.store.record_events();
         self.say(request);
-        let events = self.store.news().filter_map(|item| match item {
+        let events = self.store.events().filter_map(|item| match item {
             Item::Changed { event, .. } => Some(event),
             _ => None,
         });

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::bail;
 use server_kit::client::Connection;
 use server_kit::kv::group::{Group, NODES};
-use server_kit::kv::network::{Network, Passage};
+use server_kit::kv::network::{LinkFault, Network};
 use server_kit::kv::view::View;
 use tokio::time::sleep;
 
@@ -32,7 +32,7 @@ impl Subject {
         let mut group = Group::prepare(std::path::absolute(program)?)?;
         let (network, addresses) = Network::between(&group.peer_addresses()).await?;
         group.announce(&addresses);
-        group.found("raft").await?;
+        group.bootstrap("raft").await?;
 
         // A node that joins becomes a voter a little later. Wait for that, or the two nodes could
         // not elect a leader.
@@ -85,7 +85,7 @@ impl Subject {
                     .nodes()
                     .iter()
                     .flat_map(|node| [(id, node.id), (node.id, id)]);
-                network.trouble(directions, Passage::Closed);
+                network.inject(directions, LinkFault::Closed);
                 (group.addresses(), leader)
             }
         };
@@ -96,7 +96,7 @@ impl Subject {
     pub(super) fn heal(&mut self) {
         match self {
             Self::Mesh(cluster) => cluster.cut(&[]),
-            Self::Kv(_, network) => network.mend(),
+            Self::Kv(_, network) => network.heal(),
         }
     }
 

@@ -63,7 +63,7 @@ pub struct Node {
     log: PathBuf,
     process: Option<Child>,
     /// Whether the process is paused by SIGSTOP.
-    is_stopped: bool,
+    is_paused: bool,
     /// Whether the node is being removed from the group, so that its process may exit by itself.
     is_leaving: bool,
 }
@@ -98,7 +98,7 @@ impl Group {
             announced: None,
             log: directory.path().join(format!("n{id}.log")),
             process: None,
-            is_stopped: false,
+            is_paused: false,
             is_leaving: false,
         });
         Ok(Self {
@@ -137,7 +137,7 @@ impl Group {
     ///
     /// # Errors
     /// A command failed or a node did not start. The error includes its output.
-    pub async fn found(&mut self, protocol: impl AsRef<str>) -> anyhow::Result<()> {
+    pub async fn bootstrap(&mut self, protocol: impl AsRef<str>) -> anyhow::Result<()> {
         let member = self.nodes[0].address.to_string();
         for index in 0..NODES {
             if index == 0 {
@@ -235,16 +235,16 @@ impl Group {
     ///
     /// # Errors
     /// The node has no process.
-    pub fn stop(&mut self, index: usize, is_stopped: bool) -> anyhow::Result<()> {
+    pub fn set_paused(&mut self, index: usize, is_paused: bool) -> anyhow::Result<()> {
         let node = &mut self.nodes[index];
         let id = node.process.as_ref().and_then(Child::id);
-        let signal = if is_stopped {
+        let signal = if is_paused {
             Signal::STOP
         } else {
             Signal::CONT
         };
         loopback::process::signal(id.context("there is no process")?, signal)?;
-        node.is_stopped = is_stopped;
+        node.is_paused = is_paused;
         Ok(())
     }
 
@@ -341,7 +341,7 @@ impl Group {
         let mut views = Vec::with_capacity(NODES);
         for node in &self.nodes {
             let view = match node.process {
-                Some(_) if !node.is_stopped => View::of(node.address).await.ok(),
+                Some(_) if !node.is_paused => View::of(node.address).await.ok(),
                 Some(_) | None => None,
             };
             views.push(view);

@@ -30,15 +30,15 @@ const HELLO_BYTES_MAX: u32 = 16 << 10;
 const SLOW_DELAY: Duration = Duration::from_millis(80);
 
 /// A directed link: the ids of its sender and its receiver.
-pub type Way = (u64, u64);
+pub type Link = (u64, u64);
 
-/// The id that represents all nodes of other shards in a [`Way`], on the connections that they
+/// The id that represents all nodes of other shards in a [`Link`], on the connections that they
 /// open.
 pub const OTHER_SHARDS: u64 = 0;
 
 /// A fault on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Passage {
+pub enum LinkFault {
     /// Messages are delayed.
     Slow,
     /// Messages are held back until the link reopens.
@@ -46,7 +46,7 @@ pub enum Passage {
 }
 
 /// The faulty links. A link without an entry is healthy.
-type Faults = BTreeMap<Way, Passage>;
+type Faults = BTreeMap<Link, LinkFault>;
 
 /// All directed links between the nodes.
 #[derive(Debug)]
@@ -79,13 +79,13 @@ impl Network {
     }
 
     /// Injects a fault into these links.
-    pub fn trouble(&self, ways: impl IntoIterator<Item = Way>, passage: Passage) {
-        let ways = ways.into_iter().map(|way| (way, passage));
-        self.faults.send_modify(|faults| faults.extend(ways));
+    pub fn inject(&self, links: impl IntoIterator<Item = Link>, fault: LinkFault) {
+        let links = links.into_iter().map(|link| (link, fault));
+        self.faults.send_modify(|faults| faults.extend(links));
     }
 
     /// Heals all links.
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         self.faults.send_modify(Faults::clear);
     }
 }
@@ -124,9 +124,9 @@ async fn forward(
     }
 
     let (from, hello) = read_hello(&mut dialer).await?;
-    let way = (from, to);
+    let link = (from, to);
     select! {
-        () = wait_for_link(&mut faults, way) => {}
+        () = wait_for_link(&mut faults, link) => {}
         // If the dialer gives up before the link opens, the node never sees the connection.
         _ = dialer.peek(&mut byte) => return Ok(()),
     }
@@ -139,7 +139,7 @@ async fn forward(
     let (from_dialer, mut to_dialer) = dialer.split();
     let (mut from_node, to_node) = node.split();
     select! {
-        ended = relay(from_dialer, to_node, faults, way) => ended,
+        ended = relay(from_dialer, to_node, faults, link) => ended,
         ended = tokio::io::copy(&mut from_node, &mut to_dialer) => ended.map(drop),
     }
 }
@@ -163,12 +163,12 @@ async fn forward_between_shards(
     }
 }
 
-/// Copies one direction of a connection, subject to the faults of `way`.
+/// Copies one direction of a connection, subject to the faults of `link`.
 async fn relay(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
     mut faults: watch::Receiver<Faults>,
-    way: Way,
+    link: Link,
 ) -> io::Result<()> {
     let mut bytes = vec![0; 64 * 1024];
     loop {
@@ -176,7 +176,7 @@ async fn relay(
         if len == 0 {
             return Ok(());
         }
-        wait_for_link(&mut faults, way).await;
+        wait_for_link(&mut faults, link).await;
         to.write_all(&bytes[..len]).await?;
     }
 }
@@ -207,12 +207,12 @@ async fn read_hello(dialer: &mut TcpStream) -> io::Result<(u64, Vec<u8>)> {
     Ok((from, [HELLO_PREFIX, &len.to_le_bytes(), &body].concat()))
 }
 
-/// Waits for as long as the fault on `way`, if there is one, holds a message back.
-async fn wait_for_link(faults: &mut watch::Receiver<Faults>, way: Way) {
-    if faults.borrow().get(&way) == Some(&Passage::Slow) {
+/// Waits for as long as the fault on `link`, if there is one, holds a message back.
+async fn wait_for_link(faults: &mut watch::Receiver<Faults>, link: Link) {
+    if faults.borrow().get(&link) == Some(&LinkFault::Slow) {
         sleep(SLOW_DELAY).await;
     }
-    let is_open = |faults: &Faults| faults.get(&way) != Some(&Passage::Closed);
+    let is_open = |faults: &Faults| faults.get(&link) != Some(&LinkFault::Closed);
     // An error means that the network was dropped.
     let _ = faults.wait_for(is_open).await;
 }

@@ -10,7 +10,7 @@
 use resp::Protocol;
 use resp::encode::Encoder;
 
-use super::{Asker, Inner, Outbox, Slot};
+use super::{Inner, Outbox, ReplyHandle, Slot};
 use crate::base::backlog::{BACKLOG_BYTES_MAX, Backlog, KEPT_BYTES_MAX};
 use crate::base::budget::{EXCEEDED, NO_ROOM, REPLY_DROPPED, STEPS_MAX};
 
@@ -61,7 +61,7 @@ impl Inner {
     }
 
     /// Updates the connection's share of the backlog.
-    pub(super) fn weigh(&mut self) {
+    pub(super) fn update_share(&mut self) {
         self.share.set(self.kept());
     }
 }
@@ -92,7 +92,7 @@ impl Outbox {
 
     /// Runs `accept`. If it [reserves](Self::reserve) a slot for a pending reply, adds `steps` to
     /// that reservation.
-    pub fn promise<T>(&self, steps: usize, accept: impl FnOnce() -> T) -> T {
+    pub fn with_reservation<T>(&self, steps: usize, accept: impl FnOnce() -> T) -> T {
         let before = self.waiting();
         let result = accept();
 
@@ -102,7 +102,7 @@ impl Outbox {
             *held += steps;
             inner.held += steps;
             inner.share.backlog().spend(steps);
-            inner.weigh();
+            inner.update_share();
         }
         result
     }
@@ -119,7 +119,7 @@ impl Outbox {
     }
 }
 
-impl Asker {
+impl ReplyHandle {
     /// Writes the reply, within its reservation plus the free room of the backlog.
     pub fn answer(&self, cause: Cause, write: impl FnOnce(&mut Encoder<'_>)) {
         let inner = self.outbox.0.borrow();
@@ -167,21 +167,21 @@ mod tests {
             let backlog = Backlog::default();
             let outbox = Rc::<Outbox>::default();
             outbox.join(&backlog);
-            let place = outbox.promise(reserved, || outbox.reserve(0));
+            let place = outbox.with_reservation(reserved, || outbox.reserve(0));
             assert_eq!(backlog.used(), reserved);
             let mut others = backlog.share();
             others.set(BACKLOG_BYTES_MAX);
 
-            let asker = Asker {
+            let reply_to = ReplyHandle {
                 outbox,
                 place,
                 protocol: Protocol::Resp2,
             };
-            asker.answer(cause, |encoder| encoder.bulk(&value));
-            assert!(asker.outbox.0.borrow().out[1..].starts_with(expected.as_bytes()));
+            reply_to.answer(cause, |encoder| encoder.bulk(&value));
+            assert!(reply_to.outbox.0.borrow().out[1..].starts_with(expected.as_bytes()));
             drop(others);
-            assert_eq!(backlog.used(), asker.outbox.load().unread);
-            asker.outbox.close();
+            assert_eq!(backlog.used(), reply_to.outbox.load().unread);
+            reply_to.outbox.close();
             assert_eq!(backlog.used(), 0);
         }
     }
@@ -196,7 +196,7 @@ mod tests {
             assert!(encoder.spend(TURN_STEPS_MAX / 2))
         });
         assert!(!backlog.is_turn_over());
-        other.promise(TURN_STEPS_MAX / 2, || other.reserve(0));
+        other.with_reservation(TURN_STEPS_MAX / 2, || other.reserve(0));
         assert!(backlog.is_turn_over());
         backlog.begin_turn();
         assert!(!backlog.is_turn_over());

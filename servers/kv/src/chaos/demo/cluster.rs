@@ -195,7 +195,7 @@ async fn read_back(load: &Arc<Load>, nodes: &[SocketAddr]) -> anyhow::Result<Fin
             let mut replies = Vec::new();
             for number in (first..len).step_by(CLIENTS) {
                 load.input().key(number, &mut key);
-                replies.push((number, router.insist(&[b"GET", &key[..]]).await?));
+                replies.push((number, router.call_idempotent(&[b"GET", &key[..]]).await?));
             }
             anyhow::Ok(replies)
         }

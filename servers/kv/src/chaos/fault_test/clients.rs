@@ -42,7 +42,7 @@ pub struct Tally {
     /// Requests and transactions whose outcome is unknown.
     pub unknown: usize,
     /// Objects whose history is linearizable.
-    pub explained: usize,
+    pub linearizable: usize,
     /// Objects whose check took too many steps.
     pub undecided: usize,
     /// The longest time in which no client got a reply.
@@ -180,7 +180,7 @@ impl Clients {
 
         let mut tally = self.tally();
         match verdict {
-            Verdict::Linearizable => tally.explained += 1,
+            Verdict::Linearizable => tally.linearizable += 1,
             Verdict::Undecided => tally.undecided += 1,
             Verdict::Violation(counterexample) => {
                 tally.violation.get_or_insert(counterexample);

@@ -11,7 +11,7 @@ use proof_kit::Random;
 use tokio::time::{sleep, timeout};
 
 use super::clients::Clients;
-use super::network::{Network, OTHER_SHARDS, Passage};
+use super::network::{LinkFault, Network, OTHER_SHARDS};
 use crate::base::watch::wall_clock;
 use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
@@ -178,7 +178,7 @@ impl<'a> Faults<'a> {
     ///
     /// # Errors
     /// A process has exited by itself.
-    pub async fn strike(&mut self, rng: &mut Random) -> anyhow::Result<()> {
+    pub async fn inject(&mut self, rng: &mut Random) -> anyhow::Result<()> {
         let fault = rng.pick(self.possible);
         let random_node = rng.index(self.group.nodes().len());
         let is_at_leader = rng.chance(600);
@@ -203,7 +203,7 @@ impl<'a> Faults<'a> {
 
         match fault {
             Fault::Kill => self.group.kill(victim).await?,
-            Fault::Stop => self.group.stop(victim, true)?,
+            Fault::Stop => self.group.set_paused(victim, true)?,
             Fault::Cut | Fault::Deafen | Fault::Silence | Fault::Slow => {
                 self.disrupt_links(fault, node);
             }
@@ -214,7 +214,7 @@ impl<'a> Faults<'a> {
             }
             Fault::FillDisk => self.group.fill_disk(victim, true)?,
             Fault::Remove => {
-                // A removed node exits by itself. If the removal fails now, `mend` repeats it.
+                // A removed node exits by itself. If the removal fails now, `heal` repeats it.
                 self.group.leave(victim, true);
                 if let Some(leader) = leader {
                     self.remove(leader, node).await;
@@ -245,11 +245,11 @@ impl<'a> Faults<'a> {
             let outbound = (fault != Fault::Deafen).then_some((node, other));
             inbound.into_iter().chain(outbound)
         });
-        let passage = match fault {
-            Fault::Slow => Passage::Slow,
-            _ => Passage::Closed,
+        let link_fault = match fault {
+            Fault::Slow => LinkFault::Slow,
+            _ => LinkFault::Closed,
         };
-        self.network.trouble(links, passage);
+        self.network.inject(links, link_fault);
     }
 
     /// Sends `FLUSHALL` to a node, and records it in the histories.
@@ -310,9 +310,9 @@ impl<'a> Faults<'a> {
     ///
     /// # Errors
     /// The group does not recover, or a process ended by itself.
-    pub async fn mend(&mut self) -> anyhow::Result<()> {
+    pub async fn heal(&mut self) -> anyhow::Result<()> {
         self.group.check()?;
-        self.network.mend();
+        self.network.heal();
 
         let victims = core::mem::take(&mut self.victims);
         for (victim, fault) in &victims {
@@ -324,7 +324,7 @@ impl<'a> Faults<'a> {
                     self.group.start(*victim)?;
                     self.group.set_clock(*victim, self.skew).await?;
                 }
-                Fault::Stop => self.group.stop(*victim, false)?,
+                Fault::Stop => self.group.set_paused(*victim, false)?,
                 Fault::SetClock => self.group.set_clock(*victim, self.skew).await?,
                 Fault::FillDisk => self.group.fill_disk(*victim, false)?,
                 _ => {}

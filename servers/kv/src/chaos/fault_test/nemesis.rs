@@ -49,7 +49,7 @@ impl Nemesis<'_> {
 
         let start = Instant::now();
         for group in &mut self.groups {
-            group.mend().await?;
+            group.heal().await?;
         }
         if let Some(shards) = shards {
             shards.check_at_rest(self.clients).await?;
@@ -68,7 +68,7 @@ impl Nemesis<'_> {
         self.wait(QUIET_TIME).await;
         for time in [SECOND_FAULT_DELAY, FAULT_DURATION] {
             let index = self.rng.index(self.groups.len());
-            self.groups[index].strike(&mut self.rng).await?;
+            self.groups[index].inject(&mut self.rng).await?;
             self.wait(time).await;
         }
 

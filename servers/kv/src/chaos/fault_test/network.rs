@@ -1,6 +1,6 @@
 //! A proxy between the nodes that injects partitions and delays.
 
-pub use server_kit::kv::network::{Network, OTHER_SHARDS, Passage, Way};
+pub use server_kit::kv::network::{Link, LinkFault, Network, OTHER_SHARDS};
 
 #[cfg(test)]
 mod tests {
@@ -42,7 +42,7 @@ mod tests {
         let mut bytes = [0; 5];
         stream.read_exact(&mut bytes).await.unwrap();
 
-        network.trouble([(1, 2)], Passage::Closed);
+        network.inject([(1, 2)], LinkFault::Closed);
         dialer.write_all(b"later").await.unwrap();
         // The other direction is open.
         stream.write_all(b"there").await.unwrap();
@@ -52,7 +52,7 @@ mod tests {
             _ = stream.read_exact(&mut bytes) => panic!("the way is closed"),
             () = sleep(Duration::from_millis(100)) => {}
         }
-        network.mend();
+        network.heal();
         stream.read_exact(&mut bytes).await.unwrap();
         assert_eq!(&bytes, b"later");
     }

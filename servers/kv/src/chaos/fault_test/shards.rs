@@ -158,7 +158,9 @@ impl Shards {
     /// Checks that the shard with this index commits a write.
     pub(super) async fn check_serves(&self, index: usize) -> anyhow::Result<()> {
         let mut router = Router::new(self.nodes[index * NODES..][..NODES].to_vec());
-        let reply = router.insist(&["DEL", &self.home_keys[index]]).await;
+        let reply = router
+            .call_idempotent(&["DEL", &self.home_keys[index]])
+            .await;
         let reply = reply.unwrap_or_else(|error| error.to_string());
         ensure!(
             reply == ":0",
@@ -189,11 +191,11 @@ impl Shards {
             let key = marker(tag);
             // `MAXLEN 0` keeps the stream empty, so the new id depends on the stored last id alone.
             let id = router
-                .insist(&["XADD", &key, "NOMKSTREAM", "MAXLEN", "0", "*", "f", "v"])
+                .call_idempotent(&["XADD", &key, "NOMKSTREAM", "MAXLEN", "0", "*", "f", "v"])
                 .await?;
             if id == "null" {
                 router
-                    .insist(&["XADD", &key, &format!("{MARKER_TIME}0"), "f", "v"])
+                    .call_idempotent(&["XADD", &key, &format!("{MARKER_TIME}0"), "f", "v"])
                     .await?;
                 missing.push(tag);
                 *last = 0;
@@ -204,7 +206,7 @@ impl Shards {
 
                 // The remaining TTL and the time since the renewal must add up to the full TTL.
                 let left: u128 = router
-                    .insist(&["PTTL", &key])
+                    .call_idempotent(&["PTTL", &key])
                     .await?
                     .trim_start_matches(':')
                     .parse()
@@ -218,13 +220,13 @@ impl Shards {
 
             *renewed = Instant::now();
             router
-                .insist(&["PEXPIRE", &key, &MARKER_TTL_MILLIS.to_string()])
+                .call_idempotent(&["PEXPIRE", &key, &MARKER_TTL_MILLIS.to_string()])
                 .await?;
         }
 
         // Make one slot too large for a single chunk, so that moves of several chunks are tested.
         router
-            .insist(&["SETRANGE", "{0}ballast", "550000", "x"])
+            .call_idempotent(&["SETRANGE", "{0}ballast", "550000", "x"])
             .await?;
         Ok(missing)
     }

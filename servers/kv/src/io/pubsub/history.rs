@@ -23,7 +23,7 @@ pub struct Place {
 
 impl Place {
     /// The position after all changes of `entry`, and before those of the next entry.
-    pub fn behind(entry: LogIndex) -> Self {
+    pub fn after_entry(entry: LogIndex) -> Self {
         let index = entry.next().value();
         Self { index, number: 0 }
     }
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn changes_after_a_position_are_complete_or_refused() {
         let mut history = History::new(4 * PAGE_BYTES);
-        history.restart(Place::behind(LogIndex::new(6)));
+        history.restart(Place::after_entry(LogIndex::new(6)));
         assert!(history.after(Place::default()).is_none());
         let keys: Vec<Vec<u8>> = (0..700).map(|len| vec![b'k'; len]).collect();
         let mut all = Vec::new();

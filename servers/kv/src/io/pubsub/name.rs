@@ -1,7 +1,7 @@
 //! Parses channel names and patterns into what they subscribe to.
 
 use super::Place;
-use crate::state::command::Audience;
+use crate::state::command::SubscriptionKind;
 
 /// The prefix of Redis's notification channel for a key, whose messages are events.
 pub(super) const KEYSPACE: &[u8] = b"__keyspace@0__:";
@@ -37,16 +37,16 @@ impl Table {
 
     /// The tables of one subscribe command. `Name::new` relies on their order: ordinary
     /// subscriptions, notifications, watchers.
-    pub(super) fn of(audience: Audience) -> &'static [Self] {
-        match audience {
-            Audience::Channel => &[Self::Channels, Self::NoticeChannels, Self::Keys],
-            Audience::Pattern => &[Self::Patterns, Self::NoticePatterns, Self::KeyPatterns],
-            Audience::Shard => &[Self::Shards],
+    pub(super) fn of(kind: SubscriptionKind) -> &'static [Self] {
+        match kind {
+            SubscriptionKind::Channel => &[Self::Channels, Self::NoticeChannels, Self::Keys],
+            SubscriptionKind::Pattern => &[Self::Patterns, Self::NoticePatterns, Self::KeyPatterns],
+            SubscriptionKind::Shard => &[Self::Shards],
         }
     }
 
     pub(super) fn has_patterns(self) -> bool {
-        Self::of(Audience::Pattern).contains(&self)
+        Self::of(SubscriptionKind::Pattern).contains(&self)
     }
 
     pub(super) fn has_watchers(self) -> bool {
@@ -70,11 +70,11 @@ pub struct Name<'a> {
 
 impl<'a> Name<'a> {
     /// Parses a name. Returns `None` for a watcher's name without a valid position.
-    pub fn new(audience: Audience, text: &'a [u8]) -> Option<Self> {
+    pub fn new(kind: SubscriptionKind, text: &'a [u8]) -> Option<Self> {
         let mut target = text;
         let mut after = None;
         let mut shard = UNSHARDED;
-        let table = match (Table::of(audience), text.strip_prefix(b"__changes@")) {
+        let table = match (Table::of(kind), text.strip_prefix(b"__changes@")) {
             ([_, _, watchers], Some(rest)) => {
                 let (place, rest) = rest.split_at(memchr::memmem::find(rest, b"__:")?);
                 target = rest.get(3..)?;

@@ -67,7 +67,7 @@ impl Outgoing {
         };
         // Messages after a `Relayed` item came from another shard. Sharded ones are never relayed.
         let published = store
-            .news()
+            .events()
             .take_while(|item| !matches!(item, Item::Relayed { .. }))
             .filter_map(|item| match item {
                 Item::Published {
@@ -171,7 +171,7 @@ fn a_removed_shard_without_a_task_does_not_block_publishers() {
         is_sharded: false,
     };
     let mut is_full_after = |change| {
-        store.expect_news();
+        store.record_events();
         store.replay(&Operation { stamp, change });
         outgoing.add(LogIndex::new(1), &store, true);
         outgoing.is_full()

@@ -12,7 +12,7 @@ use crate::state::store::{Shard, Store, slot_of};
 impl Hub {
     /// Adopts the shard of `store`, which is up to date as of entry `last`. Watchers of keys in
     /// slots that the shard does not hold receive `moved`.
-    pub fn follow(&self, last: LogIndex, store: &Store) {
+    pub fn update_shard(&self, last: LogIndex, store: &Store) {
         let inner = &mut *self.inner.borrow_mut();
         inner.shard = store.shard().map(Shard::id);
         if let Some(shard) = store.shard() {
@@ -34,7 +34,7 @@ impl Inner {
     /// Handles slots that have left this shard: watchers of their keys receive `moved`, and
     /// subscriptions to their sharded channels end.
     pub(super) fn slots_left(&mut self, entry: LogIndex, is_gone: impl Fn(u16) -> bool) {
-        let moved = notice(Place::behind(entry), "moved");
+        let moved = notice(Place::after_entry(entry), "moved");
         for topic in self.topics(Table::Keys, &is_gone) {
             self.batch.add(
                 &topic,

@@ -12,14 +12,18 @@ use super::topic::Listener;
 use super::{Hub, Name, Place};
 use crate::base::backlog::{Backlog, KEPT_BYTES_MAX, Share};
 use crate::base::outbox::Outbox;
-use crate::state::command::Audience;
+use crate::state::command::SubscriptionKind;
 
 /// The memory limit for the subscriptions of one client.
 pub const SUBSCRIBED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The memory that is counted for a subscription, besides its name.
 const SUBSCRIPTION_BYTES: usize = 256;
 
-const AUDIENCES: [Audience; 3] = [Audience::Channel, Audience::Pattern, Audience::Shard];
+const KINDS: [SubscriptionKind; 3] = [
+    SubscriptionKind::Channel,
+    SubscriptionKind::Pattern,
+    SubscriptionKind::Shard,
+];
 
 /// The subscriptions of one client. Dropping this ends them all.
 #[derive(Debug)]
@@ -27,7 +31,8 @@ pub struct Subscriber {
     hub: Rc<Hub>,
     id: u64,
     listener: Rc<Listener>,
-    /// The subscribed names, indexed by `Audience`: channels, patterns and sharded channels.
+    /// The subscribed names, indexed by `SubscriptionKind`: channels, patterns and sharded
+    /// channels.
     names: [BTreeSet<Box<[u8]>>; 3],
     /// The memory that is counted for all subscriptions.
     size: usize,
@@ -55,12 +60,12 @@ impl Subscriber {
     }
 
     /// Sets the RESP version in which the client receives messages.
-    pub fn speak(&self, protocol: Protocol) {
+    pub fn set_protocol(&self, protocol: Protocol) {
         self.listener.protocol.set(protocol);
     }
 
     /// Updates the client's share of the backlog, after it has read some messages.
-    pub fn weigh(&self) {
+    pub fn account_unread(&self) {
         self.listener.account_unread(0);
     }
 
@@ -81,9 +86,9 @@ impl Subscriber {
 
     /// Records and confirms a subscription. It receives no messages until the caller has let it
     /// [catch up](Self::catch_up) from the returned position.
-    pub fn subscribe(&mut self, audience: Audience, name: &Name<'_>, now: Place) -> Place {
-        let is_new = self.names[audience as usize].insert(name.text.into());
-        self.confirm(audience, "subscribe", Some(name.text));
+    pub fn subscribe(&mut self, kind: SubscriptionKind, name: &Name<'_>, now: Place) -> Place {
+        let is_new = self.names[kind as usize].insert(name.text.into());
+        self.confirm(kind, "subscribe", Some(name.text));
         if is_new {
             self.resize(self.size + Self::size_of(name.text));
         }
@@ -104,35 +109,35 @@ impl Subscriber {
 
     /// Tells a watcher that this node has no leader, instead of letting it catch up. `place` is the
     /// position from which it can resume elsewhere.
-    pub fn turn_away(&self, name: &Name<'_>, place: Place) {
+    pub fn send_leaderless(&self, name: &Name<'_>, place: Place) {
         self.hub.send_leaderless(name, place, &self.listener);
     }
 
     /// Ends a subscription, if there is one, and confirms it.
-    pub fn unsubscribe(&mut self, audience: Audience, name: &[u8]) {
-        if self.names[audience as usize].remove(name) {
+    pub fn unsubscribe(&mut self, kind: SubscriptionKind, name: &[u8]) {
+        if self.names[kind as usize].remove(name) {
             self.resize(self.size - Self::size_of(name));
-            self.hub.remove(audience, name, self.id);
+            self.hub.remove(kind, name, self.id);
         }
-        self.confirm(audience, "unsubscribe", Some(name));
+        self.confirm(kind, "unsubscribe", Some(name));
     }
 
     /// Ends the subscriptions to sharded channels whose slots have moved to another shard.
     pub fn drop_moved(&mut self) {
         for name in self.listener.moved.take() {
-            self.unsubscribe(Audience::Shard, &name);
+            self.unsubscribe(SubscriptionKind::Shard, &name);
         }
     }
 
     /// Ends all subscriptions of one kind. As in Redis, it sends a confirmation even if there are
     /// none.
-    pub fn unsubscribe_all(&mut self, audience: Audience) {
-        let names = self.names[audience as usize].clone();
+    pub fn unsubscribe_all(&mut self, kind: SubscriptionKind) {
+        let names = self.names[kind as usize].clone();
         if names.is_empty() {
-            self.confirm(audience, "unsubscribe", None);
+            self.confirm(kind, "unsubscribe", None);
         }
         for name in names {
-            self.unsubscribe(audience, &name);
+            self.unsubscribe(kind, &name);
         }
     }
 
@@ -143,12 +148,12 @@ impl Subscriber {
 
     /// Sends the confirmation of a `subscribe` or `unsubscribe`, with the number of subscriptions
     /// that the client now has. As in Redis, sharded channels are counted separately.
-    fn confirm(&self, audience: Audience, verb: &str, name: Option<&[u8]>) {
+    fn confirm(&self, kind: SubscriptionKind, verb: &str, name: Option<&[u8]>) {
         let [channels, patterns, shards] = self.counts();
-        let (prefix, count) = match audience {
-            Audience::Channel => ("", channels + patterns),
-            Audience::Pattern => ("p", channels + patterns),
-            Audience::Shard => ("s", shards),
+        let (prefix, count) = match kind {
+            SubscriptionKind::Channel => ("", channels + patterns),
+            SubscriptionKind::Pattern => ("p", channels + patterns),
+            SubscriptionKind::Shard => ("s", shards),
         };
         let protocol = self.listener.protocol.get();
         self.listener.outbox.reply(|out| {
@@ -166,9 +171,9 @@ impl Subscriber {
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        for (audience, names) in AUDIENCES.into_iter().zip(&self.names) {
+        for (kind, names) in KINDS.into_iter().zip(&self.names) {
             for name in names {
-                self.hub.remove(audience, name, self.id);
+                self.hub.remove(kind, name, self.id);
             }
         }
     }

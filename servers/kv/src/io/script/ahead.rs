@@ -7,7 +7,7 @@
 //! nothing.
 //!
 //! For each attempt, the caller calls [`Ahead::advance`], and passes the new log entries to
-//! [`Ahead::take`]. If the attempt writes, the caller then calls [`Ahead::confirm`] if its
+//! [`Ahead::add_entry`]. If the attempt writes, the caller then calls [`Ahead::confirm`] if its
 //! transaction entered the log, or else [`Ahead::forget`].
 
 use std::collections::HashMap;
@@ -74,7 +74,7 @@ struct DeferredOperation {
 
 impl Ahead {
     /// Moves to a new horizon. Returns the last index that the view already covers: the caller must
-    /// pass all later entries to [`take`](Self::take).
+    /// pass all later entries to [`add_entry`](Self::add_entry).
     pub fn advance(&mut self, horizon: Horizon) -> LogIndex {
         // Another leader may have replaced the entries that the view was built from.
         if horizon.leadership != self.horizon.leadership {
@@ -127,7 +127,7 @@ impl Ahead {
     }
 
     /// Adds the next pending entry to the view. `store` is the applied map.
-    pub fn take(&mut self, index: LogIndex, bytes: &[u8], store: &Store) {
+    pub fn add_entry(&mut self, index: LogIndex, bytes: &[u8], store: &Store) {
         let Ok(operation) = Operation::decode(bytes) else {
             return;
         };

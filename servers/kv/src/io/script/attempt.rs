@@ -33,7 +33,7 @@ pub struct Attempt<'a> {
     draft: Draft,
     /// The read set: the keys whose fingerprints the draft requires.
     read_set: BTreeSet<Box<[u8]>>,
-    has_looked: bool,
+    has_read: bool,
     has_written: bool,
     /// The attempt has removed every key, so later commands do not depend on earlier values.
     has_cleared: bool,
@@ -53,7 +53,7 @@ impl<'a> Attempt<'a> {
             now,
             draft: Draft::default(),
             read_set: BTreeSet::new(),
-            has_looked: false,
+            has_read: false,
             has_written: false,
             has_cleared: false,
             spent: 0,
@@ -66,8 +66,8 @@ impl<'a> Attempt<'a> {
     }
 
     /// Whether the attempt's replies depend on the contents of the map.
-    pub fn has_looked(&self) -> bool {
-        self.has_looked
+    pub fn has_read(&self) -> bool {
+        self.has_read
     }
 
     /// Whether the attempt has made a write, and so has to enter the log.
@@ -168,7 +168,7 @@ impl<'a> Attempt<'a> {
     }
 
     fn try_read(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
-        self.has_looked = true;
+        self.has_read = true;
         if read.first_key().is_none() {
             return self.read_keyspace(read, encoder);
         }
@@ -190,7 +190,7 @@ impl<'a> Attempt<'a> {
     /// Adds `key` to the read set at its first use: when the transaction is applied, the key must
     /// have the fingerprint that it has in the view now.
     fn require(&mut self, key: &[u8]) {
-        self.has_looked = true;
+        self.has_read = true;
         if !self.has_cleared && !self.read_set.contains(key) && self.spend(ITEM + key.len()) {
             self.read_set.insert(key.into());
             let fingerprint = self.fingerprint(key);

@@ -18,7 +18,7 @@ use resp::encode::Encoder;
 
 use super::bounds::{Bounds, Excess, MEMORY_BYTES_MAX, WRITTEN_BYTES_MAX};
 use super::{Attempt, bit, convert, json, msgpack, sha1, strings};
-use crate::state::answer::accepted;
+use crate::state::answer::for_each_request;
 use crate::state::command::{self, Call, Command, CommandError, Session};
 
 /// Lua instructions between time checks. It is low because a single instruction may copy all of a
@@ -233,7 +233,7 @@ impl Interpreter {
         attempt: &mut Attempt<'_>,
         encoder: &mut Encoder<'_>,
     ) -> mlua::Result<()> {
-        accepted(request, |args| match command::parse(args) {
+        for_each_request(request, |args| match command::parse(args) {
             Ok(Command::Read(read)) => attempt.read(&read, encoder),
             Ok(Command::Write(_)) if call.is_read_only => {
                 encoder.error("ERR Write commands are not allowed from read-only scripts.");

@@ -1,16 +1,16 @@
--- Makes the world in which scripts run. Returns the functions that compile a script and run one.
+-- Builds the sandbox for scripts. Returns two functions: one compiles a script, and one runs it.
 --
--- The time of a script is checked between its instructions. So no function may stay here that can take much longer in one call
--- than the memory of a script explains.
+-- The time limit is checked only between Lua instructions. So the sandbox must not expose a
+-- native function whose single call can run much longer than the script's memory limit implies.
 local native = ...
 local describe, locate = native.describe, native.locate
 local error, pcall, rawset, select, tonumber, type = error, pcall, rawset, select, tonumber, type
 local floor = math.floor
 
--- This belongs to the run that is under way, as redis.call, KEYS and ARGV do.
+-- The random generator's state. Like redis.call, KEYS and ARGV, it is reset for each run.
 local seed
 
--- Scripts share their globals and libraries, so they get views that they cannot change.
+-- All scripts share globals and libraries, so they get read-only views. Maps a view to its table.
 local sealed = {}
 local function refuse()
   error("Attempt to modify a readonly table", 2)
@@ -21,7 +21,7 @@ local function seal(library)
   return view
 end
 
--- A table with holes can claim any length, and these functions count up to it.
+-- A sparse table can report any length, and the table functions loop up to it. So it is capped.
 local LENGTH_MAX = 2 ^ 22
 local function check(list, position)
   position = tonumber(position) or 0
@@ -71,7 +71,7 @@ function string.rep(text, count)
 end
 getmetatable("").__metatable = false
 
--- Every run draws new numbers, unless it gives a seed.
+-- Each run gets different random numbers, unless the script sets a seed.
 function math.randomseed(number)
   seed = floor(number) % 2147483646 + 1
 end
@@ -129,7 +129,7 @@ function redis.set_repl(targets)
 end
 function redis.log() end
 
--- describe fails again if the script went beyond a bound, so that cannot be caught.
+-- Finishes a pcall or xpcall. describe raises again if a limit was exceeded, so none is catchable.
 local function caught(handle, is_done, ...)
   if is_done then
     return true, ...
@@ -148,7 +148,7 @@ local globals = {
   bit = seal(native.bit), cjson = seal(native.cjson), cmsgpack = seal(native.cmsgpack), math = seal(math), redis = seal(redis),
   string = seal(string), table = seal(lists),
 }
--- A view lists what its library holds, and never hands out the library itself.
+-- Iterating over a view yields the contents of its library, but never the writable library itself.
 function globals.next(list, key)
   return next(sealed[list] or list, key)
 end
@@ -181,7 +181,7 @@ end
 function globals.pcall(...)
   return caught(nil, pcall(...))
 end
--- Lua's own xpcall would run the handler while the time is not checked.
+-- Lua's own xpcall would run the error handler with the time check disabled.
 function globals.xpcall(work, handle)
   return caught(handle, pcall(work))
 end
@@ -195,7 +195,7 @@ function globals.unpack(list, ...)
   local first, last = ...
   check(nil, first)
   check(nil, last)
-  -- Arguments and results share 8,000 stack slots, so absent arguments must not become nils.
+  -- Arguments and results share 8,000 stack slots, so do not pass omitted arguments as nil.
   return unpack(list, ...)
 end
 setmetatable(globals, {
@@ -205,7 +205,7 @@ setmetatable(globals, {
 })
 globals._G = seal(globals)
 
--- Returns the script, or why there is none.
+-- Returns the compiled script, bound to the read-only globals, or an error message.
 local function compile(read, name)
   local script, failure = load(read, name)
   return script and setfenv(script, globals._G) or failure

@@ -11,7 +11,7 @@ use raft_core::LogIndex;
 use super::*;
 use crate::base::timestamp::{Now, Timestamp};
 use crate::io::pubsub::Hub;
-use crate::state::answer::{self, Reply, accepted};
+use crate::state::answer::{self, Reply, for_each_request};
 use crate::state::command::{self, Command, Script};
 use crate::state::operation::{Change, Operation};
 use crate::state::store::{Outcome, Store};
@@ -20,7 +20,7 @@ use crate::state::store::{Outcome, Store};
 fn with_command(words: &[&str], mut visit: impl FnMut(Command<'_>)) {
     let mut request = Vec::new();
     resp::encode::request(&mut request, words.iter().map(|word| word.as_bytes()));
-    accepted(&request, |args| visit(command::parse(args).unwrap()));
+    for_each_request(&request, |args| visit(command::parse(args).unwrap()));
 }
 
 /// Runs a script on an empty map, and returns its reply as text.
@@ -318,7 +318,8 @@ impl Leader {
         });
         for (bytes, index) in self.log.iter().zip(applied.value() + 1..) {
             if index > known.value() {
-                self.ahead.take(LogIndex::new(index), bytes, &self.store);
+                self.ahead
+                    .add_entry(LogIndex::new(index), bytes, &self.store);
             }
         }
 

@@ -17,7 +17,7 @@ use tracing::info;
 
 use super::index::{CUT_SIZE, Format, Index};
 use super::layout::{self, ADDRESSES, AMNESIA, JOINING, Layout, SETTINGS};
-use super::released::{self, Released};
+use super::released::{self, LegacyDatabase};
 use super::watched::Watched;
 use super::{Journal, Snapshots, history};
 use crate::base::PROGRAM;
@@ -52,7 +52,7 @@ pub struct DataDirectory<D: Directory = Folder> {
 /// The journal, in either layout.
 #[derive(Debug)]
 enum Contents<D: Directory> {
-    Released(Released),
+    Released(LegacyDatabase),
     Current(Box<Journal<D>>),
 }
 
@@ -245,7 +245,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
     }
 
     fn load_released(directory: &mut D) -> anyhow::Result<(Contents<D>, Vec<u8>)> {
-        let (released, mut settings) = Released::open(directory.clone())?;
+        let (released, mut settings) = LegacyDatabase::open(directory.clone())?;
         // Earlier releases kept the settings' second line in a file of its own.
         settings.push(b'\n');
         settings.extend(file::read(directory, ADDRESSES)?.unwrap_or_default());

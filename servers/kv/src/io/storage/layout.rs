@@ -16,7 +16,7 @@ use node_io::{Directory, Error, Identity, Journal, file};
 
 use super::history::{self, LINEAGE};
 use super::journal::STREAM;
-use super::released::{self, Released};
+use super::released::{self, LegacyDatabase};
 
 pub(super) const SETTINGS: &str = "settings";
 /// The part of the settings that earlier releases kept outside their database.
@@ -173,7 +173,7 @@ pub(super) fn migrate<D: Directory + Clone>(
     mut directory: D,
     options: Options,
     node: (&Identity, &[u8]),
-    released: &Released,
+    released: &LegacyDatabase,
 ) -> anyhow::Result<Journal<D>> {
     // Set the flag, and discard the files of any earlier attempt.
     let begun = create_flag(&mut directory, MIGRATING);
@@ -197,7 +197,7 @@ pub(super) fn migrate<D: Directory + Clone>(
 }
 
 /// Appends all records of the old database to the new journal.
-fn copy<D: Directory>(from: &Released, to: &mut Journal<D>) -> anyhow::Result<()> {
+fn copy<D: Directory>(from: &LegacyDatabase, to: &mut Journal<D>) -> anyhow::Result<()> {
     let mut batch = Batch::new();
     let mut copied = Ok(());
     from.records(|record| {

@@ -50,8 +50,10 @@ fn new_node() -> SimulatedDirectory {
 /// The values of the entries after index `after`, up to the first gap.
 fn values(journal: &Journal<SimulatedDirectory>, index: &Index, after: u8) -> Vec<u8> {
     let plan = index.plan(u64::from(after) + 1, 255);
-    let loan = journal.reader(&Numbered).lend(&plan, after.into(), 255);
-    loan.unwrap_or_default().entries
+    let stored = journal
+        .reader(&Numbered)
+        .read_entries(&plan, after.into(), 255);
+    stored.unwrap_or_default().entries
 }
 
 proptest! {

@@ -16,7 +16,7 @@ const MISSING: &str = "the journal lacks an entry of the log";
 
 /// Encoded entries that were read from the journal for a member that is catching up.
 #[derive(Debug, Default)]
-pub struct Loan {
+pub struct StoredEntries {
     /// The entry before `entries`. It is empty if the plan did not include that entry.
     pub previous: Vec<u8>,
     /// One or more consecutive entries.
@@ -79,27 +79,29 @@ impl<D: Directory> Reader<D> {
     }
 
     /// Reads the entries after index `after`: as many as fit into `bytes_max`, but at least one.
-    pub(super) fn lend(
+    pub(super) fn read_entries(
         &mut self,
         plan: &Plan,
         after: u64,
         bytes_max: usize,
-    ) -> anyhow::Result<Loan> {
-        let mut loan = Loan::default();
+    ) -> anyhow::Result<StoredEntries> {
+        let mut stored = StoredEntries::default();
         self.read(plan, |first, entries| {
             for (index, entry) in (first..).zip(entries) {
                 if index == after {
-                    loan.previous = entry.to_vec();
-                } else if loan.entries.is_empty() || loan.entries.len() + entry.len() <= bytes_max {
-                    loan.entries.extend_from_slice(entry);
+                    stored.previous = entry.to_vec();
+                } else if stored.entries.is_empty()
+                    || stored.entries.len() + entry.len() <= bytes_max
+                {
+                    stored.entries.extend_from_slice(entry);
                 } else {
                     return Ok(ControlFlow::Break(()));
                 }
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        ensure!(!loan.entries.is_empty(), MISSING);
-        Ok(loan)
+        ensure!(!stored.entries.is_empty(), MISSING);
+        Ok(stored)
     }
 
     /// Applies the entries after `applied` to the map, up to the newest cut. Later entries are in

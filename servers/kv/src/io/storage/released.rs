@@ -35,9 +35,9 @@ const REMEDY: &str = "remove this node from its cluster and let it join again wi
 
 /// The open journal of an earlier release. The option is `None` only during the drop.
 #[derive(Debug)]
-pub(super) struct Released(Option<Database>);
+pub(super) struct LegacyDatabase(Option<Database>);
 
-impl Released {
+impl LegacyDatabase {
     /// Opens the database, and returns it with the node's settings.
     pub(super) fn open(
         mut directory: impl Directory + Send + 'static,
@@ -84,7 +84,7 @@ impl Released {
     }
 }
 
-impl Drop for Released {
+impl Drop for LegacyDatabase {
     /// redb commits once more when it is closed, and may find damage only then.
     fn drop(&mut self) {
         let _ = guarded(|| {

@@ -32,12 +32,12 @@ const EMPTY_FRAME: [u8; 4] = [0; 4];
 
 /// Translates between the old handshake and the greetings of `node-io`.
 #[derive(Debug, Default)]
-pub struct Released {
+pub struct LegacyHandshake {
     /// The address given to `presume_met_at`.
     presumed: Mutex<Option<String>>,
 }
 
-impl Released {
+impl LegacyHandshake {
     /// Sets the address at which dialers with the old handshake are presumed to have met this node,
     /// since their hello does not say. While one is set, a member of another group that dials this
     /// node stops it. That is harmless only while the node is not serving yet.
@@ -76,7 +76,7 @@ impl Released {
     }
 }
 
-impl Legacy for Released {
+impl Legacy for LegacyHandshake {
     fn hello(&self, own: &Greeting) -> Vec<u8> {
         // A node of kv always knows its group, and which node it dials.
         let (Some(group), Some(to), Some(hello)) =
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn the_hellos_of_both_releases_are_written_and_read_and_nothing_else_is() {
-        let released = Released::default();
+        let released = LegacyHandshake::default();
         for (hello, len, tail) in [
             (greeting(None, false), b"\x24\0", &b"\x03a:2"[..]),
             (greeting(Some(0xab), true), b"\x2d\0", b"\x0ca:2 ab moved"),
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn an_answer_names_versions_and_a_start_number_and_the_first_release_says_nothing() {
-        let released = Released::default();
+        let released = LegacyHandshake::default();
         let own = greeting(Some(5), false);
         let read = |bytes: &[u8]| {
             for end in 0..bytes.len() {

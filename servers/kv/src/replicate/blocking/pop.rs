@@ -14,7 +14,7 @@ use resp::decode::{Args, OwnedArgs};
 
 use crate::replicate::admit::Admission;
 use crate::replicate::replica::{Replica, Taken};
-use crate::state::answer::{Inquiry, Reply, Script};
+use crate::state::answer::{PendingRead, Reply, TransactionReplies};
 use crate::state::command::{self, Command, Write};
 use crate::state::types::TypedChange;
 
@@ -147,7 +147,10 @@ impl Pop {
         // On a node that does not lead, the write gets the client redirected.
         let is_due = source.is_some() || !admission.engine.leads();
         let Some((mut key, mut change)) = self.change().filter(|_| is_due) else {
-            return admission.read(Inquiry::Each(Script::default()), self.keys().next());
+            return admission.read(
+                PendingRead::Each(TransactionReplies::default()),
+                self.keys().next(),
+            );
         };
 
         // A key that got another type during the wait must not fail the pop, so pop only from the

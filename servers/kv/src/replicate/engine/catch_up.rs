@@ -13,7 +13,7 @@ use raft_core::{Body, Entries, Fetch, Piece, Receipt, Snapshot, wire};
 use tracing::{error, info};
 
 use super::machine::Machine;
-use crate::io::storage::{Job, Loan, Storage};
+use crate::io::storage::{Job, Storage, StoredEntries};
 use crate::replicate::common::Common;
 
 const CHUNK_BYTES_MAX: u64 = 960 * 1024;
@@ -101,7 +101,7 @@ impl CatchUp {
             } else if !self.fetches.iter().any(is_duplicate) {
                 common
                     .log
-                    .lend(after, last, fetch.bytes_max() as usize, &common.storage);
+                    .read_entries(after, last, fetch.bytes_max() as usize, &common.storage);
                 self.fetches.push_back(fetch);
             }
         }
@@ -118,17 +118,17 @@ impl CatchUp {
         });
     }
 
-    /// Completes the oldest journal read, and sends its entries if they are still needed. `loan` is
-    /// `None` if the read failed. Raft repeats a request that stays unanswered.
+    /// Completes the oldest journal read, and sends its entries if they are still needed. `stored`
+    /// is `None` if the read failed. Raft repeats a request that stays unanswered.
     pub(super) fn send_fetched(
         &mut self,
-        loan: Option<Loan>,
+        stored: Option<StoredEntries>,
         raft: &mut Machine,
         common: &mut Common,
         buffer: &mut [u8],
     ) -> Option<()> {
         let fetch = self.fetches.pop_front()?;
-        let loan = loan?;
+        let stored = stored?;
         let link = common
             .links
             .find(fetch.to())
@@ -136,7 +136,7 @@ impl CatchUp {
 
         // The append needs the id of the preceding entry. If a snapshot ends there, the journal no
         // longer has that entry, but the snapshot's cut has its id.
-        let previous = match Entries::from_bytes(&loan.previous)
+        let previous = match Entries::from_bytes(&stored.previous)
             .iter(fetch.after())
             .next()
         {
@@ -144,7 +144,7 @@ impl CatchUp {
             None => common.log.index().cut(fetch.after().value())?.snapshot.last,
         };
 
-        match raft.lend(common.watch.now(), &fetch, previous, &loan.entries) {
+        match raft.lend(common.watch.now(), &fetch, previous, &stored.entries) {
             Ok(transmit) => link.push_frame(wire::encode(&transmit.message, buffer).ok()?),
             Err(LendError::NotWanted | LendError::Faulted(_)) => {}
             Err(refused) => {
@@ -170,7 +170,7 @@ impl CatchUp {
             let last = snapshot.last.index;
             info!("receiving a snapshot of {size} bytes as of entry {last}");
         }
-        storage.submit(Job::Piece {
+        storage.submit(Job::Chunk {
             snapshot,
             offset,
             data,

@@ -40,7 +40,7 @@ impl Engine {
                 }
                 Event::Lost { from, below } => {
                     info!("entries from {from} on were overwritten in term {below}");
-                    self.common.pending.lose(from);
+                    self.common.pending.give_up_from(from);
                 }
                 Event::Dropped {
                     from,

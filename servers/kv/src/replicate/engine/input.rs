@@ -103,10 +103,14 @@ impl Engine {
                 }
                 (None, _) => {}
             },
-            Done::Lent(loan) => {
-                let loan = self.common.log.lent(loan);
-                self.catch_up
-                    .send_fetched(loan, &mut self.raft, &mut self.common, &mut self.frame);
+            Done::EntriesRead(stored) => {
+                let stored = self.common.log.finish_read(stored);
+                self.catch_up.send_fetched(
+                    stored,
+                    &mut self.raft,
+                    &mut self.common,
+                    &mut self.frame,
+                );
             }
             Done::Loaded(loaded) => self.common.loaded(loaded, self.raft.delivered())?,
             Done::Saved(saved) => self.common.log.saved(saved),

@@ -13,7 +13,7 @@ use quorum::NodeId;
 use raft_core::{LogIndex, Standing};
 
 use super::machine::Machine;
-use crate::base::outbox::Asker;
+use crate::base::outbox::ReplyHandle;
 use crate::base::watch::Watch;
 use crate::io::transport::Links;
 
@@ -43,7 +43,7 @@ pub(super) struct Leadership {
 #[derive(Debug)]
 struct Waiting {
     to: NodeId,
-    asker: Asker,
+    reply_to: ReplyHandle,
     deadline: Clock,
 }
 
@@ -69,26 +69,26 @@ impl Leadership {
         }
     }
 
-    /// Starts a transfer to `to`, or else to the most up-to-date member. `asker` is answered when
-    /// the transfer has succeeded or failed.
+    /// Starts a transfer to `to`, or else to the most up-to-date member. `reply_to` is answered
+    /// when the transfer has succeeded or failed.
     pub(super) fn transfer(
         &mut self,
         raft: &mut Machine,
         now: clocks::Instant,
         links: &Links,
         to: Option<NodeId>,
-        asker: Asker,
+        reply_to: ReplyHandle,
     ) {
         let Some(to) = to.or_else(|| successor(raft, links)) else {
-            return asker.refuse("ERR no other member that could lead is connected");
+            return reply_to.refuse("ERR no other member that could lead is connected");
         };
         match raft.transfer(now, to) {
             Ok(()) => self.waiting.push(Waiting {
                 to,
-                asker,
+                reply_to,
                 deadline: Clock::now() + TRANSFER_TIMEOUT,
             }),
-            Err(refused) => asker.refuse(&format!("ERR {refused}")),
+            Err(refused) => reply_to.refuse(&format!("ERR {refused}")),
         }
     }
 
@@ -133,21 +133,21 @@ impl Leadership {
         self.waiting.retain(|request| {
             let Waiting {
                 to,
-                asker,
+                reply_to,
                 deadline,
             } = request;
             if raft.leader() == Some(*to) {
-                asker
+                reply_to
                     .outbox
-                    .fill(asker.place, asker.protocol, |encoder| encoder.ok());
+                    .fill(reply_to.place, reply_to.protocol, |encoder| encoder.ok());
             } else if raft.is_leader() && raft.transferring_to().is_none() {
-                asker.refuse(&format!(
+                reply_to.refuse(&format!(
                     "ERR node {to} did not take over in time; this node goes on"
                 ));
             } else if let Some(other) = raft.leader().filter(|_| !raft.is_leader()) {
-                asker.refuse(&format!("ERR node {other} leads instead of node {to}"));
+                reply_to.refuse(&format!("ERR node {other} leads instead of node {to}"));
             } else if now >= *deadline {
-                asker.refuse("UNCERTAIN the leader is unknown");
+                reply_to.refuse("UNCERTAIN the leader is unknown");
             } else {
                 return true;
             }
@@ -157,8 +157,8 @@ impl Leadership {
 
     /// Tells all waiting operators that the outcome is unknown, because this node is shutting down.
     pub(super) fn give_up(&mut self) {
-        for Waiting { asker, .. } in self.waiting.drain(..) {
-            asker.refuse("UNCERTAIN this node is ending");
+        for Waiting { reply_to, .. } in self.waiting.drain(..) {
+            reply_to.refuse("UNCERTAIN this node is ending");
         }
     }
 }

@@ -16,7 +16,7 @@ use raft_core::{Change, EntryId, Identity, LogIndex, Standing, Term};
 use super::leadership;
 use super::machine::Machine;
 use super::newcomer::Newcomer;
-use crate::base::outbox::Asker;
+use crate::base::outbox::ReplyHandle;
 use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::io::settings::Settings;
@@ -50,7 +50,7 @@ pub(super) enum Request {
 #[derive(Debug)]
 struct Task {
     request: Request,
-    asker: Asker,
+    reply_to: ReplyHandle,
     deadline: Clock,
     /// The first step is done or proposed: recording the node's address, or whether it is to vote.
     is_announced: bool,
@@ -76,12 +76,12 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Queues an operator's request. `asker` is answered when it has succeeded, failed or timed
+    /// Queues an operator's request. `reply_to` is answered when it has succeeded, failed or timed
     /// out.
-    pub(super) fn submit(&mut self, request: Request, asker: Asker) {
+    pub(super) fn submit(&mut self, request: Request, reply_to: ReplyHandle) {
         self.tasks.push(Task {
             request,
-            asker,
+            reply_to,
             deadline: Clock::now() + CHANGE_TIMEOUT,
             is_announced: false,
             accepted: None,
@@ -91,7 +91,7 @@ impl Members {
     /// Tells all waiting operators that the outcome is unknown, because this node is shutting down.
     pub(super) fn give_up(&mut self) {
         for task in self.tasks.drain(..) {
-            task.asker.refuse("UNCERTAIN this node is ending");
+            task.reply_to.refuse("UNCERTAIN this node is ending");
         }
     }
 
@@ -127,14 +127,14 @@ impl Members {
             match step {
                 Step::Wait => return true,
                 Step::Done => {
-                    let Asker {
+                    let ReplyHandle {
                         outbox,
                         place,
                         protocol,
-                    } = &task.asker;
+                    } = &task.reply_to;
                     outbox.fill(*place, *protocol, |encoder| encoder.ok());
                 }
-                Step::Refused(text) => task.asker.refuse(&text),
+                Step::Refused(text) => task.reply_to.refuse(&text),
             }
             false
         });

@@ -112,7 +112,7 @@ mod tests {
         }
         let lost = ask(2, 9, "c:1", "c:2", &links).unwrap();
         assert!(lost.contains("RAFT.NODE REMOVE 2 first"), "{lost}");
-        links.add(NodeId::new(2)).unwrap().hear();
+        links.add(NodeId::new(2)).unwrap().note_received();
         let alive = ask(2, 9, "c:1", "c:2", &links).unwrap();
         assert!(!alive.contains("REMOVE"), "{alive}");
         assert!(alive.ends_with("with another id"), "{alive}");

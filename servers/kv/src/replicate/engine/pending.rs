@@ -13,10 +13,10 @@ use prometheus::Histogram;
 use prometheus::local::LocalHistogram;
 use raft_core::{EntryId, LogIndex, Term};
 
-use crate::base::outbox::{Asker, Cause};
+use crate::base::outbox::{Cause, ReplyHandle};
 use crate::io::pubsub::Hub;
 use crate::io::slow_log::SlowLog;
-use crate::state::answer::{Reply, Told};
+use crate::state::answer::{AppliedReply, Reply};
 use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
@@ -35,7 +35,7 @@ pub(crate) struct Pending {
     /// In log order.
     writes: VecDeque<Waiting>,
     /// The clients whose writes will never take effect, until the engine redirects them.
-    overwritten: Vec<Asker>,
+    overwritten: Vec<ReplyHandle>,
     /// Since when the oldest write has belonged to a leadership that has ended.
     lost_at: Option<Clock>,
     /// The time from proposing a write to applying it.
@@ -51,7 +51,7 @@ pub(crate) struct Pending {
 #[derive(Debug)]
 struct Waiting {
     id: EntryId,
-    asker: Asker,
+    reply_to: ReplyHandle,
     /// How to build the reply when the entry is applied.
     reply: Reply,
     since: Clock,
@@ -71,13 +71,13 @@ impl Pending {
     }
 
     /// Adds a write that was proposed as the entry `id`.
-    pub(crate) fn push(&mut self, id: EntryId, asker: Asker, reply: Reply) {
+    pub(crate) fn push(&mut self, id: EntryId, reply_to: ReplyHandle, reply: Reply) {
         // Any earlier writes at this index or beyond were overwritten in this node's log.
-        self.lose(id.index);
+        self.give_up_from(id.index);
         let since = Clock::now();
         self.writes.push_back(Waiting {
             id,
-            asker,
+            reply_to,
             reply,
             since,
         });
@@ -87,10 +87,10 @@ impl Pending {
         self.writes.is_empty()
     }
 
-    /// Sends the reply to the latest write to `asker` instead.
-    pub(crate) fn readdress_last(&mut self, asker: Asker) {
+    /// Sends the reply to the latest write to `reply_to` instead.
+    pub(crate) fn readdress_last(&mut self, reply_to: ReplyHandle) {
         if let Some(write) = self.writes.back_mut() {
-            write.asker = asker;
+            write.reply_to = reply_to;
         }
     }
 
@@ -103,7 +103,7 @@ impl Pending {
         store: &mut Store,
         now: Clock,
     ) {
-        store.expect_news();
+        store.record_events();
 
         // A `SET` is not timed for the slow log, because reading the clock would be a large share
         // of its cost.
@@ -118,8 +118,9 @@ impl Pending {
         if store.shard().is_some() {
             // A write that relays another shard's message has a plain `Reply::Outcome`, so it does
             // not count as a message of this node's clients.
-            let is_own = write
-                .is_some_and(|write| matches!(write.reply, Reply::Count(_) | Reply::Foreseen(_)));
+            let is_own = write.is_some_and(|write| {
+                matches!(write.reply, Reply::Count(_) | Reply::Precomputed(_))
+            });
             self.hub.outgoing().add(id.index, store, is_own);
         }
 
@@ -131,7 +132,7 @@ impl Pending {
             operation.change.keys(&mut |key| words.push(key));
             self.slow_log.add(took, &words, None);
         }
-        self.hub.hear(id.index, store);
+        self.hub.notify_applied(id.index, store);
     }
 
     /// Applies a write that was proposed here, and sends its reply.
@@ -142,7 +143,7 @@ impl Pending {
         store: &mut Store,
         now: Clock,
     ) {
-        let protocol = write.asker.protocol;
+        let protocol = write.reply_to.protocol;
         let response = write
             .reply
             .apply(operation, store, protocol, &mut self.replies);
@@ -150,9 +151,9 @@ impl Pending {
             .observe(now.saturating_duration_since(write.since).as_secs_f64());
         match response {
             // A key has changed since the script ran, so its transaction was refused.
-            Told::Again(foreseen) => write.asker.try_again(foreseen.job.as_ref()),
+            AppliedReply::Retry(precomputed) => write.reply_to.try_again(precomputed.job.as_ref()),
             response => write
-                .asker
+                .reply_to
                 .answer(Cause::Write, |encoder| response.encode(encoder)),
         }
         self.replies.clear();
@@ -160,7 +161,7 @@ impl Pending {
     }
 
     /// Notes that the entry `id` is applied, and holds no operation.
-    pub(crate) fn pass(&mut self, id: EntryId) {
+    pub(crate) fn apply_empty(&mut self, id: EntryId) {
         self.resolve(id);
     }
 
@@ -177,15 +178,15 @@ impl Pending {
             }
 
             // The committed entry at this write's index is a different one.
-            self.overwritten.push(write.asker);
+            self.overwritten.push(write.reply_to);
         }
         None
     }
 
     /// Tells the clients of the writes at `from` and beyond that the outcome is unknown.
-    pub(crate) fn lose(&mut self, from: LogIndex) {
+    pub(crate) fn give_up_from(&mut self, from: LogIndex) {
         while let Some(write) = self.writes.pop_back_if(|write| write.id.index >= from) {
-            write.asker.refuse(UNCERTAIN);
+            write.reply_to.refuse(UNCERTAIN);
         }
     }
 
@@ -193,7 +194,7 @@ impl Pending {
     /// so that they can never take effect.
     pub(crate) fn withdraw(&mut self, from: LogIndex) {
         while let Some(write) = self.writes.pop_back_if(|write| write.id.index >= from) {
-            self.overwritten.push(write.asker);
+            self.overwritten.push(write.reply_to);
         }
     }
 
@@ -222,7 +223,7 @@ impl Pending {
         self.lost_at = None;
         while self.writes.front().is_some_and(is_lost) {
             if let Some(write) = self.writes.pop_front() {
-                write.asker.refuse(UNCERTAIN);
+                write.reply_to.refuse(UNCERTAIN);
             }
         }
     }
@@ -234,13 +235,13 @@ impl Pending {
         let is_covered = |write: &Waiting| write.id.index <= last;
         while self.writes.front().is_some_and(is_covered) {
             if let Some(write) = self.writes.pop_front() {
-                write.asker.refuse(UNCERTAIN);
+                write.reply_to.refuse(UNCERTAIN);
             }
         }
     }
 
     /// Takes the clients whose writes will never take effect.
-    pub(crate) fn take_overwritten(&mut self) -> Option<Vec<Asker>> {
+    pub(crate) fn take_overwritten(&mut self) -> Option<Vec<ReplyHandle>> {
         (!self.overwritten.is_empty()).then(|| core::mem::take(&mut self.overwritten))
     }
 }
@@ -251,7 +252,7 @@ mod tests {
     use crate::base::outbox::{Job, Outbox};
     use crate::base::timestamp::Now;
     use crate::replicate::metrics::Metrics;
-    use crate::state::answer::{Foreseen, Inquiry};
+    use crate::state::answer::{PendingRead, PrecomputedReply};
     use crate::state::command::Write;
     use crate::state::operation::{Change, Draft};
     use resp::Protocol;
@@ -260,12 +261,12 @@ mod tests {
 
     fn push(pending: &mut Pending, term: u32, index: u64) -> Rc<Outbox> {
         let outbox = Rc::<Outbox>::default();
-        let asker = Asker::reserve(&outbox, 0, Protocol::Resp2);
+        let reply_to = ReplyHandle::reserve(&outbox, 0, Protocol::Resp2);
         let id = EntryId {
             term: Term::new(term),
             index: LogIndex::new(index),
         };
-        pending.push(id, asker, Reply::Outcome);
+        pending.push(id, reply_to, Reply::Outcome);
         outbox
     }
 
@@ -275,7 +276,7 @@ mod tests {
         draft.require(b"key", Some(7));
         draft.add(&Change::Add { key: b"key", by: 1 });
         let operation = Write::Transaction(draft.transaction()).operation(Now::default());
-        let foreseen = || Foreseen {
+        let precomputed = || PrecomputedReply {
             now: Now::default(),
             reply: b":8\r\n".into(),
             job: Some(Job {
@@ -287,7 +288,7 @@ mod tests {
         for has_sent_more in [false, true] {
             let mut pending = Pending::new(Metrics::new().unwrap().commit_time, 0);
             let outbox = push(&mut pending, 1, 7);
-            pending.writes[0].reply = Reply::Foreseen(Rc::new(foreseen()));
+            pending.writes[0].reply = Reply::Precomputed(Rc::new(precomputed()));
             if has_sent_more {
                 outbox.reserve(0);
             }
@@ -299,7 +300,7 @@ mod tests {
             let unread = if has_sent_more { error.len() } else { 0 };
             assert_eq!(outbox.load().unread, unread);
         }
-        let read = Inquiry::Foreseen(Rc::new((draft, foreseen())));
+        let read = PendingRead::Precomputed(Rc::new((draft, precomputed())));
         assert!(read.outdated(&store).is_some());
     }
 

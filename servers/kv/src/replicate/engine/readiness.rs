@@ -42,7 +42,7 @@ pub(crate) enum Room {
 
 /// The facts about a node, besides its [`Readiness`], that decide whether it is ready.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct Conditions {
     pub(crate) own: NodeId,
     pub(crate) is_member: bool,
     pub(crate) leader: Option<NodeId>,
@@ -121,24 +121,26 @@ impl Readiness {
     }
 
     /// Why clients should not be sent to this node, if so.
-    pub(crate) fn obstacle(self, place: Place) -> Option<String> {
-        let Some(leader) = place.leader else {
+    pub(crate) fn obstacle(self, conditions: Conditions) -> Option<String> {
+        let Some(leader) = conditions.leader else {
             return Some("no leader is known".into());
         };
-        let is_silent = place.silence.is_none_or(|silence| silence > SILENCE_MAX);
-        if leader != place.own && is_silent {
+        let is_silent = conditions
+            .silence
+            .is_none_or(|silence| silence > SILENCE_MAX);
+        if leader != conditions.own && is_silent {
             return Some(format!("no heartbeat from the leader, node {leader}"));
         }
-        if !place.is_member {
+        if !conditions.is_member {
             return Some("this node is not a member of its group".into());
         }
-        if let Some(trouble) = place.trouble {
+        if let Some(trouble) = conditions.trouble {
             return Some(format!("writes are not stored: {trouble}"));
         }
         match self {
             Self::Starting(_) => Some("the leader's commit index is not known yet".into()),
             Self::CatchingUp(_, target) => {
-                let applied = place.applied;
+                let applied = conditions.applied;
                 Some(format!(
                     "catching up: {applied} of {target} entries are applied"
                 ))
@@ -169,8 +171,8 @@ mod tests {
     }
 
     /// Node 2, which has just received a message from its leader, node 1.
-    fn place(applied: u64) -> Place {
-        Place {
+    fn conditions(applied: u64) -> Conditions {
+        Conditions {
             own: NodeId::new(2),
             is_member: true,
             leader: Some(NodeId::new(1)),
@@ -181,8 +183,8 @@ mod tests {
     }
 
     #[track_caller]
-    fn check(readiness: Readiness, place: Place, expected: &str) {
-        let obstacle = readiness.obstacle(place).unwrap();
+    fn check(readiness: Readiness, conditions: Conditions, expected: &str) {
+        let obstacle = readiness.obstacle(conditions).unwrap();
         assert!(obstacle.contains(expected), "{obstacle}");
     }
 
@@ -204,13 +206,13 @@ mod tests {
         readiness.set_target(TERM, index(7));
         readiness.tick(TERM, index(6), None);
         let expected = "catching up: 6 of 7 entries are applied";
-        check(readiness, place(6), expected);
+        check(readiness, conditions(6), expected);
 
         // Later messages do not move the target.
         assert!(!readiness.observe_append(TERM, &append(9, Entries::EMPTY, 9, 4), Room::Ample));
         readiness.set_target(TERM, index(9));
         readiness.tick(TERM, index(7), None);
-        assert_eq!(readiness.obstacle(place(7)), None);
+        assert_eq!(readiness.obstacle(conditions(7)), None);
     }
 
     #[test]
@@ -222,10 +224,10 @@ mod tests {
             [1, 2].map(|round| readiness.observe_append(TERM, &heartbeat(round), Room::Ample));
         assert_eq!(asks, [false, true]);
         readiness.tick(TERM, index(7), None);
-        check(readiness, place(7), "is not known yet");
+        check(readiness, conditions(7), "is not known yet");
         readiness.set_target(TERM, index(9));
         readiness.tick(TERM, index(7), None);
-        check(readiness, place(7), "7 of 9 entries");
+        check(readiness, conditions(7), "7 of 9 entries");
     }
 
     #[test]
@@ -253,10 +255,10 @@ mod tests {
     #[test]
     fn a_new_leader_knows_what_is_committed() {
         let mut readiness = Readiness::default();
-        let leading = |applied| Place {
+        let leading = |applied| Conditions {
             leader: Some(NodeId::new(2)),
             silence: None,
-            ..place(applied)
+            ..conditions(applied)
         };
         readiness.tick(TERM, index(7), None);
         assert!(readiness.obstacle(leading(7)).is_some());
@@ -270,26 +272,26 @@ mod tests {
     #[test]
     fn a_node_that_is_removed_cut_off_or_cannot_store_is_not_ready() {
         let readiness = Readiness::CaughtUp;
-        assert_eq!(readiness.obstacle(place(7)), None);
-        let lost = Place {
+        assert_eq!(readiness.obstacle(conditions(7)), None);
+        let lost = Conditions {
             leader: None,
-            ..place(7)
+            ..conditions(7)
         };
         check(readiness, lost, "no leader is known");
-        let removed = Place {
+        let removed = Conditions {
             is_member: false,
-            ..place(7)
+            ..conditions(7)
         };
         check(readiness, removed, "is not a member of its group");
-        let full = Place {
+        let full = Conditions {
             trouble: Some("no space left".into()),
-            ..place(7)
+            ..conditions(7)
         };
         check(readiness, full, "writes are not stored: no space left");
         for silence in [None, Some(SILENCE_MAX + Duration::from_millis(1))] {
-            let cut_off = Place {
+            let cut_off = Conditions {
                 silence,
-                ..place(7)
+                ..conditions(7)
             };
             check(readiness, cut_off, "no heartbeat from the leader, node 1");
         }

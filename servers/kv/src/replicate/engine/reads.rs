@@ -19,9 +19,9 @@ use std::collections::VecDeque;
 use clocks::Instant;
 use raft_core::{EntryId, LogIndex, ReadOutcome, ReadTicket, Term};
 
-use crate::base::outbox::{Asker, Cause};
+use crate::base::outbox::{Cause, ReplyHandle};
 use crate::base::timestamp::{Now, Timestamp};
-use crate::state::answer::Inquiry;
+use crate::state::answer::PendingRead;
 use crate::state::store::Store;
 
 /// The waiting reads, which all arrived in one term. `T` is the protocol's ticket for a
@@ -56,8 +56,8 @@ struct Waiting {
     position: LogIndex,
     /// The time of its arrival, which decides which keys have expired.
     now: Now,
-    inquiry: Inquiry,
-    asker: Asker,
+    pending_read: PendingRead,
+    reply_to: ReplyHandle,
 }
 
 /// A ticket that covers the reads with numbers below `end`.
@@ -123,8 +123,8 @@ impl<T: PartialEq> Reads<T> {
         position: LogIndex,
         term: Term,
         log_time: Timestamp,
-        inquiry: Inquiry,
-        asker: Asker,
+        pending_read: PendingRead,
+        reply_to: ReplyHandle,
     ) {
         if term != self.term {
             // A confirmation in the new term proves nothing for the reads of an earlier one.
@@ -139,8 +139,8 @@ impl<T: PartialEq> Reads<T> {
         self.waiting.push_back(Waiting {
             position,
             now,
-            inquiry,
-            asker,
+            pending_read,
+            reply_to,
         });
     }
 
@@ -156,7 +156,7 @@ impl<T: PartialEq> Reads<T> {
 
     /// Covers all waiting reads with a ticket, which must have been taken after the last of them
     /// arrived.
-    pub(crate) fn ask(&mut self, ticket: T) {
+    pub(crate) fn attach_ticket(&mut self, ticket: T) {
         self.ticketed = self.end();
         self.shared_time = None;
         let end = self.ticketed;
@@ -245,8 +245,8 @@ impl<T: PartialEq> Reads<T> {
 
     /// Answers all waiting reads with this error.
     pub(crate) fn refuse(&mut self, text: &str) {
-        while let Some(Waiting { asker, .. }) = self.take_if(|_, _| true) {
-            asker.refuse(text);
+        while let Some(Waiting { reply_to, .. }) = self.take_if(|_, _| true) {
+            reply_to.refuse(text);
         }
         self.tickets.clear();
     }
@@ -255,11 +255,11 @@ impl<T: PartialEq> Reads<T> {
 impl Waiting {
     fn answer(self, store: &Store) {
         // A read-only script ran ahead of this read, and one of its keys has changed since.
-        if let Some(foreseen) = self.inquiry.outdated(store) {
-            return self.asker.try_again(foreseen.job.as_ref());
+        if let Some(precomputed) = self.pending_read.outdated(store) {
+            return self.reply_to.try_again(precomputed.job.as_ref());
         }
-        self.asker.answer(Cause::Read, |encoder| {
-            self.inquiry.answer(store, self.now, encoder);
+        self.reply_to.answer(Cause::Read, |encoder| {
+            self.pending_read.answer(store, self.now, encoder);
         });
     }
 }

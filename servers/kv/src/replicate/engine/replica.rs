@@ -18,7 +18,7 @@ use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
 use crate::replicate::info::RaftFacts;
 use crate::replicate::replica::{Outlook, Replica, Taken};
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{Raft, Write};
 use resp::Protocol;
 
@@ -64,12 +64,12 @@ impl Replica for Engine {
 
     fn read(
         &mut self,
-        inquiry: Inquiry,
+        pending_read: PendingRead,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        self.read(inquiry, key, outbox, protocol)
+        self.read(pending_read, key, outbox, protocol)
     }
 
     fn outlook(&mut self) -> Outlook {
@@ -77,7 +77,7 @@ impl Replica for Engine {
             return Outlook::Soon;
         }
         if !self.raft.is_leader() {
-            return Outlook::Elsewhere;
+            return Outlook::NotLeader;
         }
         Outlook::Clear(Horizon {
             leadership: self.term_number(),

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use raft_core::error::ProposeError;
 
 use super::Engine;
-use crate::base::outbox::{Asker, Outbox};
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::replicate::replica::{Replica as _, Taken};
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::Write;
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -62,14 +62,14 @@ impl Engine {
         operation.encode(&mut self.payload);
         match self.raft.propose(&self.payload) {
             Ok(id) => {
-                let asker = Asker::reserve(outbox, reply.size(), protocol);
-                self.common.pending.push(id, asker, reply);
+                let reply_to = ReplyHandle::reserve(outbox, reply.size(), protocol);
+                self.common.pending.push(id, reply_to, reply);
             }
             Err(ProposeError::NotLeader { .. }) => {
                 outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
             }
             Err(ProposeError::Full) => {
-                self.common.cuts.run_short();
+                self.common.cuts.note_window_full();
                 return Taken::NoRoom;
             }
             // The write is retried after more entries have committed, or after the transfer: at the
@@ -87,7 +87,7 @@ impl Engine {
     /// Queues a linearizable read. `key` is its first key, for a redirection.
     pub fn read(
         &mut self,
-        inquiry: Inquiry,
+        pending_read: PendingRead,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
         protocol: Protocol,
@@ -100,11 +100,11 @@ impl Engine {
             return Taken::Yes;
         }
 
-        let asker = Asker::reserve(outbox, inquiry.size(), protocol);
+        let reply_to = ReplyHandle::reserve(outbox, pending_read.size(), protocol);
         let position = self.raft.last().index;
         let log_time = self.common.store.clock();
         self.reads
-            .park(position, self.raft.term(), log_time, inquiry, asker);
+            .park(position, self.raft.term(), log_time, pending_read, reply_to);
         Taken::Yes
     }
 }

@@ -9,8 +9,8 @@ use raft_core::{CatchingUp, Identity, Incarnation, Role, Standing};
 
 use super::Engine;
 use super::members::Request;
-use super::readiness::Place;
-use crate::base::outbox::{Asker, Outbox};
+use super::readiness::Conditions;
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::slots::{Health, Node, Topology};
@@ -101,7 +101,7 @@ impl Engine {
         let contact = self
             .leader_contact
             .filter(|(from, _)| Some(*from) == leader);
-        let place = Place {
+        let conditions = Conditions {
             own,
             is_member: self
                 .raft
@@ -112,7 +112,7 @@ impl Engine {
             trouble: self.common.storage_trouble(),
             applied: self.applied,
         };
-        self.common.readiness.obstacle(place)
+        self.common.readiness.obstacle(conditions)
     }
 
     /// A member's replication progress. The engine runs snapshot transfers itself, so it adds their
@@ -176,18 +176,18 @@ impl Engine {
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
-        let asker = Asker::reserve(outbox, 0, protocol);
-        self.members.submit(request, asker);
+        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
+        self.members.submit(request, reply_to);
     }
 
     fn transfer(&mut self, to: Option<NodeId>, outbox: &Rc<Outbox>, protocol: RespVersion) {
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
-        let asker = Asker::reserve(outbox, 0, protocol);
+        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
         let now = self.now();
         self.leadership
-            .transfer(&mut self.raft, now, &self.common.links, to, asker);
+            .transfer(&mut self.raft, now, &self.common.links, to, reply_to);
     }
 
     /// Answers `RAFT.STATUS`.
@@ -196,13 +196,13 @@ impl Engine {
             let identity = member.identity;
             (identity, format!("{:?}", member.standing))
         });
-        tell_status(&self.raft_facts(), members, &self.common, encoder);
+        encode_status(&self.raft_facts(), members, &self.common, encoder);
     }
 }
 
 /// Encodes the reply to `RAFT.STATUS` for either protocol. A node that wants to join asks for it
 /// first. `members` yields each member with the name of its standing, such as `Voter`.
-pub(crate) fn tell_status(
+pub(crate) fn encode_status(
     facts: &RaftFacts,
     members: impl Iterator<Item = (Identity, String)>,
     common: &Common,

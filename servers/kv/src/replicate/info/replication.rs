@@ -50,7 +50,7 @@ impl RaftFacts {
     }
 
     /// Answers `ROLE`.
-    pub fn tell_role(&self, encoder: &mut Encoder<'_>) {
+    pub fn encode_role(&self, encoder: &mut Encoder<'_>) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         if self.is_leader() {
             encoder.array(3);
@@ -145,7 +145,7 @@ mod tests {
 
     fn role(facts: &RaftFacts) -> String {
         let mut out = Vec::new();
-        facts.tell_role(&mut Encoder::new(&mut out, Protocol::Resp2));
+        facts.encode_role(&mut Encoder::new(&mut out, Protocol::Resp2));
         String::from_utf8(out).unwrap().replace("\r\n", " ")
     }
 

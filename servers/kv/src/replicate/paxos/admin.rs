@@ -10,7 +10,7 @@ use quorum::NodeId;
 use raft_core::{Identity, Incarnation};
 
 use super::state::{MemberInfo, Members, Standing};
-use crate::base::outbox::Asker;
+use crate::base::outbox::ReplyHandle;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// A new node is promoted to voter when it lags by at most this many slots.
@@ -41,7 +41,7 @@ pub(super) enum Request {
 #[derive(Debug)]
 pub(super) struct PendingRequest {
     pub(super) request: Request,
-    pub(super) asker: Asker,
+    pub(super) reply_to: ReplyHandle,
     pub(super) deadline: Clock,
 }
 
@@ -54,11 +54,11 @@ pub(super) struct AdminRequests {
 }
 
 impl AdminRequests {
-    pub(super) fn push(&mut self, request: Request, asker: Asker) {
+    pub(super) fn push(&mut self, request: Request, reply_to: ReplyHandle) {
         let deadline = Clock::now() + CHANGE_TIMEOUT;
         self.pending.push(PendingRequest {
             request,
-            asker,
+            reply_to,
             deadline,
         });
     }
@@ -71,7 +71,7 @@ impl AdminRequests {
     /// Tells all waiting operators that the outcome is unknown, because the node is shutting down.
     pub(super) fn give_up(&mut self) {
         for pending in self.pending.drain(..) {
-            pending.asker.refuse("UNCERTAIN this node is ending");
+            pending.reply_to.refuse("UNCERTAIN this node is ending");
         }
     }
 

@@ -15,7 +15,7 @@ use super::Engine;
 use super::batch::BATCH_BYTES_MAX;
 use super::message::Body;
 use super::send::send;
-use crate::io::storage::Loan;
+use crate::io::storage::StoredEntries;
 
 /// How long to wait for progress before the same slots are read and sent again.
 const RESEND_DELAY: Duration = Duration::from_millis(500);
@@ -71,7 +71,7 @@ impl Engine {
                 let last = self.machine.window().start.number();
                 common
                     .log
-                    .lend(first.number(), last, BATCH_BYTES_MAX, &common.storage);
+                    .read_entries(first.number(), last, BATCH_BYTES_MAX, &common.storage);
                 reads.reading.push_back((node, first, self.leadership));
                 reads.begun.insert(node, (first, Clock::now()));
             }
@@ -80,12 +80,12 @@ impl Engine {
 
     /// Handles the end of the oldest read. Its slots are sent, unless the read has failed or the
     /// ballot has changed since it began.
-    pub(super) fn finish_log_read(&mut self, loan: Option<Loan>) {
+    pub(super) fn finish_log_read(&mut self, stored: Option<StoredEntries>) {
         if let Some((node, first, leadership)) = self.log_reads.reading.pop_front()
-            && let Some(loan) = loan
+            && let Some(stored) = stored
             && leadership == self.machine.ballot()
         {
-            self.send_slots(node, first, &loan.entries);
+            self.send_slots(node, first, &stored.entries);
         }
     }
 

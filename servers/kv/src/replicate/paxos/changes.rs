@@ -142,7 +142,7 @@ impl Engine {
     fn reply_if_done(&mut self, pending: &PendingRequest) -> bool {
         let PendingRequest {
             request,
-            asker,
+            reply_to,
             deadline,
         } = pending;
         let members = &self.state.members;
@@ -160,7 +160,7 @@ impl Engine {
         };
         if is_done {
             let ok = |encoder: &mut resp::encode::Encoder<'_>| encoder.ok();
-            asker.outbox.fill(asker.place, asker.protocol, ok);
+            reply_to.outbox.fill(reply_to.place, reply_to.protocol, ok);
             return true;
         }
 
@@ -177,7 +177,7 @@ impl Engine {
             }
             Ok(_) => return false,
         };
-        asker.refuse(&text);
+        reply_to.refuse(&text);
         true
     }
 

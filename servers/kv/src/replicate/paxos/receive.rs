@@ -198,9 +198,9 @@ impl Engine {
                     self.install(state)?;
                 }
             }
-            Done::Lent(loan) => {
-                let loan = self.common.log.lent(loan);
-                self.finish_log_read(loan);
+            Done::EntriesRead(stored) => {
+                let stored = self.common.log.finish_read(stored);
+                self.finish_log_read(stored);
             }
             Done::Saved(saved) => self.common.log.saved(saved),
         }

@@ -9,14 +9,14 @@ use raft_core::{GroupId, Identity, LogIndex};
 use super::batch::{AddError, BATCH_BYTES_MAX, Operations};
 use super::machine::{self, write_index};
 use super::{Engine, VACANCY_TIME_MAX};
-use crate::base::outbox::{Asker, Outbox};
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
 use crate::replicate::info::RaftFacts;
 use crate::replicate::replica::{Outlook, Replica, Taken};
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{Raft, Write};
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -103,10 +103,10 @@ impl Replica for Engine {
 
         match self.next_batch.add(&operation) {
             Ok(number) => {
-                let asker = Asker::reserve(outbox, reply.size(), protocol);
+                let reply_to = ReplyHandle::reserve(outbox, reply.size(), protocol);
                 self.common
                     .pending
-                    .push(self.write_id(leadership, number), asker, reply);
+                    .push(self.write_id(leadership, number), reply_to, reply);
             }
             Err(AddError::BatchFull) => return self.defer(),
             Err(AddError::TooLarge) => refuse(&format!(
@@ -118,7 +118,7 @@ impl Replica for Engine {
 
     fn read(
         &mut self,
-        question: Inquiry,
+        question: PendingRead,
         key: Option<&[u8]>,
         outbox: &Rc<Outbox>,
         protocol: Protocol,
@@ -133,11 +133,11 @@ impl Replica for Engine {
         }
 
         // The read must see every write that was accepted before it, even those not proposed yet.
-        let asker = Asker::reserve(outbox, question.size(), protocol);
+        let reply_to = ReplyHandle::reserve(outbox, question.size(), protocol);
         let position = write_index(self.machine.window().end, self.next_batch.len());
         let latest_stamp = self.common.store.clock();
         self.reads
-            .park(position, self.term(), latest_stamp, question, asker);
+            .park(position, self.term(), latest_stamp, question, reply_to);
         Taken::Yes
     }
 
@@ -150,7 +150,7 @@ impl Replica for Engine {
             return Outlook::Soon;
         }
         if self.leadership.is_none() {
-            return Outlook::Elsewhere;
+            return Outlook::NotLeader;
         }
         Outlook::Clear(Horizon {
             leadership: self.withdrawals,
@@ -259,7 +259,7 @@ impl Replica for Engine {
     fn give_up(&mut self) {
         self.common
             .pending
-            .lose(write_index(paxos_core::multi::Slot::ZERO, 0));
+            .give_up_from(write_index(paxos_core::multi::Slot::ZERO, 0));
         self.admin.give_up();
         self.reads.refuse("TRYAGAIN this node is ending");
     }

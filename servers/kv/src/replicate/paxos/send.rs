@@ -148,7 +148,7 @@ impl Engine {
         // Another member has compacted slots that this node needs before it can lead.
         if let Some(rank) = self.machine.ahead() {
             // It may instead be this node's own window that has to advance.
-            self.common.cuts.run_short();
+            self.common.cuts.note_window_full();
             if let Some(node) = self.state.members.node_at(rank) {
                 self.ask(node);
             }

@@ -17,13 +17,13 @@ use super::state::{Members, State};
 use crate::base::version::Version;
 use crate::io::settings::{Kind, Settings, Timing};
 use crate::io::storage::{self, DataDirectory, Format, Index, NewDirectory, Opened};
-use crate::replicate::setup::Survivor;
+use crate::replicate::setup::JournalSummary;
 use crate::state::operation::version_of;
 use crate::state::store::Store;
 
 /// A Paxos node as restored from its data directory, from which an engine is created.
 #[derive(Debug)]
-pub struct Member {
+pub struct RestoredNode {
     pub(super) own: Identity,
     pub(super) group: GroupId,
     pub(super) state: State,
@@ -35,7 +35,7 @@ pub struct Member {
     pub(super) timing: Timing,
 }
 
-impl Member {
+impl RestoredNode {
     /// The id of the node's group.
     pub fn group(&self) -> GroupId {
         self.group
@@ -43,12 +43,12 @@ impl Member {
 
     /// Summarises the node's journal in Raft's terms. The term of its last entry is the highest
     /// ballot in which it has voted.
-    pub(crate) fn survivor(&self) -> Survivor {
+    pub(crate) fn journal_summary(&self) -> JournalSummary {
         let member = self.state.members.find(self.own.node);
         let highest = self.votes().map(|(ballot, _)| ballot).max();
         // After a membership change the node may not have voted in its epoch yet.
         let term = |ballot: Option<Ballot>| machine::term_at(&self.state.members, ballot);
-        Survivor {
+        JournalSummary {
             group: self.group,
             own: self.own,
             standing: member.map(|member| format!("{:?}", member.standing)),
@@ -90,7 +90,7 @@ impl Member {
 ///
 /// # Errors
 /// The file system's error.
-pub fn found(
+pub fn bootstrap(
     directory: &NewDirectory,
     settings: &Settings,
     seed: u64,
@@ -147,10 +147,7 @@ fn create(
     state.encode(&mut record);
     let own = Identity::new(NodeId::new(settings.id), Incarnation::new(incarnation));
     let identity = storage::identity(GroupId::new(group), own);
-    let settings = settings.encode(Kind::Paxos {
-        group,
-        life: incarnation,
-    });
+    let settings = settings.encode(Kind::Paxos { group, incarnation });
     directory.create(&identity, &settings, &record)
 }
 
@@ -158,13 +155,13 @@ fn create(
 ///
 /// # Errors
 /// A one-line message if the directory is in use or damaged.
-pub fn find(
+pub fn open(
     mut directory: DataDirectory,
     settings: &Settings,
     group: u64,
     incarnation: u32,
     timing: Timing,
-) -> anyhow::Result<(Member, (Opened, Store))> {
+) -> anyhow::Result<(RestoredNode, (Opened, Store))> {
     let (member, index, base) = replay(&mut directory, settings, (group, incarnation), timing)?;
     let identity = storage::identity(member.group, member.own);
     Ok((member, directory.rebuild(index, base, identity)?))
@@ -177,7 +174,7 @@ pub(crate) fn replay(
     settings: &Settings,
     (group, incarnation): (u64, u32),
     timing: Timing,
-) -> anyhow::Result<(Member, Index, Snapshot)> {
+) -> anyhow::Result<(RestoredNode, Index, Snapshot)> {
     with_large_stack(|| read(directory, settings, group, incarnation, timing))?
 }
 
@@ -188,7 +185,7 @@ fn read(
     group: u64,
     incarnation: u32,
     timing: Timing,
-) -> anyhow::Result<(Member, Index, Snapshot)> {
+) -> anyhow::Result<(RestoredNode, Index, Snapshot)> {
     let mut recovered = RecoveredLog::blank();
     let mut state = State::default();
     let mut version = Version::FIRST;
@@ -225,7 +222,7 @@ fn read(
         timing,
     )
     .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
-    let member = Member {
+    let member = RestoredNode {
         own,
         group: GroupId::new(group),
         state,

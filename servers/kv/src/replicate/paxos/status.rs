@@ -13,11 +13,11 @@ use super::Engine;
 use super::admin::Request;
 use super::machine::{term, write_index};
 use super::state::{MemberInfo, Standing};
-use crate::base::outbox::{Asker, Outbox};
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::protocol::Protocol;
 use crate::io::slots::{Node, Topology};
-use crate::replicate::engine::readiness::Place;
-use crate::replicate::engine::status::tell_status;
+use crate::replicate::engine::readiness::Conditions;
+use crate::replicate::engine::status::encode_status;
 use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica as _;
 use crate::state::command::Raft;
@@ -128,7 +128,7 @@ impl Engine {
     pub(super) fn find_obstacle(&self) -> Option<String> {
         let leader = self.leader();
         let link = leader.and_then(|leader| self.common.links.find(leader));
-        self.common.readiness.obstacle(Place {
+        self.common.readiness.obstacle(Conditions {
             own: self.own.node,
             is_member: self.state.members.find(self.own.node).is_some(),
             leader,
@@ -164,7 +164,7 @@ impl Engine {
                 });
                 return outbox.reply(|out| {
                     let mut encoder = Encoder::new(out, protocol);
-                    tell_status(&self.describe_node(), members, &self.common, &mut encoder);
+                    encode_status(&self.describe_node(), members, &self.common, &mut encoder);
                 });
             }
             Raft::Backup(question) => {
@@ -223,7 +223,7 @@ impl Engine {
             }
             self.hand_over_to(to);
         }
-        let asker = Asker::reserve(outbox, 0, protocol);
-        self.admin.push(request, asker);
+        let reply_to = ReplyHandle::reserve(outbox, 0, protocol);
+        self.admin.push(request, reply_to);
     }
 }

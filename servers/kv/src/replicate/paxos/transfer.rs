@@ -151,7 +151,7 @@ impl Transfer {
 
         incoming.is_storing = true;
         incoming.offset = end;
-        storage.submit(Job::Piece {
+        storage.submit(Job::Chunk {
             snapshot,
             offset,
             data: data.to_vec(),

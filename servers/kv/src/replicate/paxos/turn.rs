@@ -12,7 +12,7 @@ use super::machine::{SLOTS, write_index};
 use super::message::Body;
 use super::state::Members;
 use super::{Engine, STOP_DELAY_MAX, UNDECIDED_MAX};
-use crate::base::outbox::Asker;
+use crate::base::outbox::ReplyHandle;
 use crate::replicate::common::APPLY_MAX;
 use crate::replicate::cuts::Window;
 use crate::replicate::engine::readiness::Readiness;
@@ -104,7 +104,7 @@ impl Engine {
                 Entry::Noop => {
                     // Any writes that this node proposed in the slot have not taken effect.
                     let end_of_slot = EntryId::new(write_index(slot, OPERATIONS_MAX), Term::new(0));
-                    self.common.pending.pass(end_of_slot);
+                    self.common.pending.apply_empty(end_of_slot);
                     continue;
                 }
                 Entry::Stop(next) => {
@@ -175,7 +175,7 @@ impl Engine {
 
         let is_full = window.end.since(window.start) >= SLOTS as u64;
         if is_full || self.window_used >= self.common.log.window_bytes() {
-            self.common.cuts.run_short();
+            self.common.cuts.note_window_full();
             return;
         }
 
@@ -213,7 +213,7 @@ impl Engine {
             && self.reads.want_ticket()
             && let Ok(ticket) = self.machine.read()
         {
-            self.reads.ask(ticket);
+            self.reads.attach_ticket(ticket);
             self.read_ticket = Some(ticket);
         }
     }
@@ -252,13 +252,13 @@ impl Engine {
         // These writes certainly have not taken effect, so their clients can retry at the leader.
         if let Some(overwritten) = self.common.pending.take_overwritten() {
             let text = self.redirection();
-            let refuse = |asker: Asker| asker.refuse(&text);
+            let refuse = |reply_to: ReplyHandle| reply_to.refuse(&text);
             overwritten.into_iter().for_each(refuse);
         }
 
         if self.common.trouble.text().is_some() && self.leadership.is_none() {
             // Nothing more is applied here until the disk has room, so the outcome stays unknown.
-            self.common.pending.lose(LogIndex::ZERO);
+            self.common.pending.give_up_from(LogIndex::ZERO);
         }
 
         let leader_term = self.leadership.map(|_| self.term());

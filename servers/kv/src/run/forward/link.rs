@@ -117,7 +117,7 @@ impl Link {
         while let Some(len) = self.framer.measure(&self.arrived[start..])? {
             let reply = &self.arrived[start..start + len];
             // A redirection to another shard is for the client to follow.
-            if node.look(|engine| gate::leads_abroad(engine, reply)) {
+            if node.look(|engine| gate::redirects_to_other_shard(engine, reply)) {
                 queue.expect_moved(reply);
             }
             queue.handle_reply(reply)?;

@@ -10,7 +10,7 @@ use std::time::Instant;
 use resp::Protocol;
 use resp::reply::ReplyError;
 
-use crate::base::outbox::{Asker, Outbox};
+use crate::base::outbox::{Outbox, ReplyHandle};
 
 /// The last line from a node that shuts down: it has taken none of the unanswered requests.
 pub(crate) const FAREWELL: &[u8] = b"-CLOSING no further request was taken\r\n";
@@ -130,7 +130,7 @@ pub(crate) enum Watch {
 pub(super) struct Queue {
     /// The unanswered requests in the client's order: first those that the node has refused, then
     /// those in flight, then those not sent yet.
-    requests: VecDeque<(Request, Asker)>,
+    requests: VecDeque<(Request, ReplyHandle)>,
     connection: Connection,
     pub(super) watch: Watch,
     /// The last request is a pop whose connection is being closed.
@@ -160,11 +160,11 @@ impl Queue {
         if request.kind == Kind::Watch && self.watch == Watch::None {
             self.watch = Watch::Asked;
         }
-        let asker = Asker::reserve(outbox, request.bytes.len(), request.protocol);
+        let reply_to = ReplyHandle::reserve(outbox, request.bytes.len(), request.protocol);
         if request.is_repeated && request.kind == Kind::Tail {
-            asker.refuse(TRY_AGAIN);
+            reply_to.refuse(TRY_AGAIN);
         } else {
-            self.requests.push_back((request, asker));
+            self.requests.push_back((request, reply_to));
         }
     }
 
@@ -194,11 +194,13 @@ impl Queue {
             .blocking()
             .is_some_and(|request| request.kind == Kind::Pop);
         let is_unsent = self.len() > self.connection.refused + self.in_flight();
-        if let Some((_, asker)) = self
+        if let Some((_, reply_to)) = self
             .requests
             .pop_back_if(|_| self.is_pop_abandoned && is_unsent)
         {
-            asker.outbox.fill(asker.place, asker.protocol, |_| {});
+            reply_to
+                .outbox
+                .fill(reply_to.place, reply_to.protocol, |_| {});
         }
     }
 
@@ -293,26 +295,28 @@ impl Queue {
         let sent = refused + in_flight.len();
         let is_uncertain = |index: &usize| self.requests[*index].0.may_write();
         let last_uncertain = (refused..sent).rfind(is_uncertain);
-        for (index, (mut request, asker)) in
+        for (index, (mut request, reply_to)) in
             core::mem::take(&mut self.requests).into_iter().enumerate()
         {
             request.is_repeated |= index < sent;
             if (refused..sent).contains(&index) && request.may_write() {
                 // The write was in flight, so it may have taken effect.
-                asker.refuse(UNCERTAIN);
+                reply_to.refuse(UNCERTAIN);
             } else if request.kind == Kind::Guarded {
                 // The watch ended with the connection, so `EXEC` fails as if a key had changed.
-                asker
+                reply_to
                     .outbox
-                    .fill(asker.place, asker.protocol, |encoder| encoder.null_array());
+                    .fill(reply_to.place, reply_to.protocol, |encoder| {
+                        encoder.null_array()
+                    });
             } else if Some(index) < last_uncertain || (index < sent && request.kind == Kind::Tail) {
                 // A repetition would run after a later write, or would skip entries of a stream.
                 if request.kind == Kind::Watch {
                     self.watch = Watch::Lost;
                 }
-                asker.refuse(TRY_AGAIN);
+                reply_to.refuse(TRY_AGAIN);
             } else {
-                self.requests.push_back((request, asker));
+                self.requests.push_back((request, reply_to));
             }
         }
     }
@@ -328,7 +332,7 @@ impl Queue {
 
     /// Removes the first request, and passes `reply` to its client.
     fn answer_first(&mut self, reply: &[u8]) {
-        let Some((request, asker)) = self.requests.pop_front() else {
+        let Some((request, reply_to)) = self.requests.pop_front() else {
             return;
         };
         if request.kind == Kind::Watch {
@@ -340,9 +344,11 @@ impl Queue {
             b"*-1\r\n" | b"_\r\n" if self.is_pop_abandoned && request.kind == Kind::Pop => &[],
             _ => reply.strip_prefix(request.wrapping).unwrap_or(reply),
         };
-        asker.outbox.fill(asker.place, asker.protocol, |encoder| {
-            encoder.encoded(reply)
-        });
+        reply_to
+            .outbox
+            .fill(reply_to.place, reply_to.protocol, |encoder| {
+                encoder.encoded(reply)
+            });
     }
 }
 

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use crate::io::settings::Settings;
 use crate::io::storage::history::{self, Start};
 use crate::io::transport::FRAME_BYTES_MAX;
-use crate::io::transport::released::Released;
+use crate::io::transport::released::LegacyHandshake;
 use crate::replicate::founding::Founding;
 
 /// A new group waits in short steps, so that a stalled process does not sleep through the wait.
@@ -23,7 +23,7 @@ const STEPS_PER_REDIAL: u32 = 10;
 pub struct Network {
     peers: Peers,
     /// The handshake of earlier releases.
-    released: Arc<Released>,
+    released: Arc<LegacyHandshake>,
     folder: Folder,
     start: Start,
 }
@@ -43,7 +43,7 @@ impl Network {
         let start = history::prepare(&mut folder).context(unusable.clone())?;
         let predecessor = history::predecessor(&mut folder).context(unusable.clone())?;
 
-        let released = Arc::new(Released::default());
+        let released = Arc::new(LegacyHandshake::default());
         let mut settings = peer::Settings::new(announce);
         settings.security = security;
         settings.frame_bytes_max = FRAME_BYTES_MAX;

@@ -20,14 +20,17 @@ impl Node {
         // Health reports are handled here. They do not count as contact, because they do not show
         // that their sender still leads or follows.
         for frame in peer::frames(frames) {
-            match health::hear(&**engine, peer, frame) {
+            match health::receive_report(&**engine, peer, frame) {
                 Ok(false) => {}
                 Ok(true) => continue,
                 Err(contradicted) => return self.record_failure(Err(contradicted)),
             }
             if !is_heard {
                 is_heard = true;
-                engine.links().find(peer).inspect(|link| link.hear());
+                engine
+                    .links()
+                    .find(peer)
+                    .inspect(|link| link.note_received());
             }
             if !frame.is_empty() {
                 self.record_failure(engine.receive(peer, frame));
@@ -69,7 +72,7 @@ impl Node {
     pub fn handle_hello(&self, hello: &Hello) -> Option<Rc<Link>> {
         let mut engine = self.engine.borrow_mut();
         let members = engine.members().len();
-        let added = engine.links().add_stranger(hello.from.node, members);
+        let added = engine.links().add_non_member(hello.from.node, members);
         engine.greet(hello);
         added
     }

@@ -58,7 +58,7 @@ impl Service<'_> {
 
     /// Registers a blocking request with the node, and makes the connection wait for it.
     pub(super) fn block(&self, blocked: Blocked) -> Served {
-        Served::Blocked(blocked.enrol(&self.node.demands, &self.node.backlog, &self.node.quota))
+        Served::Blocked(blocked.register(&self.node.demands, &self.node.backlog, &self.node.quota))
     }
 
     /// Answers a command that concerns only this node, and subtracts its cost from the budget

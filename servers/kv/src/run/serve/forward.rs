@@ -198,7 +198,7 @@ impl Service<'_> {
         let transaction = &self.session.transaction;
         let queue = transaction.queue.as_ref()?;
         let watches_here = transaction.watching.count() > 0;
-        let may_write = queue.is_tried_out || !queue.draft.is_empty();
+        let may_write = queue.is_speculative || !queue.draft.is_empty();
         let is_local = self.session.consistency() == Consistency::Local;
         let stays = self.engine.leads() || (is_local && (watches_here || !may_write));
         if queue.is_refused || (stays && watch == Watch::None) {
@@ -215,7 +215,7 @@ impl Service<'_> {
             Watch::None => Some(Kind::Read),
         };
         if let Some(kind) = kind {
-            let count = queue.script.len();
+            let count = queue.plan.len();
             let protocol = self.session.protocol();
             forwarder.execute(Request::transaction(&queue.requests, count, kind, protocol));
         } else {

@@ -13,7 +13,9 @@ use crate::io::pubsub::Name;
 use crate::replicate::common::LOADING;
 use crate::replicate::gate::{self, MOVING, Verdict, WAITING_TIME_MAX};
 use crate::state::command::table::{Keys, Specification};
-use crate::state::command::{Audience, Cluster, Command, PubSub, Script, Transaction, Write};
+use crate::state::command::{
+    Cluster, Command, PubSub, Script, SubscriptionKind, Transaction, Write,
+};
 use crate::state::operation::{Change, Draft};
 use crate::state::store::{CROSSSLOT, slot_of};
 
@@ -63,7 +65,7 @@ impl Service<'_> {
             Command::Transaction(_) | Command::PubSub(_) if is_queued => return None,
             // An error would shift the replies of a client that the move has unsubscribed.
             Command::PubSub(PubSub::Unsubscribe(..)) => return None,
-            Command::PubSub(PubSub::Subscribe(Audience::Channel, names)) => {
+            Command::PubSub(PubSub::Subscribe(SubscriptionKind::Channel, names)) => {
                 return self.route_watchers(*names);
             }
             // A queued write is routed as a read for now. `EXEC` checks that it may write.
@@ -128,7 +130,7 @@ impl Service<'_> {
     fn route_watchers(&mut self, names: Args<'_>) -> Option<Served> {
         self.engine.store().shard()?;
         let names = names.iter().skip(self.client.subscribing.get().done);
-        let keys = names.filter_map(|text| Name::new(Audience::Channel, text)?.key());
+        let keys = names.filter_map(|text| Name::new(SubscriptionKind::Channel, text)?.key());
         let mut verdicts = keys.map(|key| gate::judge(self.engine, slot_of(key), Access::Read));
         let verdict = verdicts.find(|verdict| *verdict != Verdict::Pass)?;
         self.apply_verdict(verdict)
@@ -139,7 +141,7 @@ impl Service<'_> {
         if span.is_crossing {
             // An unsharded group serves the request, but remembers it: `kv cluster create` has to
             // warn that a shard would not.
-            self.engine.common().gate.cross();
+            self.engine.common().gate.note_cross_slot();
             self.engine.store().shard()?;
             return Some(self.refuse(CROSSSLOT));
         }

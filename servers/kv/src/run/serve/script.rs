@@ -19,7 +19,7 @@ use crate::io::script::{Ahead, Attempt, Excess, Scripts};
 use crate::io::session::Consistency;
 use crate::replicate::long::must_raise_bounds;
 use crate::replicate::replica::Outlook;
-use crate::state::answer::{Foreseen, Inquiry, Reply, accepted};
+use crate::state::answer::{PendingRead, PrecomputedReply, Reply, for_each_request};
 use crate::state::command::{self, Call, Command, Script, Write};
 use crate::state::operation::Draft;
 use crate::state::store::slot_of;
@@ -30,9 +30,9 @@ enum Speculation {
     /// The reply is valid whatever the log holds.
     Known(Vec<u8>),
     /// The job only read. Its reply is valid if the keys hold the values that the draft requires.
-    Read(Draft, Foreseen),
+    Read(Draft, PrecomputedReply),
     /// The job wrote. Its reply is valid if the draft takes effect.
-    Written(Draft, Foreseen),
+    Written(Draft, PrecomputedReply),
 }
 
 impl Service<'_> {
@@ -54,7 +54,7 @@ impl Service<'_> {
         let horizon = match self.engine.outlook() {
             Outlook::Clear(horizon) if self.node.effort.has_time() => horizon,
             Outlook::Clear(_) | Outlook::Soon => return Served::NoRoom,
-            Outlook::Elsewhere => return self.redirect(key),
+            Outlook::NotLeader => return self.redirect(key),
         };
 
         // Bring the speculative view up to the end of the log. If that costs too much, wait until
@@ -63,7 +63,7 @@ impl Service<'_> {
         let known = ahead.advance(horizon);
         let store = self.engine.store();
         self.engine.show_log(known, &mut |index, operation| {
-            ahead.take(index, operation, store);
+            ahead.add_entry(index, operation, store);
         });
         if ahead.is_overloaded() {
             ahead.forget();
@@ -86,13 +86,13 @@ impl Service<'_> {
 
         match speculation {
             Speculation::Known(reply) => self.reply(|encoder| encoder.encoded(&reply)),
-            Speculation::Read(draft, foreseen) => {
-                let question = Inquiry::Foreseen(Rc::new((draft, foreseen)));
+            Speculation::Read(draft, precomputed) => {
+                let question = PendingRead::Precomputed(Rc::new((draft, precomputed)));
                 served(self.admission().read(question, key))
             }
-            Speculation::Written(draft, foreseen) => {
+            Speculation::Written(draft, precomputed) => {
                 let write = Write::Transaction(draft.transaction());
-                let reply = Reply::Foreseen(Rc::new(foreseen));
+                let reply = Reply::Precomputed(Rc::new(precomputed));
                 let taken = self.admission().write(&write, reply);
                 // Keep the view only if the log has grown by exactly this entry.
                 match self.engine.outlook() {
@@ -122,7 +122,9 @@ impl Service<'_> {
         }
         let reply = match speculation {
             Speculation::Known(reply) => reply,
-            Speculation::Read(_, foreseen) | Speculation::Written(_, foreseen) => foreseen.reply,
+            Speculation::Read(_, precomputed) | Speculation::Written(_, precomputed) => {
+                precomputed.reply
+            }
         };
         self.reply(|encoder| encoder.encoded(&reply));
         PROCEED
@@ -179,18 +181,18 @@ impl Service<'_> {
             return Speculation::Known(reply);
         }
 
-        if !attempt.has_written() && !attempt.has_looked() {
+        if !attempt.has_written() && !attempt.has_read() {
             return Speculation::Known(reply);
         }
-        let foreseen = Foreseen {
+        let precomputed = PrecomputedReply {
             now: attempt.now(),
             reply,
             job: (watching.count() == 0).then(|| job.clone()),
         };
         if attempt.has_written() {
-            Speculation::Written(attempt.into_draft(), foreseen)
+            Speculation::Written(attempt.into_draft(), precomputed)
         } else {
-            Speculation::Read(attempt.into_draft(), foreseen)
+            Speculation::Read(attempt.into_draft(), precomputed)
         }
     }
 
@@ -200,7 +202,7 @@ impl Service<'_> {
         let mut answers = Vec::new();
         let mut left = Some(STEPS_MAX);
         if job.is_transaction {
-            accepted(&job.requests, |args| {
+            for_each_request(&job.requests, |args| {
                 let mut answer = Vec::new();
                 if let Ok(command) = command::parse(args) {
                     self.answer_within(&mut left, &command, &mut answer);
@@ -252,7 +254,7 @@ fn perform(
 ) -> Result<(), Excess> {
     let mut answers = answers.iter();
     let mut done = Ok(());
-    accepted(&job.requests, |args| {
+    for_each_request(&job.requests, |args| {
         let answer = answers.next();
         match command::parse(args) {
             _ if done.is_err() => {}

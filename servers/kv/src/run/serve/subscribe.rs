@@ -15,7 +15,7 @@ use crate::base::backlog::KEPT_BYTES_MAX;
 use crate::io::pubsub::{Name, Place, SUBSCRIBED_BYTES_MAX, Subscriber};
 use crate::io::session::Next;
 use crate::run::routing::live_leader;
-use crate::state::command::{Audience, Command, PubSub, Session};
+use crate::state::command::{Command, PubSub, Session, SubscriptionKind};
 use crate::state::store::Shard;
 
 /// How long a subscription waits for this node to catch up, or to find a leader.
@@ -23,10 +23,10 @@ const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Service<'_> {
     /// Subscribes to the channels or patterns in `texts`, or continues an earlier attempt to.
-    pub(super) fn subscribe(&mut self, audience: Audience, texts: Args<'_>) -> Served {
+    pub(super) fn subscribe(&mut self, kind: SubscriptionKind, texts: Args<'_>) -> Served {
         // Each part of a watcher's history has to be sent before the next one is built.
         let load = self.outbox.load();
-        if self.client.subscribing.get().heard.is_some() && load.waiting + load.unread > 0 {
+        if self.client.subscribing.get().sent_until.is_some() && load.waiting + load.unread > 0 {
             return Served::Later;
         }
 
@@ -35,7 +35,7 @@ impl Service<'_> {
         let shard = self.engine.store().shard().map(Shard::id);
         let names = texts
             .iter()
-            .map(|text| Some(Name::new(audience, text)?.at(shard)));
+            .map(|text| Some(Name::new(kind, text)?.at(shard)));
         let Some(names) = names.collect::<Option<Vec<_>>>() else {
             return self.refuse(
                 "ERR a watcher subscribes to __changes@now__:KEY, or names a position as in __changes@17-1__:KEY",
@@ -47,7 +47,7 @@ impl Service<'_> {
         let is_too_much =
             size > SUBSCRIBED_BYTES_MAX || (size > KEPT_BYTES_MAX && !self.node.backlog.has_room());
         // A subscription that is partway through its history is confirmed already.
-        if is_too_much && progress.heard.is_none() {
+        if is_too_much && progress.sent_until.is_none() {
             return self.refuse("ERR there is no room for more subscriptions of this client");
         }
 
@@ -55,7 +55,7 @@ impl Service<'_> {
         // before. So wait a while for it to catch up, to find a leader, and to reach the positions
         // that watchers ask for.
         let has_caught_up = self.engine.has_caught_up();
-        let now = Place::behind(self.engine.applied());
+        let now = Place::after_entry(self.engine.applied());
         let is_leaderless = live_leader(self.engine).is_none();
         let is_behind =
             !has_caught_up || is_leaderless || names.iter().any(|name| name.after > Some(now));
@@ -79,15 +79,15 @@ impl Service<'_> {
 
             let start = Instant::now();
             let mut subscriber = self.subscriber();
-            let heard = progress.heard.take();
-            let heard = heard.unwrap_or_else(|| subscriber.subscribe(audience, name, now));
+            let sent_until = progress.sent_until.take();
+            let sent_until = sent_until.unwrap_or_else(|| subscriber.subscribe(kind, name, now));
             if is_leaderless {
-                subscriber.turn_away(name, heard);
+                subscriber.send_leaderless(name, sent_until);
             } else {
-                progress.heard = subscriber.catch_up(name, heard..now);
+                progress.sent_until = subscriber.catch_up(name, sent_until..now);
             }
             self.node.effort.spend(start.elapsed());
-            if progress.heard.is_some() {
+            if progress.sent_until.is_some() {
                 self.client.subscribing.set(progress);
                 return Served::Later;
             }
@@ -102,13 +102,13 @@ impl Service<'_> {
         }
     }
 
-    pub(super) fn unsubscribe(&mut self, audience: Audience, names: Args<'_>) -> Served {
+    pub(super) fn unsubscribe(&mut self, kind: SubscriptionKind, names: Args<'_>) -> Served {
         let mut subscriber = self.subscriber();
         if names.is_empty() {
-            subscriber.unsubscribe_all(audience);
+            subscriber.unsubscribe_all(kind);
         }
         for name in names.iter() {
-            subscriber.unsubscribe(audience, name);
+            subscriber.unsubscribe(kind, name);
         }
         PROCEED
     }
@@ -138,7 +138,7 @@ impl Service<'_> {
         let new = || {
             let subscriber =
                 Subscriber::new(self.engine.hub(), id, self.outbox, &self.node.backlog);
-            subscriber.speak(protocol);
+            subscriber.set_protocol(protocol);
             subscriber
         };
         RefMut::map(self.client.subscriber.borrow_mut(), |known| {

@@ -15,7 +15,7 @@ use crate::io::session::Consistency;
 use crate::replicate::common::LOADING;
 use crate::replicate::gate;
 use crate::replicate::replica::Taken;
-use crate::state::answer::{Inquiry, Reply};
+use crate::state::answer::{PendingRead, Reply};
 use crate::state::command::{
     Command, PubSub, Script as ScriptCommand, Session, Transaction, Write,
 };
@@ -130,7 +130,7 @@ impl Service<'_> {
             return self.reply(|encoder| encoder.error(text));
         }
 
-        let may_write = queue.is_tried_out || !queue.draft.is_empty();
+        let may_write = queue.is_speculative || !queue.draft.is_empty();
         let access = if may_write {
             Access::Write
         } else {
@@ -150,11 +150,11 @@ impl Service<'_> {
         let now = self.engine.time();
         let term = self.engine.term_number();
         let watching = &transaction.watching;
-        if !watching.is_kept(self.engine.store(), now.time, term) {
+        if !watching.is_unmodified(self.engine.store(), now.time, term) {
             return self.reply(|encoder| encoder.null_array());
         }
 
-        if queue.is_tried_out {
+        if queue.is_speculative {
             let job = Job {
                 requests: queue.requests[..].into(),
                 is_transaction: true,
@@ -171,7 +171,7 @@ impl Service<'_> {
         queue.set_times(now);
         self.node.scripts.borrow().begin();
         let mut left = STEPS_MAX.checked_sub(watching.steps(self.engine.store(), now.time));
-        queue.script.ask(|command, reply| {
+        queue.plan.answer_local(|command, reply| {
             self.answer_within(&mut left, command, reply);
         });
         if left.is_none() {
@@ -187,21 +187,21 @@ impl Service<'_> {
 
         // A transaction with changes or conditions goes through the log. One that only reads is
         // served as a single read would be.
-        let script = queue.script.clone();
+        let plan = queue.plan.clone();
         let taken = if !queue.draft.is_empty() {
             let write = Write::Transaction(queue.draft.transaction());
-            let reply = Reply::Each(script);
+            let reply = Reply::Each(plan);
             self.admission().write(&write, reply)
-        } else if script.has_reads() && !is_local {
-            let question = Inquiry::Each(script);
+        } else if plan.has_reads() && !is_local {
+            let question = PendingRead::Each(plan);
             self.admission().read(question, None)
-        } else if script.has_reads() && self.engine.is_loading() {
+        } else if plan.has_reads() && self.engine.is_loading() {
             Taken::NoRoom
-        } else if script.has_reads() && self.engine.lacks_data() {
+        } else if plan.has_reads() && self.engine.lacks_data() {
             return self.reply(|encoder| encoder.error(LOADING));
         } else {
             let store = self.engine.store();
-            self.reply(|encoder| script.answer(store, now, encoder));
+            self.reply(|encoder| plan.answer(store, now, encoder));
             Taken::Yes
         };
 

@@ -87,7 +87,7 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
     // Stores or clears the view that this node has fetched for itself, outside the log.
     let note = |view: Option<View>| {
         node.look(
-            |engine| match (view, &mut *engine.common().gate.heard.borrow_mut()) {
+            |engine| match (view, &mut *engine.common().gate.unlogged_views.borrow_mut()) {
                 (Some(view), heard) => heard.insert(id, view),
                 (None, heard) => heard.remove(&id),
             },
@@ -133,7 +133,7 @@ async fn exchange_views(node: Rc<Node>, id: u16) {
 /// Asks another shard for the health of its nodes, unless this node's leader reports that.
 /// `answered` is the time of the latest answer.
 async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered: &mut Instant) {
-    if node.look(|engine| engine.common().health.is_told()) {
+    if node.look(|engine| engine.common().health.has_leader_verdicts()) {
         *answered = Instant::now();
         return;
     }
@@ -173,7 +173,7 @@ pub(super) async fn exchange(node: &Node, caller: &mut Caller<'_>) -> Answer<Vie
 
 /// Commits another shard's view, if it has anything that this shard does not know.
 pub(super) async fn learn(node: &Node, theirs: &View) -> Answer {
-    if !node.look(|engine| engine.store().is_news(theirs)) {
+    if !node.look(|engine| engine.store().would_learn_from(theirs)) {
         return Ok(());
     }
     let view = &theirs.to_bytes();

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use super::caller::{Caller, contacts};
 use super::request::Request;
 use super::{Answer, barrier, gossip, propose, status, view};
-use crate::base::outbox::{Asker, Outbox};
+use crate::base::outbox::{Outbox, ReplyHandle};
 use crate::base::version::Version;
 use crate::io::settings::seed;
 use crate::replicate::replica::Replica;
@@ -30,7 +30,7 @@ const ORDERS_MAX: usize = 64;
 /// The queued commands, each with the destination of its reply.
 #[derive(Debug, Default)]
 pub(super) struct Orders {
-    waiting: RefCell<VecDeque<(OwnedArgs, Asker)>>,
+    waiting: RefCell<VecDeque<(OwnedArgs, ReplyHandle)>>,
     added: Notify,
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn take(
             let place = outbox.reserve(args.size());
             orders.waiting.borrow_mut().push_back((
                 args,
-                Asker {
+                ReplyHandle {
                     outbox,
                     place,
                     protocol,
@@ -85,7 +85,7 @@ pub(super) async fn run(node: Rc<Node>) {
     let orders = &node.sharding.orders;
     loop {
         let next = orders.waiting.borrow_mut().pop_front();
-        let Some((args, asker)) = next else {
+        let Some((args, reply_to)) = next else {
             orders.added.notified().await;
             continue;
         };
@@ -102,13 +102,15 @@ pub(super) async fn run(node: Rc<Node>) {
             node.sharding.view_changed.send_replace(());
         }
 
-        asker.outbox.fill(asker.place, asker.protocol, |encoder| {
-            match (done, command) {
-                (Ok(view), Shard::Join(..)) => encoder.integer(view.own.id.into()),
-                (Ok(_), _) => encoder.ok(),
-                (Err(error), _) => encoder.error(&error),
-            }
-        });
+        reply_to
+            .outbox
+            .fill(reply_to.place, reply_to.protocol, |encoder| {
+                match (done, command) {
+                    (Ok(view), Shard::Join(..)) => encoder.integer(view.own.id.into()),
+                    (Ok(_), _) => encoder.ok(),
+                    (Err(error), _) => encoder.error(&error),
+                }
+            });
     }
 }
 
@@ -120,7 +122,7 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
     // Only `CREATE` and `JOIN` work on a group that is not a shard yet.
     let own = match (command, view(node)) {
         (Shard::Create { is_forced }, Err(_)) => {
-            if let Some(ago) = node.look(|engine| engine.common().gate.crossed())
+            if let Some(ago) = node.look(|engine| engine.common().gate.since_cross_slot())
                 && !is_forced
             {
                 return Err(format!(

@@ -5,7 +5,7 @@ use core::fmt::{Display, Write as _};
 use hashring::handoff::{Phase, Slots};
 use resp::encode::Encoder;
 
-use crate::io::slots::{self, spell};
+use crate::io::slots::{self, format_range};
 use crate::replicate::gate;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
@@ -31,7 +31,10 @@ fn list(slots: impl Iterator<Item = Slots>) -> String {
         }
         is_adjacent
     });
-    all.into_iter().map(spell).collect::<Vec<_>>().join(",")
+    all.into_iter()
+        .map(format_range)
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 /// Answers `SHARD STATUS` with lines of `name:value`, as `INFO` does.
@@ -47,7 +50,7 @@ pub(super) fn answer(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_
     let crossed = engine
         .common()
         .gate
-        .crossed()
+        .since_cross_slot()
         .map(|ago| ago.as_secs().to_string());
     line("cluster", &cluster.unwrap_or_default());
     line("group", &format!("{:016x}", node.group().value()));
@@ -96,7 +99,12 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
                 Phase::Given => "given",
                 Phase::Thawed => "thawed",
             };
-            format!("{} {phase} {} {}", of.number, of.target, spell(of.slots))
+            format!(
+                "{} {phase} {} {}",
+                of.number,
+                of.target,
+                format_range(of.slots)
+            )
         });
 
     line("shard", &view.own.id);
@@ -116,7 +124,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
         .shard()
         .into_iter()
         .flat_map(Shard::undecided);
-    let copies = copies.map(|of| format!("{}={}", of.source, spell(of.slots)));
+    let copies = copies.map(|of| format!("{}={}", of.source, format_range(of.slots)));
     line("copies", &Vec::from_iter(copies).join(" "));
 
     // One line for each shard of the cluster, including this one.

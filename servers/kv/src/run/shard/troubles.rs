@@ -8,7 +8,7 @@ use std::time::Instant;
 use hashring::handoff::Slots;
 
 use super::gossip::QUIET_TIME;
-use crate::io::slots::spell;
+use crate::io::slots::format_range;
 
 /// Moves count as stuck once all attempts have failed for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
@@ -88,7 +88,7 @@ impl Troubles {
             slots,
             format!(
                 "the move of {} to shard {target} was refused: {why}",
-                spell(slots)
+                format_range(slots)
             ),
         ));
     }

@@ -4,7 +4,7 @@
 //! serving node, which answers them as it applies the entry: a read sees the writes before it and
 //! none after.
 //!
-//! A [`Script`] is that node's plan for those replies. It is not a Lua script.
+//! [`TransactionReplies`] is that node's plan for those replies.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const ACCEPTED: Limits = Limits {
 
 /// How to answer the commands of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Script {
+pub struct TransactionReplies {
     /// The number of leading changes, each answered by its outcome. Most transactions have nothing
     /// else.
     changes: usize,
@@ -54,13 +54,13 @@ enum Step {
     /// From the map. The range locates the request in `Rest::requests`.
     Read(Range<usize>),
     /// From this node's local state. The range locates the request in `Rest::requests`.
-    /// [`Script::ask`] turns this step into `Known`.
+    /// [`TransactionReplies::answer_local`] turns this step into `Known`.
     Local(Range<usize>),
     /// With this encoded reply.
     Known(Box<[u8]>),
 }
 
-impl Script {
+impl TransactionReplies {
     /// Fixes the time of the transaction, if it has more than changes.
     pub fn set_time(&mut self, now: Now) {
         if let Some(rest) = &mut self.rest {
@@ -92,7 +92,7 @@ impl Script {
     }
 
     /// Calls `answer` for each command that does not depend on the map, and stores its reply.
-    pub fn ask(&mut self, mut answer: impl FnMut(&Command<'_>, &mut Vec<u8>)) {
+    pub fn answer_local(&mut self, mut answer: impl FnMut(&Command<'_>, &mut Vec<u8>)) {
         let Some(rest) = &mut self.rest else {
             return;
         };
@@ -138,7 +138,7 @@ impl Script {
     /// Calls `visit` with each key that the transaction's reads name.
     pub fn keys_read(&self, visit: &mut dyn FnMut(&[u8])) {
         let requests = self.rest.as_ref().map_or(&[][..], |rest| &rest.requests);
-        accepted(requests, |args| {
+        for_each_request(requests, |args| {
             if let Ok(Command::Read(read)) = command::parse(args) {
                 read.keys(&mut |key| visit(key));
             }
@@ -172,7 +172,7 @@ impl Script {
         }
 
         let mut writer = ReplyWriter::new(self, now, encoder);
-        let outcome = store.apply_before(operation, &mut writer);
+        let outcome = store.apply_observed(operation, &mut writer);
         if outcome == Outcome::Done {
             // Answer the commands that follow the last change.
             writer.answer_until_change(store);
@@ -193,14 +193,14 @@ impl Rest {
 /// Parses the stored request in `range`, which was accepted before, and passes it to `visit`.
 fn parse_stored(requests: &[u8], range: &Range<usize>, mut visit: impl FnMut(&Command<'_>)) {
     let request = requests.get(range.clone()).unwrap_or_default();
-    accepted(request, |args| {
+    for_each_request(request, |args| {
         command::parse(args).iter().for_each(&mut visit)
     });
 }
 
 /// Decodes concatenated requests that were accepted before, and calls `visit` with the arguments of
 /// each.
-pub fn accepted(mut requests: &[u8], mut visit: impl FnMut(Args<'_>)) {
+pub fn for_each_request(mut requests: &[u8], mut visit: impl FnMut(Args<'_>)) {
     let mut decoder = Decoder::new(ACCEPTED);
     while let Ok(Some(request)) = decoder.decode(requests) {
         visit(request.args);
@@ -219,12 +219,12 @@ struct ReplyWriter<'a, 'out> {
 }
 
 impl<'a, 'out> ReplyWriter<'a, 'out> {
-    fn new(script: &'a Script, now: Now, encoder: &'a mut Encoder<'out>) -> Self {
-        encoder.array(script.len());
+    fn new(plan: &'a TransactionReplies, now: Now, encoder: &'a mut Encoder<'out>) -> Self {
+        encoder.array(plan.len());
         Self {
-            changes: script.changes,
-            requests: script.rest.as_ref().map_or(&[], |rest| &rest.requests),
-            steps: script.steps().iter(),
+            changes: plan.changes,
+            requests: plan.rest.as_ref().map_or(&[], |rest| &rest.requests),
+            steps: plan.steps().iter(),
             now,
             encoder,
         }
@@ -240,7 +240,7 @@ impl<'a, 'out> ReplyWriter<'a, 'out> {
             match step {
                 Step::Change => return,
                 Step::Known(reply) => self.encoder.encoded(reply),
-                // `Script::ask` has already replaced these steps.
+                // `TransactionReplies::answer_local` has already replaced these steps.
                 Step::Local(_) => {}
                 // Once the budget is exceeded the reply is dropped, so skip the work.
                 Step::Read(_) if !self.encoder.spend(VISIT) => {}

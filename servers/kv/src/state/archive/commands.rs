@@ -4,7 +4,7 @@ use std::io;
 
 use crate::base::timestamp::Timestamp;
 use crate::state::store::VALUE_BYTES_MAX;
-use crate::state::types::{Say, Value};
+use crate::state::types::{EmitCommand, Value};
 
 /// The combined size of key and value that fits one log entry, with room for its header.
 const WRITE_BYTES_MAX: usize = 1023 * 1024;
@@ -14,7 +14,7 @@ pub(super) fn rebuild(
     key: &[u8],
     value: Value<'_>,
     expiry: Option<Timestamp>,
-    emit: &mut Say<'_>,
+    emit: &mut EmitCommand<'_>,
 ) -> io::Result<()> {
     let expiry = expiry.map(|at| at.0.to_string().into_bytes());
     match (value, &expiry) {

@@ -5,7 +5,7 @@
 
 use crate::state::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
 
-use super::{Command, CommandError, Parsed, Read, Stay, When, Words, Write, is, unsigned};
+use super::{Command, CommandError, Parsed, Read, SetExpiry, When, Words, Write, is, unsigned};
 
 /// The longest relative expiry. Added to the current time, it still fits an `i64`.
 const MILLIS_MAX: i64 = i64::MAX - (1 << 43);
@@ -53,12 +53,12 @@ impl Origin {
     }
 }
 
-fn plain_set<'a>(key: &'a [u8], value: &'a [u8], stay: Stay) -> Command<'a> {
+fn plain_set<'a>(key: &'a [u8], value: &'a [u8], expiry: SetExpiry) -> Command<'a> {
     Command::Write(Write::Set {
         key,
         value,
         condition: Condition::Always,
-        stay,
+        expiry,
         answer: Answer::Status,
     })
 }
@@ -67,7 +67,7 @@ pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
     let value = words.word()?;
     let mut condition = None;
-    let mut stay = None;
+    let mut expiry = None;
     let mut answer = Answer::Status;
 
     while let Some(option) = words.next() {
@@ -84,15 +84,15 @@ pub(super) fn set(mut words: Words<'_>) -> Parsed<'_> {
                 choose(&mut condition, "IFNE", Condition::If(value))?;
             }
             b"GET" => answer = Answer::Previous,
-            b"KEEPTTL" => choose(&mut stay, "KEEPTTL", Stay::AsBefore)?,
-            _ => expiry(&option, &mut words, &mut stay, "set")?,
+            b"KEEPTTL" => choose(&mut expiry, "KEEPTTL", SetExpiry::Keep)?,
+            _ => parse_expiry(&option, &mut words, &mut expiry, "set")?,
         }
     }
     Ok(Command::Write(Write::Set {
         key,
         value,
         condition: chosen(condition),
-        stay: chosen(stay),
+        expiry: chosen(expiry),
         answer,
     }))
 }
@@ -114,10 +114,10 @@ fn chosen<T: Default>(choice: Choice<T>) -> T {
 }
 
 /// Parses the option `EX`, `PX`, `EXAT` or `PXAT`, and the amount that follows it.
-fn expiry(
+fn parse_expiry(
     option: &[u8],
     words: &mut Words<'_>,
-    stay: &mut Choice<Stay>,
+    expiry: &mut Choice<SetExpiry>,
     command: &'static str,
 ) -> Result<(), CommandError> {
     let (name, unit, origin) = match option {
@@ -127,7 +127,7 @@ fn expiry(
         b"PXAT" => ("PXAT", Unit::Millis, Origin::Epoch),
         _ => return Err(CommandError::Syntax),
     };
-    choose(stay, name, until(words, unit, origin, command)?)
+    choose(expiry, name, until(words, unit, origin, command)?)
 }
 
 /// Parses the amount of an expiry, which must be positive. `name` is the command's name, for the
@@ -137,12 +137,12 @@ fn until(
     unit: Unit,
     origin: Origin,
     name: &'static str,
-) -> Result<Stay, CommandError> {
+) -> Result<SetExpiry, CommandError> {
     let amount = words.integer()?;
     let millis = unit.millis(amount);
     let millis = millis.filter(|millis| (1..=origin.millis_max()).contains(millis));
     let millis = millis.ok_or(CommandError::ExpireTime(name))?;
-    Ok(Stay::Until(origin.when(millis)))
+    Ok(SetExpiry::At(origin.when(millis)))
 }
 
 pub(super) fn set_if_absent(mut words: Words<'_>) -> Parsed<'_> {
@@ -150,7 +150,7 @@ pub(super) fn set_if_absent(mut words: Words<'_>) -> Parsed<'_> {
         key: words.word()?,
         value: words.word()?,
         condition: Condition::IfAbsent,
-        stay: Stay::Forever,
+        expiry: SetExpiry::Never,
         answer: Answer::Count,
     }))
 }
@@ -160,21 +160,21 @@ pub(super) fn get_and_set(mut words: Words<'_>) -> Parsed<'_> {
         key: words.word()?,
         value: words.word()?,
         condition: Condition::Always,
-        stay: Stay::Forever,
+        expiry: SetExpiry::Never,
         answer: Answer::Previous,
     }))
 }
 
 pub(super) fn set_seconds(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let stay = until(&mut words, Unit::Seconds, Origin::Now, "setex")?;
-    Ok(plain_set(key, words.word()?, stay))
+    let expiry = until(&mut words, Unit::Seconds, Origin::Now, "setex")?;
+    Ok(plain_set(key, words.word()?, expiry))
 }
 
 pub(super) fn set_millis(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let stay = until(&mut words, Unit::Millis, Origin::Now, "psetex")?;
-    Ok(plain_set(key, words.word()?, stay))
+    let expiry = until(&mut words, Unit::Millis, Origin::Now, "psetex")?;
+    Ok(plain_set(key, words.word()?, expiry))
 }
 
 pub(super) fn set_many(words: Words<'_>) -> Parsed<'_> {
@@ -206,19 +206,19 @@ pub(super) fn take(mut words: Words<'_>) -> Parsed<'_> {
 
 pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {
     let key = words.word()?;
-    let mut stay = None;
+    let mut expiry = None;
     while let Some(option) = words.next() {
         let option = option.to_ascii_uppercase();
         match option.as_slice() {
-            b"PERSIST" => choose(&mut stay, "PERSIST", Stay::Forever)?,
-            _ => expiry(&option, &mut words, &mut stay, "getex")?,
+            b"PERSIST" => choose(&mut expiry, "PERSIST", SetExpiry::Never)?,
+            _ => parse_expiry(&option, &mut words, &mut expiry, "getex")?,
         }
     }
 
     // Without an option, `GETEX` is a plain read, and does not enter the log.
-    let at = match stay {
+    let at = match expiry {
         None => return Ok(Command::Read(Read::Get(key))),
-        Some((_, Stay::Until(at))) => Some(at),
+        Some((_, SetExpiry::At(at))) => Some(at),
         Some(_) => None,
     };
     Ok(Command::Write(Write::GetAndExpire { key, at }))

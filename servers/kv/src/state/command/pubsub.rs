@@ -4,7 +4,7 @@ use super::{Args, Command, CommandError, Describe, Parsed, Words, Write};
 
 /// The three kinds of subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Audience {
+pub enum SubscriptionKind {
     /// `SUBSCRIBE`.
     Channel,
     /// `PSUBSCRIBE`.
@@ -17,23 +17,23 @@ pub enum Audience {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PubSub<'a> {
     /// Subscribes to these channels or patterns.
-    Subscribe(Audience, Args<'a>),
+    Subscribe(SubscriptionKind, Args<'a>),
     /// Ends these subscriptions, or all of the kind if none is named.
-    Unsubscribe(Audience, Args<'a>),
+    Unsubscribe(SubscriptionKind, Args<'a>),
     /// `PUBSUB CHANNELS`, `PUBSUB SHARDCHANNELS`: lists the channels that have subscribers and
     /// match the pattern.
-    Channels(Audience, &'a [u8]),
+    Channels(SubscriptionKind, &'a [u8]),
     /// `PUBSUB NUMSUB`, `PUBSUB SHARDNUMSUB`.
-    Count(Audience, Args<'a>),
+    Count(SubscriptionKind, Args<'a>),
     /// `PUBSUB NUMPAT`.
     CountPatterns,
 }
 
 /// Defines one parser per row: its name, the variant of `PubSub`, and the kind of subscription.
 macro_rules! subscriptions {
-    ($($name:ident $verb:ident $audience:ident;)*) => {$(
+    ($($name:ident $verb:ident $kind:ident;)*) => {$(
         pub(super) fn $name(words: Words<'_>) -> Parsed<'_> {
-            Ok(Command::PubSub(PubSub::$verb(Audience::$audience, words.rest())))
+            Ok(Command::PubSub(PubSub::$verb(SubscriptionKind::$kind, words.rest())))
         }
     )*};
 }
@@ -62,7 +62,7 @@ pub(super) fn subscribe_patterns(words: Words<'_>) -> Parsed<'_> {
         return Err(CommandError::Other(TOO_LONG));
     }
     Ok(Command::PubSub(PubSub::Subscribe(
-        Audience::Pattern,
+        SubscriptionKind::Pattern,
         patterns,
     )))
 }
@@ -78,15 +78,17 @@ pub(super) fn publish<const IS_SHARDED: bool>(mut words: Words<'_>) -> Parsed<'_
 pub(super) fn pubsub(mut words: Words<'_>) -> Parsed<'_> {
     let word = words.word()?;
     let name = word.to_ascii_uppercase();
-    let (audience, verb) = match name.strip_prefix(b"SHARD") {
-        Some(verb) => (Audience::Shard, verb),
-        None => (Audience::Channel, &name[..]),
+    let (kind, verb) = match name.strip_prefix(b"SHARD") {
+        Some(verb) => (SubscriptionKind::Shard, verb),
+        None => (SubscriptionKind::Channel, &name[..]),
     };
-    let command = match (audience, verb) {
-        (_, b"CHANNELS") => PubSub::Channels(audience, words.next().unwrap_or(b"*")),
-        (_, b"NUMSUB") => return Ok(Command::PubSub(PubSub::Count(audience, words.rest()))),
-        (Audience::Channel, b"NUMPAT") => PubSub::CountPatterns,
-        (Audience::Channel, b"HELP") => return Ok(Command::Describe(Describe::Help("PUBSUB"))),
+    let command = match (kind, verb) {
+        (_, b"CHANNELS") => PubSub::Channels(kind, words.next().unwrap_or(b"*")),
+        (_, b"NUMSUB") => return Ok(Command::PubSub(PubSub::Count(kind, words.rest()))),
+        (SubscriptionKind::Channel, b"NUMPAT") => PubSub::CountPatterns,
+        (SubscriptionKind::Channel, b"HELP") => {
+            return Ok(Command::Describe(Describe::Help("PUBSUB")));
+        }
         _ => return Err(CommandError::subcommand("PUBSUB", word)),
     };
     words

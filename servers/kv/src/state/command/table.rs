@@ -168,9 +168,9 @@ impl Specification {
     ///
     /// # Errors
     /// The arguments are invalid.
-    pub fn understand<'a>(&self, args: Args<'a>) -> Result<Command<'a>, CommandError> {
+    pub fn parse_request<'a>(&self, args: Args<'a>) -> Result<Command<'a>, CommandError> {
         if self.accepts(args.len()) {
-            (self.parse)(Words::behind(args))
+            (self.parse)(Words::after_name(args))
         } else {
             Err(CommandError::Arity(self.name.into()))
         }
@@ -201,7 +201,7 @@ impl Specification {
                 // The keys have no fixed positions, so only the parser can find them.
                 let mut keys = Vec::new();
                 let collect_key = &mut |key| keys.push(key);
-                match self.understand(args) {
+                match self.parse_request(args) {
                     Ok(Command::Read(read)) => read.keys(collect_key),
                     Ok(Command::Write(write)) => write.change(Now::default()).keys(collect_key),
                     Ok(Command::Script(Script::Run(call))) => {

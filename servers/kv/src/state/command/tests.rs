@@ -27,57 +27,69 @@ fn fails(line: &str, expected: &str) {
     });
 }
 
-fn set<'a>(condition: Condition<'a>, stay: Stay, answer: Answer) -> Command<'a> {
+fn set<'a>(condition: Condition<'a>, expiry: SetExpiry, answer: Answer) -> Command<'a> {
     Command::Write(Write::Set {
         key: b"k",
         value: b"v",
         condition,
-        stay,
+        expiry,
         answer,
     })
 }
 
 #[test]
 fn set_takes_its_options_in_any_order_and_case() {
-    let plain = set(Condition::Always, Stay::Forever, Answer::Status);
+    let plain = set(Condition::Always, SetExpiry::Never, Answer::Status);
     ok("SET k v", plain);
     ok("set k v", plain);
-    let stay = Stay::Until(When::In(10_000));
+    let expiry = SetExpiry::At(When::In(10_000));
     ok(
         "SET k v ex 10 nx",
-        set(Condition::IfAbsent, stay, Answer::Status),
+        set(Condition::IfAbsent, expiry, Answer::Status),
     );
     ok(
         "SET k v XX GET EX 10",
-        set(Condition::IfPresent, stay, Answer::Previous),
+        set(Condition::IfPresent, expiry, Answer::Previous),
     );
     // If an option is repeated, the last value counts.
     ok(
         "SET k v EX 5 EX 10",
-        set(Condition::Always, stay, Answer::Status),
+        set(Condition::Always, expiry, Answer::Status),
     );
     let equal = Condition::If(Comparison::Equal(b"w"));
-    ok("SET k v IFEQ w", set(equal, Stay::Forever, Answer::Status));
-    ok("SETEX k 10 v", set(Condition::Always, stay, Answer::Status));
-    let stay = Stay::Until(When::In(7));
-    ok("SET k v PX 7", set(Condition::Always, stay, Answer::Status));
-    ok("PSETEX k 7 v", set(Condition::Always, stay, Answer::Status));
-    let stay = Stay::Until(When::At(7));
+    ok(
+        "SET k v IFEQ w",
+        set(equal, SetExpiry::Never, Answer::Status),
+    );
+    ok(
+        "SETEX k 10 v",
+        set(Condition::Always, expiry, Answer::Status),
+    );
+    let expiry = SetExpiry::At(When::In(7));
+    ok(
+        "SET k v PX 7",
+        set(Condition::Always, expiry, Answer::Status),
+    );
+    ok(
+        "PSETEX k 7 v",
+        set(Condition::Always, expiry, Answer::Status),
+    );
+    let expiry = SetExpiry::At(When::At(7));
     ok(
         "SET k v PXAT 7",
-        set(Condition::Always, stay, Answer::Status),
+        set(Condition::Always, expiry, Answer::Status),
     );
     ok(
         "SET k v KEEPTTL",
-        set(Condition::Always, Stay::AsBefore, Answer::Status),
+        set(Condition::Always, SetExpiry::Keep, Answer::Status),
     );
     ok(
         "SETNX k v",
-        set(Condition::IfAbsent, Stay::Forever, Answer::Count),
+        set(Condition::IfAbsent, SetExpiry::Never, Answer::Count),
     );
     ok(
         "GETSET k v",
-        set(Condition::Always, Stay::Forever, Answer::Previous),
+        set(Condition::Always, SetExpiry::Never, Answer::Previous),
     );
 }
 

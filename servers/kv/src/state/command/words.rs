@@ -23,7 +23,7 @@ pub(crate) struct Words<'a> {
 
 impl<'a> Words<'a> {
     /// A cursor at the first argument after the command's name.
-    pub(crate) fn behind(args: Args<'a>) -> Self {
+    pub(crate) fn after_name(args: Args<'a>) -> Self {
         Self { args, next: 1 }
     }
 

@@ -24,7 +24,7 @@ pub enum Write<'a> {
         /// `NX`, `XX`, `IFEQ`, `IFNE`.
         condition: Condition<'a>,
         /// `EX`, `PX`, `EXAT`, `PXAT`, `KEEPTTL`.
-        stay: Stay,
+        expiry: SetExpiry,
         /// `GET`.
         answer: Answer,
     },
@@ -117,14 +117,14 @@ pub enum Write<'a> {
 
 /// The expiry option of `SET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Stay {
+pub enum SetExpiry {
     /// The key does not expire.
     #[default]
-    Forever,
+    Never,
     /// The key keeps its current expiry (`KEEPTTL`).
-    AsBefore,
+    Keep,
     /// The key expires at this time.
-    Until(When),
+    At(When),
 }
 
 /// A time as clients give it, in milliseconds.
@@ -183,16 +183,16 @@ impl<'a> Write<'a> {
                 key,
                 value,
                 condition,
-                stay,
+                expiry,
                 answer,
             } => Change::Set {
                 key,
                 value,
                 condition,
-                expiry: match stay {
-                    Stay::Forever => Expiry::Never,
-                    Stay::AsBefore => Expiry::Keep,
-                    Stay::Until(when) => Expiry::At(when.since(now)),
+                expiry: match expiry {
+                    SetExpiry::Never => Expiry::Never,
+                    SetExpiry::Keep => Expiry::Keep,
+                    SetExpiry::At(when) => Expiry::At(when.since(now)),
                 },
                 answer,
             },
@@ -246,7 +246,7 @@ impl<'a> Write<'a> {
     pub fn when(&self) -> Option<When> {
         match *self {
             Self::Set {
-                stay: Stay::Until(when),
+                expiry: SetExpiry::At(when),
                 ..
             } => Some(when),
             Self::Expire { at, .. } => Some(at),

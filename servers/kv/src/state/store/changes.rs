@@ -78,7 +78,7 @@ impl Store {
             self.put(key, value, expiry);
         }
         if is_met && sets_expiry {
-            self.tell(key, "expire");
+            self.notify_subscribers(key, "expire");
         }
         outcome
     }
@@ -231,7 +231,7 @@ impl Store {
         // The old entry may have expired without having been swept yet.
         let replaced = self.remove_entry(key);
         if replaced.is_some_and(|old| !old.is_live(self.clock)) {
-            self.tell(key, "expired");
+            self.notify_subscribers(key, "expired");
         }
 
         self.insert_entry(entry.renamed(key));

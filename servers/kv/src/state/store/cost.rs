@@ -91,7 +91,7 @@ pub(crate) struct Added {
     /// The length of the longest item that they added.
     pub(crate) longest: usize,
     /// The most items that they added, or gave a consumer group to read.
-    pub(crate) unread: usize,
+    pub(crate) items: usize,
     /// The most entries that they made pending.
     pub(crate) pending: usize,
     /// The items that they popped at each end of its list.
@@ -408,7 +408,7 @@ impl<'a> Estimate<'a> {
         let bytes = len + items * ITEM_BYTES_MIN;
         self.note(key, |added| {
             added.bytes = added.bytes.saturating_add(bytes);
-            added.unread += items;
+            added.items += items;
             added.longest = added.longest.max(len);
         });
     }
@@ -431,7 +431,7 @@ impl<'a> Estimate<'a> {
             added.popped = [0; 2];
             added.prepaid = 0;
             added.longest = added.longest.max(bytes.min(VALUE_BYTES_MAX));
-            added.unread = added.unread.max(bytes / ITEM_BYTES_MIN);
+            added.items = added.items.max(bytes / ITEM_BYTES_MIN);
             added.pending = added.pending.max(bytes / ITEM_BYTES_MIN);
         });
     }

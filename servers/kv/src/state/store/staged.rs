@@ -36,7 +36,7 @@ impl Store {
         if part.offset == self.staged.len() as u64 {
             self.staged.extend_from_slice(part.bytes);
         }
-        self.news.steps = self.news.steps.saturating_add(part.bytes.len());
+        self.events.steps = self.events.steps.saturating_add(part.bytes.len());
 
         // Only the last part has a checksum. It fails if parts are missing, or come from different
         // leaders.

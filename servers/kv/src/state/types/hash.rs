@@ -16,7 +16,7 @@ use std::sync::Arc;
 use hashring::hash::xx64;
 use resp::encode::Encoder;
 
-use super::{Context, Flush, Say, ValueType};
+use super::{Context, EmitCommand, Flush, ValueType};
 use crate::base::budget;
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
@@ -354,9 +354,9 @@ impl ValueType for Hash {
         Ok(Self(Form::Large(large)))
     }
 
-    fn export(&self, key: &[u8], say: &mut Say<'_>) -> io::Result<()> {
+    fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
         self.iter()
-            .try_for_each(|(field, value)| say(&[b"HSET", key, field, value]))
+            .try_for_each(|(field, value)| emit(&[b"HSET", key, field, value]))
     }
 }
 

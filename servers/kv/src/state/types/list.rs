@@ -16,7 +16,7 @@ use std::io;
 use hashring::hash::xx64;
 use resp::encode::Encoder;
 
-use super::{Context, Flush, Say, ValueType, members};
+use super::{Context, EmitCommand, Flush, ValueType, members};
 use crate::base::timestamp::Timestamp;
 use crate::state::answer::limited;
 use crate::state::command::table::Specification;
@@ -232,7 +232,7 @@ impl ValueType for List {
         Ok(Self { items, digest })
     }
 
-    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+    fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
         members::export(b"RPUSH", key, self.iter(), emit)
     }
 }

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::{Flush, Say};
+use super::{EmitCommand, Flush};
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::Input;
 use crate::state::store::member::Member;
@@ -39,7 +39,7 @@ pub(super) fn export<'a>(
     command: &'a [u8],
     key: &'a [u8],
     members: impl Iterator<Item = &'a [u8]>,
-    emit: &mut Say<'_>,
+    emit: &mut EmitCommand<'_>,
 ) -> io::Result<()> {
     let mut members = members.peekable();
     while let Some(first) = members.next() {

@@ -84,7 +84,7 @@ macro_rules! value_types {
             }
 
             /// Emits the commands that set `key` to this value, replacing any previous one.
-            pub(crate) fn export(self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+            pub(crate) fn export(self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
                 match self {
                     Self::String(bytes) => emit(&[b"SET", key, bytes]),
                     $(Self::$type(held) => {

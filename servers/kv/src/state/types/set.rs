@@ -13,7 +13,7 @@ use std::io;
 use hashring::hash::xx64;
 use resp::encode::Encoder;
 
-use super::{Context, Flush, Say, ValueType, members};
+use super::{Context, EmitCommand, Flush, ValueType, members};
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
 use crate::state::operation::DecodeError;
@@ -159,7 +159,7 @@ impl ValueType for Set {
         Ok(set)
     }
 
-    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+    fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
         members::export(b"SADD", key, self.iter(), emit)
     }
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use resp::encode::Encoder;
 
-use super::{Context, Flush, Say, ValueType};
+use super::{Context, EmitCommand, Flush, ValueType};
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, Strings};
@@ -259,7 +259,7 @@ impl ValueType for Stream {
         Ok(stream)
     }
 
-    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+    fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
         export::rebuild_stream(key, self, emit)
     }
 }

@@ -22,7 +22,7 @@ use std::io;
 
 use resp::encode::Encoder;
 
-use super::{Context, Flush, Say, ValueType};
+use super::{Context, EmitCommand, Flush, ValueType};
 use crate::base::timestamp::Timestamp;
 use crate::state::command::table::Specification;
 use crate::state::operation::{DecodeError, Layout, Strings};
@@ -125,7 +125,7 @@ impl ValueType for SortedSet {
         (set.len() > 0).then_some(set).ok_or(DecodeError::Length)
     }
 
-    fn export(&self, key: &[u8], emit: &mut Say<'_>) -> io::Result<()> {
+    fn export(&self, key: &[u8], emit: &mut EmitCommand<'_>) -> io::Result<()> {
         self.iter()
             .try_for_each(|(score, member)| emit(&[b"ZADD", key, score.text().as_bytes(), member]))
     }

@@ -74,7 +74,7 @@ fn add() -> Task {
             peer: "here:1".into(),
             client: "here:2".into(),
         },
-        asker: Asker {
+        reply_to: ReplyHandle {
             place: outbox.reserve(0),
             outbox,
             protocol: Protocol::Resp2,

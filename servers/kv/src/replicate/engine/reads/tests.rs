@@ -47,22 +47,23 @@ impl Rig {
         let mut decoder = Decoder::new(Limits::TRUSTED);
         let args = decoder.decode(b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n").unwrap();
         let args = args.unwrap().args.to_owned();
-        let asker = Asker {
+        let reply_to = ReplyHandle {
             place: self.outbox.reserve(0),
             outbox: Rc::clone(&self.outbox),
             protocol: Protocol::Resp2,
         };
-        let inquiry = Inquiry::One(args);
+        let pending_read = PendingRead::One(args);
         let position = LogIndex::new(position);
         let log_time = self.store.clock();
-        self.reads.park(position, term, log_time, inquiry, asker);
+        self.reads
+            .park(position, term, log_time, pending_read, reply_to);
     }
 
     /// Takes a ticket for all reads that need one.
     fn ask(&mut self) -> ReadTicket {
         assert!(self.reads.want_ticket());
         let ticket = self.machine.read(Instant::ZERO).unwrap();
-        self.reads.ask(ticket);
+        self.reads.attach_ticket(ticket);
         assert!(!self.reads.want_ticket());
         ticket
     }

@@ -153,7 +153,7 @@ impl Store {
         let mut freed = Vec::new();
         for slots in lost {
             shard.plans.remove(*slots);
-            self.news.add(Item::Left(*slots));
+            self.events.add(Item::Left(*slots));
             for slot in slots.iter().filter(|_| !is_planted("keep-keys")) {
                 freed.push((
                     self.entries.replace(slot, None),
@@ -206,7 +206,7 @@ impl Store {
         }
 
         for slots in ranges(taken) {
-            self.news.add(Item::Arrived(slots));
+            self.events.add(Item::Arrived(slots));
         }
         self.watches.touch_if(|key| of.slots.contains(slot_of(key)));
     }

@@ -231,14 +231,14 @@ impl Store {
             } => {
                 let taken = shard
                     .relays
-                    .take_batch((origin, has_gap), messages, &mut self.news);
+                    .take_batch((origin, has_gap), messages, &mut self.events);
                 require(taken.is_ok(), "ERR the messages are malformed")?;
             }
             ShardChange::Recover { group } => shard.recover(group, self.clock),
             ShardChange::Adopt { slots } => {
                 require(!shard.is_removed(), REMOVED)?;
                 shard.handoff.adopt(slots)?;
-                self.news.add(Item::Arrived(slots));
+                self.events.add(Item::Arrived(slots));
             }
         }
         Ok(())

@@ -6,7 +6,7 @@
 use super::Shard;
 use crate::state::operation::{DecodeError, Layout, layout};
 use crate::state::store::Item;
-use crate::state::store::news::News;
+use crate::state::store::events::Events;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::state::store) struct Relays {
@@ -32,7 +32,7 @@ impl Relays {
         &mut self,
         (origin, mut has_gap): (Option<(u64, u64)>, bool),
         mut bytes: &[u8],
-        news: &mut News,
+        events: &mut Events,
     ) -> Result<(), DecodeError> {
         // Decode the whole batch first, so that a malformed one changes nothing.
         let mut messages = Vec::<(&[u8], &[u8])>::new();
@@ -54,10 +54,10 @@ impl Relays {
             }
         }
 
-        news.add(Item::Relayed { has_gap });
+        events.add(Item::Relayed { has_gap });
         let repeated = usize::try_from(repeated).unwrap_or(usize::MAX);
         for (channel, message) in messages.into_iter().skip(repeated) {
-            news.add(Item::Published {
+            events.add(Item::Published {
                 channel,
                 message,
                 is_sharded: false,

@@ -315,7 +315,7 @@ impl Store {
     }
 
     /// Whether applying `Learn` with this view would change anything.
-    pub fn is_news(&self, view: &View) -> bool {
+    pub fn would_learn_from(&self, view: &View) -> bool {
         self.shard()
             .filter(|shard| shard.trusts(view))
             .is_some_and(|shard| {

@@ -80,8 +80,8 @@ fn search(
     let max = removal_max(count);
 
     // Items that earlier changes added cannot be inspected, so assume that all are compared.
-    let compared = added.unread.saturating_mul(sought.len()).min(added.bytes);
-    estimate.spend_on_key(added.unread * PASS + compared / COMPARED_PER_STEP);
+    let compared = added.items.saturating_mul(sought.len()).min(added.bytes);
+    estimate.spend_on_key(added.items * PASS + compared / COMPARED_PER_STEP);
 
     // An earlier change may have removed the first matches, and then the search goes further.
     let enough = if estimate.is_untouched(key) {
@@ -107,7 +107,7 @@ fn search(
     }
 
     // Any of the added items may match too.
-    max.min(found + added.unread)
+    max.min(found + added.items)
 }
 
 /// Pays for a pop and for its reply, so that a pop whose reply would be too large is refused before
@@ -115,7 +115,7 @@ fn search(
 fn pop<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], end: End, count: Option<u64>) -> usize {
     let list = estimate.held(key);
     let added = estimate.added(key);
-    let taken = limited(count.unwrap_or(1), list.map_or(0, List::len) + added.unread);
+    let taken = limited(count.unwrap_or(1), list.map_or(0, List::len) + added.items);
     estimate.spend_on_key(key.len() + (1 + taken).saturating_mul(2 * VISIT));
     if estimate.is_exceeded() {
         return 0;

@@ -131,7 +131,7 @@ pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: S
         let held = estimate.held(key).map(Size::of).unwrap_or_default();
         let added = estimate.added(key);
         Size {
-            len: held.len + added.unread,
+            len: held.len + added.items,
             bytes: held.bytes + added.bytes,
         }
     };
@@ -169,7 +169,7 @@ pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: S
             estimate.note(key, |added| {
                 added.popped = [0; 2];
                 added.bytes = added.bytes.max(result.bytes);
-                added.unread = added.unread.max(result.len);
+                added.items = added.items.max(result.len);
             });
         }
     }

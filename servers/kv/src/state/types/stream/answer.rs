@@ -59,7 +59,7 @@ impl Following {
     }
 
     /// Whether any stream has entries to read. Call `answer` first, to resolve `$` and `+`.
-    pub fn has_news(&self, store: &Store, now: Timestamp) -> bool {
+    pub fn has_new_entries(&self, store: &Store, now: Timestamp) -> bool {
         self.streams.iter().any(
             |(key, start)| match (store.get::<Stream>(key, now), start.get()) {
                 (Ok(Some(stream)), Start::After(id)) => stream.entries().after(id).next().is_some(),

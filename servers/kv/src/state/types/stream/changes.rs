@@ -58,7 +58,7 @@ impl Store {
             (outcome, effect)
         });
         if is_trimmed {
-            self.tell(key, "xtrim");
+            self.notify_subscribers(key, "xtrim");
         }
         outcome
     }

@@ -91,7 +91,7 @@ impl<'a> Estimate<'a> {
             let added_len = if after.is_some() {
                 added.pending
             } else {
-                added.unread
+                added.items
             };
             let len = count.min(held.saturating_add(added_len));
             self.spend_on_key(request_bytes / 16 + (1 + len) * ITEM + bytes);
@@ -160,7 +160,7 @@ impl<'a> Estimate<'a> {
     /// Notes that a group was created or moved, and so may read all entries of the stream again.
     fn rewind(&mut self, key: &'a [u8]) {
         let items = self.footprint(key) / ITEM_BYTES_MIN;
-        self.note(key, |added| added.unread = items);
+        self.note(key, |added| added.items = items);
     }
 }
 

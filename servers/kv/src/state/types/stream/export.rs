@@ -3,10 +3,14 @@
 use std::io;
 
 use super::{Group, Id, Stream};
-use crate::state::types::Say;
+use crate::state::types::EmitCommand;
 
 /// Emits the commands that rebuild `stream` at `key`, which must not exist.
-pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, emit: &mut Say<'_>) -> io::Result<()> {
+pub(super) fn rebuild_stream(
+    key: &[u8],
+    stream: &Stream,
+    emit: &mut EmitCommand<'_>,
+) -> io::Result<()> {
     let entries = stream.entries();
 
     // Only an existing entry can be made pending. So pending entries that were removed from the
@@ -91,7 +95,12 @@ pub(super) fn rebuild_stream(key: &[u8], stream: &Stream, emit: &mut Say<'_>) ->
 }
 
 /// Emits the commands that create a group, its consumers and its pending entries.
-fn rebuild_group(key: &[u8], name: &[u8], group: &Group, emit: &mut Say<'_>) -> io::Result<()> {
+fn rebuild_group(
+    key: &[u8],
+    name: &[u8],
+    group: &Group,
+    emit: &mut EmitCommand<'_>,
+) -> io::Result<()> {
     emit(&[b"XGROUP", b"CREATE", key, name, &text(group.last)])?;
     for (consumer, _) in group.consumers() {
         emit(&[b"XGROUP", b"CREATECONSUMER", key, name, consumer])?;

@@ -114,7 +114,7 @@ fn store<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], (steps, result): (usize
     estimate.note(key, |added| {
         added.prepaid = 0;
         added.bytes = added.bytes.max(bytes);
-        added.unread = added.unread.max(result.len);
+        added.items = added.items.max(result.len);
         added.longest = added.longest.max(bytes.min(VALUE_BYTES_MAX));
     });
 }
@@ -155,7 +155,7 @@ fn longest(estimate: &Estimate<'_>, key: &[u8], len: usize) -> Size {
 fn added(estimate: &Estimate<'_>, key: &[u8]) -> Size {
     let added = estimate.added(key);
     Size {
-        len: added.unread,
+        len: added.items,
         bytes: added.bytes,
     }
 }

@@ -9,7 +9,7 @@ use super::interval::{Cut, Interval};
 use super::{Score, SortedSet};
 use crate::base::budget::ITEM;
 use crate::base::timestamp::Timestamp;
-use crate::state::answer::accepted;
+use crate::state::answer::for_each_request;
 use crate::state::command::{Command, parse};
 use crate::state::operation::{Change, Draft, Operation};
 use crate::state::store::{Footprint, Store};
@@ -115,7 +115,7 @@ fn cost(set: &SortedSet, requests: &str) -> usize {
     let stamp = Timestamp(1);
     store.put_collection(b"z", Some(set.clone()));
     for request in requests.split(", ").map(|words| format!("{words}\r\n")) {
-        accepted(request.as_bytes(), |args| match parse(args) {
+        for_each_request(request.as_bytes(), |args| match parse(args) {
             Ok(Command::Write(write)) => _ = draft.add(&write.change(stamp.into())),
             other => panic!("{other:?}"),
         });

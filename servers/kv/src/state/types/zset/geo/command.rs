@@ -86,7 +86,7 @@ fn search(mut words: Words<'_>) -> Parsed<'_> {
 
 /// Parses the options of `GEOSEARCH`. `args` begins with the key, which is skipped.
 pub(super) fn options(args: Args<'_>) -> Checked<Search<'_>> {
-    let mut words = Words::behind(args);
+    let mut words = Words::after_name(args);
     let mut search = Search::default();
     while let Some(word) = words.next() {
         match word.to_ascii_uppercase().as_slice() {

@@ -5,7 +5,7 @@ use crate::base::timestamp::Now;
 
 /// A script's reply, which is valid if the keys still hold what the script saw.
 #[derive(Debug)]
-pub struct Foreseen {
+pub struct PrecomputedReply {
     /// When the script ran. Its transaction has this stamp, so that the same keys have expired.
     pub now: Now,
     /// The reply, encoded.
@@ -15,7 +15,7 @@ pub struct Foreseen {
     pub job: Option<Job>,
 }
 
-impl Foreseen {
+impl PrecomputedReply {
     /// The bytes of memory that the reply and the requests hold.
     pub fn size(&self) -> usize {
         self.reply.len() + self.job.as_ref().map_or(0, |job| job.requests.len())

@@ -1,6 +1,6 @@
 //! Records the events of applied operations, for keyspace notifications and pub/sub.
 //!
-//! These events, the "news", are local to this node, and neither saved nor replicated. Still, all
+//! These events are local to this node, and neither saved nor replicated. Still, all
 //! replicas produce the same events in the same order. Each change of a key calls [`Store::touch`],
 //! which serves both `WATCH` and the subscribers.
 //!
@@ -46,7 +46,8 @@ pub enum Item<'a> {
     },
 }
 
-/// An `Item` whose strings are ranges of `News::bytes`, so that it needs no allocation of its own.
+/// An `Item` whose strings are ranges of `Events::bytes`, so that it needs no allocation of its
+/// own.
 #[derive(Clone, Debug)]
 enum StoredItem {
     Changed(Range<usize>, &'static str),
@@ -57,10 +58,10 @@ enum StoredItem {
     Published(Range<usize>, Range<usize>, bool),
 }
 
-/// The events recorded since the last call of `Store::expect_news`.
+/// The events recorded since the last call of `Store::record_events`.
 #[derive(Clone, Debug, Default)]
-pub(super) struct News {
-    /// Events are dropped until `Store::expect_news` is first called.
+pub(super) struct Events {
+    /// Events are dropped until `Store::record_events` is first called.
     is_recording: bool,
     /// The cost of the operations applied in this turn.
     pub(super) steps: usize,
@@ -70,7 +71,7 @@ pub(super) struct News {
     bytes: Vec<u8>,
 }
 
-impl News {
+impl Events {
     /// Sets the event name for the keys that are touched from now on.
     pub(super) fn begin(&mut self, event: &'static str) {
         self.event = event;
@@ -108,37 +109,38 @@ impl News {
 }
 
 /// Recorded events do not count when stores are compared.
-impl PartialEq for News {
+impl PartialEq for Events {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for News {}
+impl Eq for Events {}
 
 impl Store {
     /// Whether the operations applied since [`begin_turn`](Self::begin_turn) have cost so much that
     /// the node should serve its peers before it applies more.
     pub fn is_turn_over(&self) -> bool {
-        self.news.steps >= TURN_STEPS_MAX
+        self.events.steps >= TURN_STEPS_MAX
     }
 
     /// Resets the count of work. The engine calls this before it applies a run of entries.
     pub fn begin_turn(&mut self) {
-        self.news.steps = 0;
+        self.events.steps = 0;
     }
 
     /// Clears the recorded events, and records those of the operations that follow.
-    pub fn expect_news(&mut self) {
-        self.news.is_recording = true;
-        self.news.items.clear();
-        self.news.bytes.clear();
+    pub fn record_events(&mut self) {
+        self.events.is_recording = true;
+        self.events.items.clear();
+        self.events.bytes.clear();
     }
 
-    /// The events since [`expect_news`](Self::expect_news), in order.
-    pub fn news(&self) -> impl Iterator<Item = Item<'_>> {
-        let string = |range: &Range<usize>| self.news.bytes.get(range.clone()).unwrap_or_default();
-        self.news.items.iter().map(move |stored| match stored {
+    /// The events since [`record_events`](Self::record_events), in order.
+    pub fn events(&self) -> impl Iterator<Item = Item<'_>> {
+        let string =
+            |range: &Range<usize>| self.events.bytes.get(range.clone()).unwrap_or_default();
+        self.events.items.iter().map(move |stored| match stored {
             StoredItem::Changed(key, event) => Item::Changed {
                 key: string(key),
                 event,
@@ -158,22 +160,22 @@ impl Store {
     /// Notifies watchers and subscribers that the current change has modified `key`. Subscribers
     /// get that change's [event](crate::state::operation::Change::event).
     pub(crate) fn touch(&mut self, key: &[u8]) {
-        self.touch_as(key, self.news.event);
+        self.touch_as(key, self.events.event);
     }
 
     /// Uses another event name for the rest of the current change.
     pub(crate) fn set_event(&mut self, event: &'static str) {
-        self.news.begin(event);
+        self.events.begin(event);
     }
 
     /// Like `touch`, but with the given event name.
     pub(crate) fn touch_as(&mut self, key: &[u8], event: &'static str) {
         self.watches.touch(key);
-        self.tell(key, event);
+        self.notify_subscribers(key, event);
     }
 
     /// Notifies subscribers of an event on `key`, without affecting `WATCH`.
-    pub(crate) fn tell(&mut self, key: &[u8], event: &'static str) {
-        self.news.add(Item::Changed { key, event });
+    pub(crate) fn notify_subscribers(&mut self, key: &[u8], event: &'static str) {
+        self.events.add(Item::Changed { key, event });
     }
 }
