@@ -37,7 +37,7 @@ fn has_next(directory: &mut dyn Directory) -> bool {
 }
 
 #[test]
-fn an_append_waited_while_a_whole_segment_was_zeroed() {
+fn an_append_never_waits_for_a_whole_segment_to_be_zeroed() {
     let mut directory = SimulatedDirectory::new();
     let mut journal = open(&directory);
     while journal.bytes() < 2 * MIB {

@@ -32,7 +32,7 @@ fn a_fault_at_any_operation_leaves_the_old_or_the_new_file() {
 }
 
 #[test]
-fn a_power_cut_took_back_an_identity_that_a_restart_had_shown() {
+fn an_identity_that_a_restart_has_shown_survives_a_power_cut() {
     let work = |directory: &mut SimulatedDirectory| identity("kv", None, 1).open(directory).is_ok();
     each_fault(&SimulatedDirectory::new(), work, |directory, _| {
         each_seed(20, |seed| {
@@ -134,7 +134,7 @@ fn a_program_name_that_could_not_be_read_back_is_not_stored() {
 }
 
 #[test]
-fn the_cluster_of_a_later_start_was_ignored() {
+fn the_cluster_of_a_later_start_is_stored() {
     let mut directory = SimulatedDirectory::new();
     let mut identity = Identity::new("test", NodeId::new(1)).unwrap();
     identity.clone().open(&mut directory).unwrap();

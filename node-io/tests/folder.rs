@@ -26,7 +26,7 @@ fn a_directory_stays_locked_until_its_last_clone_is_dropped() {
 
 #[test]
 #[cfg(unix)]
-fn a_starting_child_process_kept_the_directory_locked() {
+fn a_starting_child_process_does_not_keep_the_directory_locked() {
     let directory = tempfile::tempdir().unwrap();
     std::thread::scope(|scope| {
         let children = scope.spawn(|| {
@@ -81,7 +81,7 @@ fn a_file_that_a_clone_has_renamed_is_not_written_again() {
 }
 
 #[test]
-fn publishing_a_missing_file_emptied_the_good_one() {
+fn publishing_a_missing_file_keeps_the_good_one() {
     let root = tempfile::tempdir().unwrap();
     let mut folder = Folder::open(root.path()).unwrap();
     file::replace(&mut folder, "final", b"good").unwrap();

@@ -96,7 +96,7 @@ fn damage_is_reported_with_its_file_and_offset() {
 }
 
 #[test]
-fn a_torn_batch_was_reported_again_at_every_start() {
+fn a_torn_batch_is_reported_only_once() {
     let (directory, _) = with(&[b"a", &[7; 5000]]);
     Damage::Zero(3).inflict(&directory, FIRST);
     let (opened, lines) = warnings(|| open(&directory).unwrap());
@@ -118,7 +118,7 @@ fn a_torn_batch_was_reported_again_at_every_start() {
 }
 
 #[test]
-fn an_older_manifest_brought_dropped_records_back() {
+fn an_older_manifest_cannot_bring_dropped_records_back() {
     for closes in [false, true] {
         let (directory, mut journal) = with(&[b"dropped"]);
         let older = directory.files().remove("journal").unwrap();
@@ -135,7 +135,7 @@ fn an_older_manifest_brought_dropped_records_back() {
 }
 
 #[test]
-fn an_older_manifest_called_a_crashed_journal_closed() {
+fn an_older_manifest_does_not_hide_a_crash() {
     let (directory, mut journal) = with(&[b"a"]);
     journal.close().unwrap();
     let older = directory.files().remove("journal").unwrap();
@@ -189,7 +189,7 @@ fn a_damaged_batch_cannot_be_read_or_become_the_first() {
 }
 
 #[test]
-fn a_clone_took_a_dropped_batch_for_damage() {
+fn a_clone_reports_a_dropped_batch_as_misuse() {
     let (_, mut journal) = with(&[]);
     let mut clone = journal.clone();
     let positions: Vec<_> = (0..8).map(|it| append(&mut journal, &[it])).collect();
@@ -289,7 +289,7 @@ fn the_reserve_comes_back_when_there_is_room() {
 }
 
 #[test]
-fn spare_segments_kept_the_reserve_from_coming_back() {
+fn spare_segments_make_room_for_the_reserve() {
     let (directory, mut journal) = with(&[&b"a"[..]; 5]);
     journal.release_space();
     let kept = append(&mut journal, b"b");
@@ -318,7 +318,7 @@ fn compaction_bounds_the_space_on_disk() {
 }
 
 #[test]
-fn too_few_spares_made_each_cycle_zero_its_segments_again() {
+fn enough_spares_avoid_zeroing_segments_again() {
     let zeroed_blocks = |spare_bytes| {
         let (directory, mut journal) = with(&[]);
         journal.set_spare_bytes(spare_bytes);

@@ -79,7 +79,7 @@ fn an_older_copy_of_any_file_after_a_crash_costs_only_what_is_documented() {
 }
 
 #[test]
-fn an_older_manifest_undid_a_replacement_that_was_the_first_batch() {
+fn an_older_manifest_cannot_undo_a_replacement_in_the_first_batch() {
     for between in [Step::Start, Step::Kill] {
         let counters = Counters::default();
         let mut world = World::new(small_options(), Vec::new(), &counters);
@@ -109,7 +109,7 @@ fn every_bit_of_the_manifest_and_of_a_batch_is_checked() {
 }
 
 #[test]
-fn zeros_after_the_manifest_were_taken_for_damage() {
+fn zeros_after_the_manifest_are_not_damage() {
     use node_io::journal::{Batch, Journal};
 
     for (padding, is_opened) in [(0, true), (1, false)] {

@@ -197,7 +197,7 @@ fn faults_in_close_succession_lose_nothing() {
 }
 
 #[test]
-fn a_failed_sync_of_a_torn_manifest_copy_made_the_next_start_overwrite_the_whole_one() {
+fn a_failed_repair_of_a_torn_manifest_copy_keeps_the_whole_one() {
     let counters = Counters::default();
     let mut world = World::new(small_options(), Vec::new(), &counters);
     world.run(&[small(), Step::Close]);
@@ -217,7 +217,7 @@ fn a_failed_sync_of_a_torn_manifest_copy_made_the_next_start_overwrite_the_whole
 
 #[slow]
 #[test]
-fn a_start_trusted_names_whose_sync_had_failed() {
+fn a_failed_directory_sync_loses_nothing_after_a_restart() {
     let counters = Counters::default();
     for migrated in [0, 12] {
         let world = World::new(small_options(), vec![vec![(0, 1)]; migrated], &counters);
@@ -248,7 +248,7 @@ fn a_start_trusted_names_whose_sync_had_failed() {
 }
 
 #[test]
-fn release_space_after_a_failed_replacement_removed_live_segments() {
+fn release_space_after_a_failed_replacement_keeps_live_segments() {
     let counters = Counters::default();
     let mut world = World::new(small_options(), Vec::new(), &counters);
     world.run(&vec![small(); 12]);
@@ -312,7 +312,7 @@ fn a_start_on_a_full_disk_makes_the_last_batch_durable_in_place() {
 }
 
 #[test]
-fn a_replacement_that_failed_at_the_manifest_emptied_the_batch_for_the_next_attempt() {
+fn a_failed_replacement_keeps_its_batch_for_the_next_attempt() {
     let directory = SimulatedDirectory::new();
     Journal::open(directory.clone(), small_options(), |_, _| {}).unwrap();
     let failures = (0..).take_while(|after| {
@@ -329,7 +329,7 @@ fn a_replacement_that_failed_at_the_manifest_emptied_the_batch_for_the_next_atte
 }
 
 #[test]
-fn a_journal_of_which_only_the_reserve_was_left_was_recreated() {
+fn a_journal_with_only_its_reserve_left_is_refused() {
     let directory = SimulatedDirectory::new();
     directory.put("reserve", &[0; 4096]);
     let opened = Journal::open(directory, small_options(), |_, _| {});

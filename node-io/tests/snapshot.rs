@@ -136,7 +136,7 @@ fn a_block_from_another_place_or_another_snapshot_is_refused() {
 }
 
 #[test]
-fn a_reader_mixed_the_blocks_of_a_snapshot_and_of_its_successor() {
+fn a_reader_fails_once_its_snapshot_is_replaced() {
     for size in [9 * BLOCK, 10] {
         let mut directory = with(&noise(1, 9 * BLOCK));
         let mut reader = Reader::open(&mut directory, NAME).unwrap();
@@ -148,7 +148,7 @@ fn a_reader_mixed_the_blocks_of_a_snapshot_and_of_its_successor() {
 }
 
 #[test]
-fn a_writer_whose_file_was_removed_replaced_a_good_snapshot() {
+fn a_writer_whose_file_was_removed_keeps_the_good_snapshot() {
     let mut directory = with(b"good");
     let mut writer = Writer::new("draft");
     writer.write(&mut directory, &noise(1, 5 * BLOCK)).unwrap();

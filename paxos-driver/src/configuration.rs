@@ -22,7 +22,7 @@ const MEMBER_BYTES: usize = 13;
 pub(crate) struct Configuration<const N: usize> {
     pub(crate) epoch: u16,
     /// The members, sorted by node id. A member's position is its [`Member`] in Multi-Paxos.
-    pub(crate) seats: Vec<Seat, N>,
+    pub(crate) members: Vec<Seat, N>,
 }
 
 /// An encoded configuration, in a buffer of fixed size.
@@ -49,22 +49,22 @@ impl<const N: usize> Configuration<N> {
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut from = Reader(bytes);
         let epoch = from.u16()?;
-        let mut seats = Vec::<Seat, N>::new();
+        let mut members = Vec::<Seat, N>::new();
         while !from.0.is_empty() {
             let identity = Identity::new(NodeId::new(from.u64()?), Incarnation::new(from.u32()?));
             let standing = *[Standing::Learner, Standing::Voter].get(usize::from(from.u8()?))?;
             // All nodes have to agree on each member's position, so the order is strict.
-            if seats
+            if members
                 .last()
                 .is_some_and(|previous| previous.identity.node >= identity.node)
             {
                 return None;
             }
-            seats.push(Seat { identity, standing }).ok()?;
+            members.push(Seat { identity, standing }).ok()?;
         }
 
         // Every epoch but zero needs a voter.
-        let configuration = Configuration { epoch, seats };
+        let configuration = Configuration { epoch, members };
         (configuration.voters().is_empty() == (epoch == 0)).then_some(configuration)
     }
 
@@ -72,7 +72,7 @@ impl<const N: usize> Configuration<N> {
         let mut bytes = [[0; 16]; N];
         let mut out = Writer::new(bytes.as_flattened_mut());
         out.put(self.epoch.to_le_bytes());
-        for Seat { identity, standing } in &self.seats {
+        for Seat { identity, standing } in &self.members {
             out.put(identity.node.value().to_le_bytes())
                 .put(identity.incarnation.value().to_le_bytes())
                 .put([u8::from(*standing == Standing::Voter)]);
@@ -83,7 +83,7 @@ impl<const N: usize> Configuration<N> {
 
     /// The position of the member with this node id, whatever its incarnation.
     pub(crate) fn position(&self, node: NodeId) -> Option<usize> {
-        self.seats
+        self.members
             .iter()
             .position(|seat| seat.identity.node == node)
     }
@@ -91,7 +91,7 @@ impl<const N: usize> Configuration<N> {
     /// The member with this node id and this incarnation.
     pub(crate) fn member(&self, identity: Identity) -> Option<Member> {
         Member::new(
-            self.seats
+            self.members
                 .iter()
                 .position(|seat| seat.identity == identity)?,
         )
@@ -99,7 +99,7 @@ impl<const N: usize> Configuration<N> {
 
     /// The members whose position and seat satisfy `predicate`.
     pub(crate) fn select(&self, predicate: impl Fn(usize, &Seat) -> bool) -> MemberSet {
-        self.seats
+        self.members
             .iter()
             .enumerate()
             .filter(|(position, seat)| predicate(*position, seat))
@@ -121,7 +121,7 @@ impl<const N: usize> Configuration<N> {
     pub(crate) fn alone(&self, identity: Identity) -> Result<Self, ReconfigureError> {
         let empty = Configuration {
             epoch: self.epoch,
-            seats: Vec::new(),
+            members: Vec::new(),
         };
         empty.after(&[Change::AddVoter(identity)])
     }
@@ -140,7 +140,7 @@ impl<const N: usize> Configuration<N> {
                 Change::Remove(node) => {
                     next.position(node)
                         .ok_or(ReconfigureError::NotAMember(node))?;
-                    next.seats.retain(|seat| seat.identity.node != node);
+                    next.members.retain(|seat| seat.identity.node != node);
                 }
             }
         }
@@ -161,20 +161,20 @@ impl<const N: usize> Configuration<N> {
         // `Vec::insert`, which can panic.
         let mut seat = Seat { identity, standing };
         for later in self
-            .seats
+            .members
             .iter_mut()
             .filter(|other| other.identity > identity)
         {
             core::mem::swap(later, &mut seat);
         }
-        self.seats
+        self.members
             .push(seat)
             .map_err(|_| ReconfigureError::TooManyMembers { members_max: N })
     }
 
     fn set_standing(&mut self, node: NodeId, standing: Standing) -> Result<(), ReconfigureError> {
         let seat = self
-            .seats
+            .members
             .iter_mut()
             .find(|seat| seat.identity.node == node);
         let seat = seat.ok_or(ReconfigureError::NotAMember(node))?;

@@ -25,7 +25,7 @@ use crate::Value;
 use crate::configuration::Configuration;
 use crate::log::{Log, Refusal, entry_of, slot_after};
 use crate::record::Owner;
-use crate::wire::{Status, Want};
+use crate::wire::{CatchUpRequest, Status};
 use catch_up::CatchUp;
 use leading::Leading;
 use reads::Reads;
@@ -55,7 +55,7 @@ struct Peer {
     contact: Instant,
     is_status_due: bool,
     /// The member's latest catch-up request, and when that arrived.
-    want: Option<(Want, Instant)>,
+    request: Option<(CatchUpRequest, Instant)>,
     /// That request has not been answered yet.
     is_answer_due: bool,
 }
@@ -96,7 +96,7 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     owner: Owner,
     log: Log<B, N>,
     /// The configuration that `acceptor` and `peers` belong to. It follows that of the log at once.
-    entered: Configuration<N>,
+    configuration: Configuration<N>,
     acceptor: Option<Acceptor<V, N, W>>,
     /// Indexed by the member's position in the configuration.
     peers: [Peer; N],
@@ -154,7 +154,11 @@ where
 
     /// The other members, each with this node's knowledge of it.
     fn others(&self) -> impl Iterator<Item = (NodeId, &Peer)> {
-        let nodes = self.entered.seats.iter().map(|seat| seat.identity.node);
+        let nodes = self
+            .configuration
+            .members
+            .iter()
+            .map(|seat| seat.identity.node);
         nodes
             .zip(&self.peers)
             .filter(|(node, _)| *node != self.me())
@@ -176,12 +180,12 @@ where
     }
 
     /// Whether frames have lately passed between this node and that member in both directions.
-    fn answers(&self, peer: &Peer) -> bool {
+    fn is_responsive(&self, peer: &Peer) -> bool {
         peer.status.is_some_and(|status| status.hears_you) && self.is_recent(peer.contact)
     }
 
     /// Schedules a status for every other member.
-    fn tell_all(&mut self) {
+    fn schedule_statuses(&mut self) {
         self.peers
             .iter_mut()
             .for_each(|peer| peer.is_status_due = true);
@@ -193,7 +197,7 @@ where
             for peer in &mut self.peers {
                 peer.heard = now;
                 peer.contact = now;
-                peer.want = None;
+                peer.request = None;
             }
             self.next_heartbeat = now;
             self.leader_heard = now;
@@ -230,7 +234,7 @@ where
             self.note_committed();
             if self.leading.successor().is_some() {
                 // The successor is told to campaign once nothing is in flight.
-                self.tell_all();
+                self.schedule_statuses();
             }
         }
     }
@@ -239,7 +243,7 @@ where
     fn note_committed(&mut self) {
         self.catch_up.note_progress(self.clock.now());
         self.note_term(self.log.end.id.term);
-        if self.log.configuration.epoch != self.entered.epoch {
+        if self.log.configuration.epoch != self.configuration.epoch {
             self.enter_epoch(multi::Recovered::blank());
         }
     }

@@ -241,12 +241,12 @@ where
             .ok_or(RecoverError::Restore(RestoreError::NoBeginning))?;
         let configuration = &self.log.configuration;
         let last = self.last_vote();
-        if configuration.seats.is_empty() {
+        if configuration.members.is_empty() {
             return Err(RecoverError::NothingToKeep);
         }
 
         let seat = configuration
-            .seats
+            .members
             .iter()
             .find(|seat| seat.identity == owner.identity);
         let standing = Some(seat.ok_or(RecoverError::NotAMember)?.standing);

@@ -2,18 +2,19 @@
 //!
 //! ```text
 //! kind 1 | group 8 | the sender's incarnation 4 | its epoch 2 | its commit index 8 | body
-//! f0 Multi     a frame of `paxos_core::multi` for that epoch
-//! f1 Status    term 4 | flags 1 | seat 4 | stored 8 | stored epoch 2 | your stored 8 | held 8
-//!              | version 1 | members 1 | frame 4 | payload 4 | term at the commit index 4
-//! f2 Want      after 8 | room 4 | snapshot 24 | stored 8
-//! f3 Entries   after 8 | entries, as `raft_core::Entries` encodes them
-//! f4 Chunk     snapshot 24 | offset 8 | length 2 | configuration | data
-//! snapshot:    index 8 | term 4 | size 8 | checksum 4
+//! f0 Multi          a frame of `paxos_core::multi` for that epoch
+//! f1 Status         term 4 | flags 1 | your incarnation 4 | stored 8 | stored epoch 2
+//!                   | your stored 8 | held 8 | version 1 | members 1 | frame 4 | payload 4
+//!                   | term at the commit index 4
+//! f2 CatchUpRequest after 8 | room 4 | snapshot 24 | stored 8
+//! f3 Entries        after 8 | entries, as `raft_core::Entries` encodes them
+//! f4 Chunk          snapshot 24 | offset 8 | length 2 | configuration | data
+//! snapshot:         index 8 | term 4 | size 8 | checksum 4
 //! ```
 //!
 //! The driver's own messages begin with a byte below 16, and Raft's frames have their version in
 //! the high half of the first byte. Frames of an unknown kind are dropped. Extra bytes after a
-//! `Status` or a `Want` are ignored.
+//! `Status` or a `CatchUpRequest` are ignored.
 
 use paxos_core::multi::{self, Slot};
 use raft_core::{EntryId, GroupId, Incarnation, LogIndex, Snapshot, Term};
@@ -32,7 +33,8 @@ pub(crate) const COMMAND_OVERHEAD_BYTES: usize = HEADER_BYTES + 33 + 9 + 4 + 4;
 /// order, so that its commit index covers only entries that have arrived or are lost.
 pub(crate) fn may_overtake(frame: &[u8]) -> bool {
     match frame {
-        // Multi-Paxos decides for its own frames. Of the others, only a `Want` may overtake.
+        // Multi-Paxos decides for its own frames. Of the others, only a `CatchUpRequest` may
+        // overtake.
         [0xf0, ..] => frame.get(HEADER_BYTES..).is_some_and(multi::may_overtake),
         [kind, ..] => *kind == 0xf2,
         [] => false,
@@ -163,7 +165,7 @@ pub(crate) struct Status {
     /// The sender is transferring its leadership to the receiver, which should campaign now.
     pub(crate) is_successor: bool,
     /// The receiver's incarnation in the sender's configuration, if it is a member there.
-    pub(crate) seat: Option<Incarnation>,
+    pub(crate) your_incarnation: Option<Incarnation>,
     /// The end of the committed log on the sender's disk, and the epoch there.
     pub(crate) stored: LogIndex,
     pub(crate) stored_epoch: u16,
@@ -179,7 +181,7 @@ pub(crate) struct Status {
 
 /// A request for the committed log, which also acknowledges the chunks of a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Want {
+pub(crate) struct CatchUpRequest {
     /// The end of the requester's committed log.
     pub(crate) after: LogIndex,
     /// The most bytes of entries that the requester can take.
@@ -189,7 +191,7 @@ pub(crate) struct Want {
     pub(crate) stored: u64,
 }
 
-impl Want {
+impl CatchUpRequest {
     /// The bytes of this snapshot that the requester has stored.
     pub(crate) fn stored_of(&self, snapshot: &Snapshot) -> u64 {
         if self.snapshot == *snapshot {
@@ -214,7 +216,7 @@ pub(crate) enum Body<'a> {
     /// A frame of `paxos_core::multi`.
     Multi(&'a [u8]),
     Status(Status),
-    Want(Want),
+    CatchUpRequest(CatchUpRequest),
     /// Committed entries, and the index that precedes them.
     Entries(LogIndex, &'a [u8]),
     Chunk(Chunk<'a>),
@@ -247,7 +249,7 @@ pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
                 hears_you: has(2),
                 is_answer: has(3),
                 is_successor: has(4),
-                seat: has(5).then_some(Incarnation::new(reader.u32()?)),
+                your_incarnation: has(5).then_some(Incarnation::new(reader.u32()?)),
                 stored: reader.index()?,
                 stored_epoch: reader.u16()?,
                 your_stored: reader.index()?,
@@ -261,7 +263,7 @@ pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
                 commit_term: Term::new(reader.u32()?),
             })
         }
-        0xf2 => Body::Want(Want {
+        0xf2 => Body::CatchUpRequest(CatchUpRequest {
             after: reader.index()?,
             room: reader.u32()?,
             snapshot: reader.snapshot()?,
@@ -289,7 +291,7 @@ pub(crate) fn encode(header: Header, body: Body<'_>, buffer: &mut [u8]) -> Optio
     let kind = match body {
         Body::Multi(_) => 0xf0,
         Body::Status(_) => 0xf1,
-        Body::Want(_) => 0xf2,
+        Body::CatchUpRequest(_) => 0xf2,
         Body::Entries(..) => 0xf3,
         Body::Chunk(_) => 0xf4,
     };
@@ -311,7 +313,7 @@ pub(crate) fn encode(header: Header, body: Body<'_>, buffer: &mut [u8]) -> Optio
                 status.hears_you,
                 status.is_answer,
                 status.is_successor,
-                status.seat.is_some(),
+                status.your_incarnation.is_some(),
                 status.held.is_some(),
                 status.has_leader,
             ];
@@ -320,7 +322,12 @@ pub(crate) fn encode(header: Header, body: Body<'_>, buffer: &mut [u8]) -> Optio
                 .rfold(0, |all, flag| all << 1 | u8::from(*flag));
             out.put(status.term.value().to_le_bytes())
                 .put([flags])
-                .put(status.seat.map_or(0, Incarnation::value).to_le_bytes())
+                .put(
+                    status
+                        .your_incarnation
+                        .map_or(0, Incarnation::value)
+                        .to_le_bytes(),
+                )
                 .index(status.stored)
                 .put(status.stored_epoch.to_le_bytes())
                 .index(status.your_stored)
@@ -330,11 +337,11 @@ pub(crate) fn encode(header: Header, body: Body<'_>, buffer: &mut [u8]) -> Optio
                 .put(status.capacity.payload_bytes.to_le_bytes())
                 .put(status.commit_term.value().to_le_bytes())
         }
-        Body::Want(want) => out
-            .index(want.after)
-            .put(want.room.to_le_bytes())
-            .snapshot(&want.snapshot)
-            .put(want.stored.to_le_bytes()),
+        Body::CatchUpRequest(request) => out
+            .index(request.after)
+            .put(request.room.to_le_bytes())
+            .snapshot(&request.snapshot)
+            .put(request.stored.to_le_bytes()),
         Body::Entries(after, entries) => out.index(after).put(entries),
         Body::Chunk(chunk) => out
             .snapshot(&chunk.snapshot)

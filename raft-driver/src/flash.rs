@@ -19,7 +19,7 @@ pub(crate) const SNAPSHOT: &[u8] = b"s";
 /// Storage on NOR flash, for snapshots of at most `BYTES` bytes.
 #[derive(Debug)]
 pub struct Flash<F, B, const BYTES: usize> {
-    medium: Medium<F>,
+    journal: JournalState<F>,
     /// A buffer for the longest record.
     record: B,
     /// The snapshot in the journal. The record that follows it there has its descriptor.
@@ -30,7 +30,7 @@ pub struct Flash<F, B, const BYTES: usize> {
 
 /// The flash, which the journal owns once it is open.
 #[derive(Debug)]
-enum Medium<F> {
+enum JournalState<F> {
     Closed(F),
     Open(Journal<F>),
     /// The journal could not be opened.
@@ -43,7 +43,7 @@ impl<F, B, const BYTES: usize> Flash<F, B, BYTES> {
     /// rounded down, must hold such a record plus `BYTES`.
     pub const fn new(flash: F, record: B) -> Self {
         Flash {
-            medium: Medium::Closed(flash),
+            journal: JournalState::Closed(flash),
             record,
             stored: Vec::new(),
             fresh: (
@@ -68,7 +68,8 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
     type Error = Error<F::Error>;
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), Self::Error> {
-        let Medium::Closed(flash) = core::mem::replace(&mut self.medium, Medium::Lost) else {
+        let JournalState::Closed(flash) = core::mem::replace(&mut self.journal, JournalState::Lost)
+        else {
             return Err(Error::Unfit);
         };
 
@@ -98,7 +99,7 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         if let Some(bytes) = oversized_bytes {
             return Err(Error::BufferTooShort(bytes));
         }
-        self.medium = Medium::Open(journal);
+        self.journal = JournalState::Open(journal);
         Ok(())
     }
 
@@ -108,7 +109,7 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         rewrite: Option<&Snapshot>,
     ) -> Result<Stored, Self::Error> {
         let is_fresh = rewrite.is_some_and(|name| self.is_fresh(name));
-        let Medium::Open(journal) = &mut self.medium else {
+        let JournalState::Open(journal) = &mut self.journal else {
             return Err(Error::Unfit);
         };
 
@@ -193,7 +194,7 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         let overhead = 1 + 4 * F::WRITE_SIZE.max(8);
         let needed = record_bytes.saturating_add(BYTES + 2 * overhead);
         record_bytes < self.record.as_mut().len()
-            && matches!(&self.medium, Medium::Open(journal) if needed <= journal.free())
+            && matches!(&self.journal, JournalState::Open(journal) if needed <= journal.free())
     }
 }
 

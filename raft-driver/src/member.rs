@@ -20,10 +20,10 @@ use raft_core::Raft;
 use crate::data::{Data, PROGRAM};
 use crate::network::{Protocol, Setup};
 use crate::protocol::Server as _;
-use crate::server::applier::Look;
+use crate::server::applier::StateAccess;
 use crate::server::call::Slot;
 use crate::server::prelude::*;
-use crate::server::replica::open::{Begin, Found, Parts};
+use crate::server::replica::open::{Parts, ReplayedJournal, StartMode};
 use crate::server::runtime::{self, Running};
 use crate::server::shared::{Mail, Request};
 use crate::server::storage::Storage;
@@ -88,15 +88,15 @@ where
     /// Starts a node from the data directory at `path`.
     pub(crate) fn start(setup: Setup, path: &Path) -> Result<Self> {
         let data = Data::open(path, PROGRAM, setup.id)?;
-        let found = Found::read(
+        let replayed = ReplayedJournal::read(
             Machine::engine(),
             &Storage::new(data.folder.clone()),
             &SETTINGS,
         );
-        let found = found.map_err(|error| data.within(error))?;
+        let replayed = replayed.map_err(|error| data.within(error))?;
         // Only a new node is checked, because the list of a running cluster may still name members
         // that were replaced.
-        if found.is_blank() {
+        if replayed.is_blank() {
             server::check_size(setup.listed.len())?;
         }
 
@@ -113,12 +113,12 @@ where
                 .map(|seed| (seed, String::new()))
                 .collect(),
             frame_bytes: setup.frame_bytes_max,
-            begin: Begin::Seeds,
+            mode: StartMode::Seeds,
             app: Box::new(Bare(S::default())),
             format: Bare::<S>::FORMAT,
         };
         Ok(Member {
-            node: AssertUnwindSafe(runtime::start(data, found, parts, setup)?),
+            node: AssertUnwindSafe(runtime::start(data, replayed, parts, setup)?),
             failure: OnceLock::new(),
             state: PhantomData,
         })
@@ -170,7 +170,7 @@ where
         let slot = Slot::new(None);
         let call = slot.call();
         let result_slot = Arc::clone(&slot);
-        let look = Look::Read(Box::new(move |state| {
+        let look = StateAccess::Read(Box::new(move |state| {
             result_slot.finish(Ok(state.downcast_ref().map(look)))
         }));
         let request = Request::Read(look);

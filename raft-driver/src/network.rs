@@ -105,7 +105,7 @@ pub(crate) struct Succession {
 impl Succession {
     /// Whether the operator has named `predecessor` as the cluster to replace. Fails if the
     /// operator has named a different one.
-    pub(crate) fn names(self, predecessor: Option<ClusterId>) -> Result<bool> {
+    pub(crate) fn replaces_explicitly(self, predecessor: Option<ClusterId>) -> Result<bool> {
         let Some(named) = self.replaces.map(|group| ClusterId::new(group.value())) else {
             return Ok(false);
         };
@@ -223,8 +223,8 @@ impl Network {
         Ok(())
     }
 
-    /// Sets the members of the cluster's replicated list. From the next [`follow`](Self::follow) on
-    /// they are dialled, at these addresses too.
+    /// Sets the members of the cluster's replicated list. From the next
+    /// [`update_cluster`](Self::update_cluster) on they are dialled, at these addresses too.
     pub(crate) fn set_addresses(&mut self, addresses: &BTreeMap<NodeId, String>) {
         if lock(&self.book).set_replicated(addresses) {
             self.next_review = Instant::ZERO;
@@ -260,7 +260,7 @@ impl Network {
     }
 
     /// The first running cluster found to know this node, while this node is in no cluster.
-    pub(crate) fn witness(&self) -> Option<GroupId> {
+    pub(crate) fn running_cluster(&self) -> Option<GroupId> {
         let cluster = self.bootstrap.as_ref()?.running_cluster()?;
         Some(GroupId::new(cluster.value()))
     }
@@ -277,7 +277,7 @@ impl Network {
     /// # Errors
     ///
     /// The node would create a second cluster if it were served.
-    pub(crate) fn follow(&mut self, now: Instant, raft: Option<&Machine>) -> Result<()> {
+    pub(crate) fn update_cluster(&mut self, now: Instant, raft: Option<&Machine>) -> Result<()> {
         // This is the first call since the node has a group.
         if let (Some(raft), None) = (raft, self.reviewed) {
             if let Some(peers) = &self.carrier.peers {
@@ -304,8 +304,8 @@ impl Network {
         self.bootstrap.as_ref().map_or(Ok(()), Bootstrap::check)
     }
 
-    /// Like `follow`, for a host of many groups, which knows all hosts and their addresses.
-    pub(crate) fn follow_hosts(&mut self, cluster: GroupId, hosts: &BTreeMap<NodeId, String>) {
+    /// Like `update_cluster`, for a host of many groups, which knows all hosts and their addresses.
+    pub(crate) fn update_hosts(&mut self, cluster: GroupId, hosts: &BTreeMap<NodeId, String>) {
         lock(&self.book).set_replicated(hosts);
         self.bootstrap = None;
         if let Some(peers) = &self.carrier.peers {

@@ -86,7 +86,7 @@ fn assert_waits_for_the_others(mut world: World) {
 }
 
 #[test]
-fn founder_took_its_compaction_for_proof_that_the_group_was_formed() {
+fn founder_still_waits_for_the_others_after_a_compaction() {
     let mut world = half_founded();
     world.with(0, |node, _, _| assert!(node.checkpoint().unwrap()));
     world.run(100);
@@ -95,7 +95,7 @@ fn founder_took_its_compaction_for_proof_that_the_group_was_formed() {
 }
 
 #[test]
-fn founder_took_the_initial_members_from_the_seeds_of_its_restart() {
+fn founder_keeps_the_initial_members_when_restarted_with_other_seeds() {
     for seeds in [&[0][..], &[1, 2], &[]] {
         let mut world = half_founded();
         world.seeds = seeds.iter().copied().map(name).collect();
@@ -127,7 +127,7 @@ fn founder_of_a_group_that_has_shrunk_takes_commands_alone() {
 }
 
 #[test]
-fn member_of_a_formed_group_without_commands_said_that_it_was_alone() {
+fn member_of_a_formed_group_without_commands_is_not_alone() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     world.run(500);

@@ -40,7 +40,7 @@ fn run_until_amnesia(cluster: &mut Cluster<Files<SimulatedDirectory>>) -> usize 
 }
 
 #[test]
-fn a_follower_on_an_older_image_stayed_behind_silently() {
+fn a_follower_on_an_older_image_stops_with_amnesia() {
     // The leader may or may not have later entries that the follower never saw.
     for is_idle in [true, false] {
         let directories = BTreeMap::from([1, 2, 3].map(|id| (id, SimulatedDirectory::new())));

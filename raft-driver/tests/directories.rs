@@ -118,7 +118,7 @@ fn a_dropped_member_closes_its_journal() {
 }
 
 #[test]
-fn a_panic_in_apply_was_no_failure() {
+fn a_panic_in_apply_is_a_failure() {
     let directory = tempdir().unwrap();
     let member = start(1, directory.path()).unwrap();
     assert_eq!(member.execute(b"not a number"), Outcome::Unknown);

@@ -119,7 +119,7 @@ fn migration_survives_a_power_cut_or_an_error_at_every_operation() {
 }
 
 #[test]
-fn a_zeroed_block_was_taken_for_the_end_of_a_released_journal() {
+fn a_zeroed_block_in_a_released_journal_is_damage() {
     for len in [30, 1000, 6000] {
         let written = vec![vec![7; len]; 40_000 / len];
         let journal = released_journal(&written);
@@ -300,7 +300,7 @@ fn without_any_space_the_error_says_what_to_do_and_the_disk_opens_again() {
 }
 
 #[test]
-fn the_snapshot_of_a_released_directory_without_a_journal_was_deleted() {
+fn the_snapshot_of_a_released_directory_without_a_journal_is_kept() {
     let mut old = fixture("files/1");
     old.remove("journal");
     let directory = holding(&old);
@@ -312,7 +312,7 @@ fn the_snapshot_of_a_released_directory_without_a_journal_was_deleted() {
 }
 
 #[test]
-fn a_repeated_migration_needed_room_for_two_copies_of_the_snapshot() {
+fn a_repeated_migration_needs_room_for_only_one_copy_of_the_snapshot() {
     let mut old = fixture("files/1");
     old.insert("snapshot-15-1-c4b1b5ce".into(), vec![7; 200_000]);
     let directory = holding(&old);
@@ -322,7 +322,7 @@ fn a_repeated_migration_needed_room_for_two_copies_of_the_snapshot() {
 }
 
 #[test]
-fn the_clone_that_saves_did_not_free_the_segments_that_the_writer_had_dropped() {
+fn the_clone_that_saves_frees_the_segments_that_the_writer_has_dropped() {
     let directory = SimulatedDirectory::new();
     let mut writer = small(directory.clone());
     records(&mut writer).unwrap();
@@ -336,7 +336,7 @@ fn the_clone_that_saves_did_not_free_the_segments_that_the_writer_had_dropped() 
 }
 
 #[test]
-fn the_journal_of_a_caller_that_never_asks_for_snapshots_grew_by_a_block_per_record() {
+fn the_journal_stays_compact_without_snapshots() {
     let directory = SimulatedDirectory::new();
     let mut disk = small(directory.clone());
     records(&mut disk).unwrap();
@@ -350,7 +350,7 @@ fn the_journal_of_a_caller_that_never_asks_for_snapshots_grew_by_a_block_per_rec
 }
 
 #[test]
-fn a_rewrite_of_the_journal_that_found_no_room_failed_an_append_that_fitted() {
+fn an_append_that_fits_succeeds_without_room_for_a_rewrite() {
     let directory = SimulatedDirectory::new();
     let mut disk = small(directory.clone());
     records(&mut disk).unwrap();

@@ -30,7 +30,7 @@ fn is_committed(staging_mode: Forwarding, production_mode: Forwarding) -> bool {
 }
 
 #[test]
-fn a_command_of_another_cluster_was_committed() {
+fn a_command_of_another_cluster_is_refused_if_the_group_is_sent_or_required() {
     use Forwarding::{Compatible, RequireGroup, SendGroup};
     assert!(is_committed(Compatible, Compatible), "the stated limit");
     assert!(!is_committed(Compatible, RequireGroup));

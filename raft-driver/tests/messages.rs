@@ -28,7 +28,7 @@ fn no_message_stops_a_node_and_each_client_has_one_outcome() {
 }
 
 #[test]
-fn a_frame_to_node_zero_overflowed_the_simulated_network() {
+fn the_simulated_network_survives_a_frame_to_node_zero() {
     driver_messages(&input(100_001_250));
 }
 

@@ -96,7 +96,7 @@ fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
 /// A leader forgot a member's forwarded commands when its old incarnation was removed, and proposed
 /// a command of the new incarnation twice.
 #[test]
-fn command_of_a_new_incarnation_was_proposed_again_after_its_admission() {
+fn command_of_a_new_incarnation_takes_effect_once_across_its_admission() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     let leader = world.leader().expect("settled");
@@ -152,7 +152,7 @@ fn command_that_can_never_fit_is_refused_at_once() {
 
 /// The follower forwarded what fitted its own message, and reported the leader's refusal as `Busy`.
 #[test]
-fn command_that_can_never_fit_was_refused_as_temporary_at_a_follower() {
+fn command_that_can_never_fit_is_too_large_at_a_follower() {
     let (mut world, leader, follower) = World::settled();
     let disk = Flash::<_, _, 16>::new(world.flashes[follower].clone(), vec![0; 8192]);
     let memory = (vec![0; 4096], <[Place<Vec<u8>>; 8]>::default());
@@ -182,7 +182,7 @@ fn command_that_can_never_fit_was_refused_as_temporary_at_a_follower() {
 }
 
 #[test]
-fn lost_answer_of_the_leader_made_an_applied_command_unknown() {
+fn applied_command_is_done_despite_a_lost_answer_of_the_leader() {
     let (mut world, leader, follower) = World::settled();
     world.lost_kind = Some(TAKEN);
     let id = world.execute(follower);
@@ -210,7 +210,7 @@ fn follower_that_never_learns_an_index_applies_the_command_after_the_timeout() {
 }
 
 #[test]
-fn leader_had_no_slot_for_a_new_member_after_many_replacements() {
+fn leader_has_a_slot_for_a_new_member_after_many_replacements() {
     let mut world = World::new(11, 2, 1);
     (2..11).for_each(|place| world.nodes[place] = None);
     world.settle();
@@ -255,7 +255,7 @@ raft_only! {
     }
 
     #[test]
-    fn command_did_not_wake_a_quiet_group_whose_leader_died() {
+    fn command_wakes_a_quiet_group_whose_leader_died() {
         let (mut world, follower) = quiet_without_leader();
         world.execute(follower);
         world.run(2000);
@@ -265,7 +265,7 @@ raft_only! {
     }
 
     #[test]
-    fn newcomer_did_not_wake_a_quiet_group_whose_leader_died() {
+    fn newcomer_wakes_a_quiet_group_whose_leader_died() {
         let (mut world, _) = quiet_without_leader();
         world.start(3);
         world.run(2000);

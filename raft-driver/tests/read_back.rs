@@ -72,7 +72,7 @@ fn count_and_compact<S: State, D: Disk<S>>(
 }
 
 #[test]
-fn log_was_dropped_for_a_snapshot_that_cannot_be_loaded() {
+fn log_is_kept_for_a_snapshot_that_cannot_be_loaded() {
     let medium = Medium::new(by_protocol!(3, 6));
     let flash = || Flash::<_, _, 16>::new(medium.clone(), vec![0; by_protocol!(2400, 4200)]);
     let mut node = start::<Count<2>, _>(flash());
@@ -148,7 +148,7 @@ impl<S: State> Disk<S> for Memory {
 }
 
 #[test]
-fn snapshot_was_read_128_bytes_at_a_time() {
+fn snapshot_is_read_in_large_blocks() {
     let mut node = start::<Count<8, { 2 << 20 }>, _>(Memory::default());
     count_and_compact(&mut node).unwrap();
     assert_eq!(node.disk().reads, 3);

@@ -394,6 +394,6 @@ fn an_old_yes_that_costs_the_majority_is_caught() {
 
 /// In this run a member is wiped twice, and a request of its first new incarnation arrives late.
 #[test]
-fn late_request_of_a_replaced_incarnation_removed_its_successor() {
+fn late_request_of_a_replaced_incarnation_does_not_remove_its_successor() {
     assert!(run::run(790, &Options::plain()).0.get("acknowledged") > Some(&0));
 }

@@ -57,7 +57,7 @@ const DEFAULT: (usize, usize) = (2048, 2400 + VOTES);
 const FRAME_BYTES_MIN: usize = by_protocol!(88, 140);
 
 #[test]
-fn more_seeds_than_members_were_cut_off() {
+fn more_seeds_than_members_are_refused() {
     assert!(start::<256>((0, 5), &Medium::new(PAGES), DEFAULT).is_ok());
     let failure = start::<256>((0, 6), &Medium::new(PAGES), DEFAULT).unwrap_err();
     assert_eq!(failure, Failure::Restore(RestoreError::TooManyMembers));
@@ -65,7 +65,7 @@ fn more_seeds_than_members_were_cut_off() {
 }
 
 #[test]
-fn frames_too_short_for_the_seeds_left_the_founder_alone() {
+fn frames_too_short_for_the_seeds_are_refused() {
     let failure =
         start::<{ FRAME_BYTES_MIN - 1 }>((0, 3), &Medium::new(PAGES), DEFAULT).unwrap_err();
     assert_eq!(
@@ -97,7 +97,7 @@ fn frames_too_short_for_the_seeds_left_the_founder_alone() {
 }
 
 #[test]
-fn flash_or_buffer_too_small_for_the_window_stopped_the_node_later() {
+fn flash_or_buffer_too_small_for_the_window_is_refused_at_the_start() {
     for sizes in [
         by_protocol!((8192, 8500), (2048, 2400)),
         (16_384, 16_700 + VOTES),
@@ -144,7 +144,7 @@ fn node_starts_in_place_from_every_origin() {
 }
 
 #[test]
-fn room_on_flash_was_counted_in_words_of_eight_bytes() {
+fn room_on_flash_is_counted_in_its_own_word_size() {
     fn store_longest<const WORD: usize>() -> Stored {
         let flash = simulator::contract::Flash::<WORD, 4096>::new(2);
         let disk: &mut dyn Disk<List, Error = _> = &mut Flash::<_, _, 64>::new(flash, [0; 4096]);

@@ -200,7 +200,7 @@ fn state_may_leave_the_end_of_a_snapshot_unread() {
 }
 
 #[test]
-fn received_snapshot_was_loaded_twice() {
+fn received_snapshot_is_loaded_once() {
     let (mut world, follower, _) = lagging(100);
     LOADS.set(0);
     world.run(1000);
@@ -215,7 +215,7 @@ fn notice(world: &mut World, place: usize) -> Option<Notice> {
 }
 
 #[test]
-fn refused_snapshot_was_fetched_again_at_once_and_not_reported() {
+fn refused_snapshot_is_reported_and_fetched_again_with_backoff() {
     let (mut world, follower, _) = lagging(100);
     REFUSES_SNAPSHOTS.set(true);
     LOADS.set(0);
@@ -233,7 +233,7 @@ fn refused_snapshot_was_fetched_again_at_once_and_not_reported() {
 }
 
 #[test]
-fn snapshot_without_room_at_a_follower_was_not_reported() {
+fn snapshot_without_room_at_a_follower_is_reported() {
     let (mut world, follower, chunk) = lagging(100);
     let (settings, disk) = (
         Config::builder(name(follower)),

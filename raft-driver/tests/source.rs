@@ -43,7 +43,7 @@ impl State for Parts {
 }
 
 #[test]
-fn first_value_consumed_the_rest_of_the_snapshot() {
+fn value_consumes_only_its_own_bytes_of_the_snapshot() {
     for len in [0, 200, 3 << 20] {
         let borrower = Borrower("x".repeat(len), vec![8, 9]);
         let (parts, mut bytes) = (Parts([1, 2, 3], 70_000, [4, 5], borrower, [6]), Vec::new());

@@ -98,7 +98,7 @@ pub(crate) fn stored_cluster() -> Cluster<OnFlash> {
 }
 
 #[test]
-fn flash_dropped_the_parts_of_a_record_after_the_fourth() {
+fn flash_stores_five_parts_of_a_record_and_refuses_six() {
     let chip = Chip::new(PAGES);
     let mut disk = flash(&chip);
     crate::files::records(&mut disk).unwrap();
@@ -111,7 +111,7 @@ fn flash_dropped_the_parts_of_a_record_after_the_fourth() {
 }
 
 #[test]
-fn a_stored_snapshot_that_did_not_fit_was_opened_as_an_empty_one() {
+fn a_stored_snapshot_that_does_not_fit_is_an_error() {
     let mut small = Flash::<_, _, 4>::new(stored_chip(1), [0; PAGE_BYTES]);
     let opened = Disk::<List>::open(&mut small, &mut |_| {});
     assert!(
@@ -247,7 +247,7 @@ fn fixtures_are_written() {
 }
 
 #[test]
-fn file_of_a_refused_snapshot_stayed() {
+fn file_of_a_refused_snapshot_is_removed() {
     let (root, seeds) = (tempfile::tempdir().unwrap(), [1, 2].map(NodeId::new));
     let disk = |id: u64| Files::open(root.path().join(id.to_string())).unwrap();
     let mut cluster = Cluster::start(&[1], Origin::Seeds(&seeds[..1]), disk);

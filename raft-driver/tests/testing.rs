@@ -158,7 +158,7 @@ fn an_unknown_node_is_a_panic() {
 }
 
 #[test]
-fn the_clock_of_the_cluster_lost_the_idle_time_before_a_leader_died() {
+fn the_clock_of_the_cluster_counts_the_idle_time_before_a_leader_dies() {
     #[derive(Clone, Serialize, Deserialize)]
     #[serde(crate = "raft_driver::serde")]
     struct Clock;
@@ -183,7 +183,7 @@ fn the_clock_of_the_cluster_lost_the_idle_time_before_a_leader_died() {
 }
 
 #[test]
-fn a_wiped_member_was_ready_before_it_had_its_vote() {
+fn a_wiped_member_is_ready_only_once_it_has_its_vote() {
     let mut cluster = trio();
     assert_eq!(add(&mut cluster, 1, 1), Ok(1));
     let wiped = cluster.leader() % 3 + 1;
@@ -195,7 +195,7 @@ fn a_wiped_member_was_ready_before_it_had_its_vote() {
 }
 
 #[test]
-fn a_learner_took_a_node_that_campaigns_for_its_leader() {
+fn a_learner_does_not_take_a_candidate_for_its_leader() {
     let mut cluster = Cluster::new(2, |_| Sum::default());
     let leader = cluster.leader();
     cluster.join(3);

@@ -19,7 +19,7 @@ fn tomorrow<R>(world: &mut World, act: impl FnOnce(&mut World) -> R) -> R {
 }
 
 #[test]
-fn one_reading_far_ahead_stopped_the_bootstrap() {
+fn bootstrap_survives_one_reading_far_ahead() {
     for wrong in 0..3 {
         let mut world = World::new(3, 3, 1);
         tomorrow(&mut world, |world| world.serve(wrong));
@@ -32,7 +32,7 @@ fn one_reading_far_ahead_stopped_the_bootstrap() {
 
 /// The answer of a seed counts for about a second, because the seed may join a cluster afterwards.
 #[test]
-fn answer_of_an_empty_seed_counted_until_the_wrong_time() {
+fn answer_of_an_empty_seed_expires_after_a_reading_far_ahead() {
     let mut world = World::new(3, 3, 1);
     let right = world.now;
     world.now = right.saturating_add(DAY);
@@ -48,7 +48,7 @@ fn answer_of_an_empty_seed_counted_until_the_wrong_time() {
 }
 
 #[test]
-fn command_forwarded_at_a_reading_far_ahead_was_never_sent_again() {
+fn command_forwarded_at_a_reading_far_ahead_is_sent_again() {
     let (mut world, _, follower) = World::settled();
     world.network_faults.lost = 1;
     let id = tomorrow(&mut world, |world| world.execute(follower));
@@ -58,7 +58,7 @@ fn command_forwarded_at_a_reading_far_ahead_was_never_sent_again() {
 }
 
 #[test]
-fn client_that_came_at_a_reading_far_ahead_never_timed_out() {
+fn client_that_came_at_a_reading_far_ahead_times_out() {
     let (mut world, leader, _) = World::settled();
     world.cut = vec![leader];
     let id = tomorrow(&mut world, |world| world.execute(leader));
@@ -69,7 +69,7 @@ fn client_that_came_at_a_reading_far_ahead_never_timed_out() {
 }
 
 #[test]
-fn client_that_came_at_a_low_reading_timed_out_at_once() {
+fn client_that_came_at_a_low_reading_does_not_time_out_at_once() {
     let (mut world, leader, _) = World::settled();
     world.run(1000);
     let id = at(&mut world, Instant::ZERO, |world| world.execute(leader));
@@ -79,7 +79,7 @@ fn client_that_came_at_a_low_reading_timed_out_at_once() {
 
 /// A leader ignores a member's commands for ten seconds after the member's second restart.
 #[test]
-fn restart_noted_at_a_reading_far_ahead_shut_the_member_out() {
+fn restart_noted_at_a_reading_far_ahead_does_not_shut_the_member_out() {
     let (mut world, leader, follower) = World::settled();
     world.execute(follower);
     world.run(100);

@@ -303,9 +303,9 @@ impl Connection {
                 state
                     .speakers
                     .handle_answer(peer.node(), ticket, self.challenge);
-                state.meet(peer, peer.start);
+                state.record_peer(peer, peer.start);
             }
-            Role::Dialer { .. } => state.meet(peer, None),
+            Role::Dialer { .. } => state.record_peer(peer, None),
         }
         Ok(())
     }

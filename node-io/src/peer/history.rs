@@ -29,7 +29,7 @@ pub struct History {
     /// The start numbers of this node, the oldest first.
     pub(super) starts: Vec<u64>,
     /// The start number that each member saw last. It is kept however many starts follow.
-    pub(super) told: BTreeMap<NodeId, u64>,
+    pub(super) start_seen_by: BTreeMap<NodeId, u64>,
     /// One for each incarnation of a peer, the most recent last.
     sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
@@ -75,7 +75,7 @@ impl History {
                 sighting.start, sighting.address
             );
         }
-        for (node, start) in &self.told {
+        for (node, start) in &self.start_seen_by {
             let _ = writeln!(text, "told {} {start:x}", node.value());
         }
         if let Some(address) = &self.settled {
@@ -102,11 +102,11 @@ impl History {
                     let mut sighting =
                         Sighting::new(incarnation.parse().ok()?, hexadecimal(start)?);
                     sighting.address = address.concat();
-                    history.meet(NodeId::new(node.parse().ok()?), sighting, |_| true);
+                    history.record_sighting(NodeId::new(node.parse().ok()?), sighting, |_| true);
                 }
                 ["told", node, start] => {
                     let node = NodeId::new(node.parse().ok()?);
-                    history.told.insert(node, hexadecimal(start)?);
+                    history.start_seen_by.insert(node, hexadecimal(start)?);
                 }
                 ["settled", address] => history.settled = Some(address.to_owned()),
                 ["rolled-back", peer, cluster] => {
@@ -126,7 +126,7 @@ impl History {
         self.starts.push(start.max(1));
 
         // A number that a member remembers must stay, or that member would report a rollback.
-        let is_told = |start: &u64| self.told.values().any(|told| told == start);
+        let is_told = |start: &u64| self.start_seen_by.values().any(|told| told == start);
         if self.starts.len() > STARTS_MAX
             && let Some(oldest) = self.starts.iter().position(|start| !is_told(start))
         {
@@ -156,7 +156,7 @@ impl History {
 
     /// Records a sighting, and returns whether it is new. If there are too many, the oldest one of
     /// a non-member is dropped.
-    pub(super) fn meet(
+    pub(super) fn record_sighting(
         &mut self,
         node: NodeId,
         mut sighting: Sighting,

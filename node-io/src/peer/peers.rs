@@ -370,7 +370,7 @@ impl State {
     }
 
     /// Checks a peer's hello or answer. An error refuses the peer, or stops this node.
-    pub(super) fn judge(&mut self, peer: &Greeting) -> Result<(), Closed> {
+    pub(super) fn check_greeting(&mut self, peer: &Greeting) -> Result<(), Closed> {
         let own = &self.identity;
         if peer.identity.program != own.program {
             return Err(Refusal::Program(peer.identity.program.clone()).into());

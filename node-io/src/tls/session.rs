@@ -98,7 +98,7 @@ impl Session {
 
     /// Checks that the peer's certificate names `node`. The TLS handshake has already verified its
     /// signature.
-    pub(crate) fn prove(&self, node: NodeId) -> Result<(), String> {
+    pub(crate) fn verify_node(&self, node: NodeId) -> Result<(), String> {
         let presented = self.connection.peer_certificates().and_then(<[_]>::first);
         let parsed = presented.and_then(|presented| ParsedCertificate::try_from(presented).ok());
         match (parsed, name(&self.program, node)) {

@@ -365,7 +365,7 @@ fn version_1_of_the_handshake_and_of_the_file_keeps_its_bytes() {
 }
 
 #[test]
-fn a_node_without_a_cluster_stopped_the_member_whose_id_a_foreign_node_had_taken() {
+fn a_node_without_a_cluster_stops_no_member_over_a_contested_id() {
     let (wiped, stranger, member) = (node(0, 1), node(2, 2), node(1, 2));
     let mut link = Pair::connect(&stranger, &wiped);
     Pair::connect(&member, &wiped);
@@ -376,7 +376,7 @@ fn a_node_without_a_cluster_stopped_the_member_whose_id_a_foreign_node_had_taken
 }
 
 #[test]
-fn a_restart_loop_pushed_out_the_start_that_a_member_remembered() {
+fn a_restart_loop_keeps_the_start_that_a_member_remembers() {
     let (first, peer) = (with_legacy(1, 1, History::default()), node(1, 2));
     let mut pair = Pair::connect(&first, &peer);
     pair.tick();
@@ -390,7 +390,7 @@ fn a_restart_loop_pushed_out_the_start_that_a_member_remembered() {
 }
 
 #[test]
-fn an_older_copy_forgot_its_stop_and_talked_to_a_peer_that_did_not_know() {
+fn an_older_copy_stays_stopped_after_a_restart() {
     let (directory, peer) = (SimulatedDirectory::new(), node(1, 2));
     assert!(Pair::connect(&node(1, 1), &peer).carries(b"a"));
     let open = || Peers::open(directory.clone(), identity(1, 1), settings(1)).unwrap();

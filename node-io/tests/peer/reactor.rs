@@ -219,7 +219,7 @@ fn a_node_that_joins_remembers_a_dialer_that_sends_only_frames() {
 }
 
 #[test]
-fn a_node_that_had_just_joined_remembered_no_peer_until_the_next_tick() {
+fn a_node_that_has_just_joined_remembers_its_peer_before_the_next_tick() {
     let (member, joiner) = (node(1, 1), node(0, 2));
     let mut pair = Pair::connect(&member, &joiner);
     assert!(pair.carries(b"frame"));

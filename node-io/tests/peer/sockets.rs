@@ -435,7 +435,7 @@ fn a_link_survives_lost_and_duplicated_datagrams() {
 }
 
 #[test]
-fn two_nodes_that_refused_each_other_redialled_without_a_pause() {
+fn two_nodes_that_refuse_each_other_pause_before_redialling() {
     for over in [over_tcp as Start, over_udp] {
         let book = Book::default();
         let [first, second] = [8, 9].map(|node| over(patient(node), &book));

@@ -1,9 +1,9 @@
 //! Catch-up: fetching chosen entries that this member has missed, and serving them to others.
 //!
-//! The member sends one source a request (`Want`) for the entries after its own log, and receives
-//! one frame of entries or chunks of a snapshot. It asks again at once if that made progress, and
-//! otherwise after a timeout. The entries are already chosen, so it does not matter which member
-//! sends them, or how late.
+//! The member sends one source a request (`CatchUpRequest`) for the entries after its own log, and
+//! receives one frame of entries or chunks of a snapshot. It asks again at once if that made
+//! progress, and otherwise after a timeout. The entries are already chosen, so it does not matter
+//! which member sends them, or how late.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi;
@@ -15,7 +15,7 @@ use super::{Acceptor, Paxos, Peer};
 use crate::Value;
 use crate::configuration::Configuration;
 use crate::log::slot_after;
-use crate::wire::{self, Body, CHUNK_HEADER_BYTES, Chunk, HEADER_BYTES, Header, Want};
+use crate::wire::{self, Body, CHUNK_HEADER_BYTES, CatchUpRequest, Chunk, HEADER_BYTES, Header};
 
 /// The number of election timeouts without progress for which arriving bytes may postpone a new
 /// request. It is bounded because the bytes may belong to frames other than the answer.
@@ -128,14 +128,14 @@ where
             let timeout = self.settings.election_timeout_min;
             let long_ago = self.clock.now().saturating_sub(timeout);
             self.leader_heard = self.leader_heard.min(long_ago);
-            self.tell_all();
+            self.schedule_statuses();
         }
     }
 
     /// Whether `other` is in a later epoch. This node then fetches without waiting for a leader,
     /// because the next epoch may need this node to elect one.
     const fn is_behind_an_epoch(&self, other: Header) -> bool {
-        self.acceptor.is_some() && other.epoch > self.entered.epoch
+        self.acceptor.is_some() && other.epoch > self.configuration.epoch
     }
 
     /// The timeout for a catch-up request.
@@ -171,10 +171,10 @@ where
 
     /// The next request and its receiver, unless Multi-Paxos is about to deliver the next entry
     /// itself.
-    pub(super) fn poll_want(
+    pub(super) fn poll_request(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
-    ) -> Option<(NodeId, Want)> {
+    ) -> Option<(NodeId, CatchUpRequest)> {
         let source = self.source()?;
         let after = self.commit_index();
         let request_timeout = self.request_timeout();
@@ -187,7 +187,7 @@ where
             multi.role() == multi::Role::Leader
                 || multi.chosen() > slot_after(after)
                 || is_current
-                    && source.header.epoch == self.entered.epoch
+                    && source.header.epoch == self.configuration.epoch
                     && self.since(self.catch_up.progressed) < request_timeout
         });
         let is_asked = self
@@ -212,7 +212,7 @@ where
                 .frame_bytes_max
                 .saturating_sub(HEADER_BYTES + 8),
         );
-        let want = Want {
+        let request = CatchUpRequest {
             after,
             room: u32::try_from(room).unwrap_or(u32::MAX),
             snapshot: receiving
@@ -220,7 +220,7 @@ where
                 .unwrap_or_default(),
             stored: receiving.map_or(0, |receiving| receiving.stored),
         };
-        Some((source.node, want))
+        Some((source.node, request))
     }
 
     /// Whether this node may learn slots from others. A leader must not: it would announce the slot
@@ -268,7 +268,7 @@ where
         }
         if self.source().is_none() {
             // This node has caught up, which the others learn from its status.
-            self.tell_all();
+            self.schedule_statuses();
         }
     }
 
@@ -290,8 +290,9 @@ where
             }
             _ if offset > 0 => return None,
             _ => {
-                let is_current =
-                    |configuration: &Configuration<N>| configuration.epoch >= self.entered.epoch;
+                let is_current = |configuration: &Configuration<N>| {
+                    configuration.epoch >= self.configuration.epoch
+                };
                 self.catch_up.receiving = Some(Receiving {
                     snapshot,
                     configuration: Configuration::decode(chunk.configuration).filter(is_current)?,
@@ -333,27 +334,32 @@ where
     }
 
     /// A member's recent request, if it is still unsatisfied.
-    pub(super) fn want_of(&self, peer: &Peer) -> Option<Want> {
-        let is_open =
-            |(want, at): &(Want, Instant)| peer.commit <= want.after && self.is_recent(*at);
-        peer.want.filter(is_open).map(|(want, _)| want)
+    pub(super) fn request_of(&self, peer: &Peer) -> Option<CatchUpRequest> {
+        let is_open = |(request, at): &(CatchUpRequest, Instant)| {
+            peer.commit <= request.after && self.is_recent(*at)
+        };
+        peer.request.filter(is_open).map(|(request, _)| request)
     }
 
     /// Takes the first unanswered request that satisfies `predicate`.
-    fn next_want(&mut self, predicate: impl Fn(NodeId, &Want) -> bool) -> Option<(NodeId, Want)> {
+    fn next_request(
+        &mut self,
+        predicate: impl Fn(NodeId, &CatchUpRequest) -> bool,
+    ) -> Option<(NodeId, CatchUpRequest)> {
         let mut due = self.others().filter(|(_, peer)| peer.is_answer_due);
         let open = |(node, peer)| {
             Some((
                 node,
-                self.want_of(peer).filter(|want| predicate(node, want))?,
+                self.request_of(peer)
+                    .filter(|request| predicate(node, request))?,
             ))
         };
-        let (node, want) = due.find_map(open)?;
+        let (node, request) = due.find_map(open)?;
         drop(due);
         self.peers
-            .get_mut(self.entered.position(node)?)?
+            .get_mut(self.configuration.position(node)?)?
             .is_answer_due = false;
-        Some((node, want))
+        Some((node, request))
     }
 
     /// The longest frame that both this node and `node` accept.
@@ -365,7 +371,7 @@ where
 
     /// Answers a request with entries from the window, or with a snapshot chunk whose data the
     /// driver has to fill in. Returns the receiver, the frame's length, and the range of that data.
-    pub(super) fn answer_want(
+    pub(super) fn answer_request(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
         buffer: &mut [u8],
@@ -374,15 +380,17 @@ where
         let commit = self.commit_index();
         let lends = self.settings.lends;
         // If the driver serves compacted entries from storage, `next_fetch` takes those requests.
-        let can_serve = |want: &Want| want.after < commit && (want.after >= base || !lends);
-        let (to, want) = self.next_want(|node, want| is_ready(node) && can_serve(want))?;
+        let can_serve =
+            |request: &CatchUpRequest| request.after < commit && (request.after >= base || !lends);
+        let (to, request) =
+            self.next_request(|node, request| is_ready(node) && can_serve(request))?;
         let frame_bytes = self.frame_bytes_to(to);
 
-        if let Some(start) = self.log.seek(want.after) {
+        if let Some(start) = self.log.seek(request.after) {
             let room = frame_bytes
                 .saturating_sub(HEADER_BYTES + 8)
-                .min(want.room as usize);
-            let body = Body::Entries(want.after, self.log.batch(start, room));
+                .min(request.room as usize);
+            let body = Body::Entries(request.after, self.log.batch(start, room));
             return Some((to, wire::encode(self.header(), body, buffer)?, None));
         }
 
@@ -391,7 +399,7 @@ where
         let configuration = self.log.base_configuration.encode();
         let chunk = Chunk {
             snapshot,
-            offset: want.stored_of(&snapshot).min(snapshot.size),
+            offset: request.stored_of(&snapshot).min(snapshot.size),
             configuration: configuration.as_ref(),
             data: &[],
         };
@@ -410,15 +418,18 @@ where
     pub(super) fn next_fetch(&mut self) -> Option<Fetch> {
         let base = self.log.base.id.index;
         let lends = self.settings.lends;
-        let (to, want) = self.next_want(|_, want| lends && want.after < base)?;
+        let (to, request) = self.next_request(|_, request| lends && request.after < base)?;
         let room = self.frame_bytes_to(to).saturating_sub(HEADER_BYTES + 8);
-        let room = u32::try_from(room).unwrap_or(u32::MAX).min(want.room);
-        let seat = self.entered.seats.get(self.entered.position(to)?)?;
-        Some(adapter::fetch(seat.identity, want.after, base, room))
+        let room = u32::try_from(room).unwrap_or(u32::MAX).min(request.room);
+        let seat = self
+            .configuration
+            .members
+            .get(self.configuration.position(to)?)?;
+        Some(adapter::fetch(seat.identity, request.after, base, room))
     }
 
     /// Writes the frame that answers `fetch` with the entries that the driver has read.
-    pub(super) fn lend<'f>(
+    pub(super) fn encode_fetched<'f>(
         &self,
         fetch: &Fetch,
         entries: &[u8],
@@ -437,8 +448,8 @@ where
         chunk: Chunk<'_>,
         buffer: &'f mut [u8],
     ) -> Option<&'f [u8]> {
-        let want = self.want_of(self.peer(to)?);
-        want.filter(|want| want.after < chunk.snapshot.last.index)?;
+        let request = self.request_of(self.peer(to)?);
+        request.filter(|request| request.after < chunk.snapshot.last.index)?;
         let len = wire::encode(self.header(), Body::Chunk(chunk), buffer)?;
         buffer.get(..len)
     }

@@ -38,29 +38,29 @@ where
 
         self.owner.was_member |= self.acceptor.is_some();
         self.is_removed &= self.acceptor.is_none();
-        self.is_joint = self.entered.epoch > 0;
+        self.is_joint = self.configuration.epoch > 0;
         self.vote_bytes = 0;
         self.storage.enter_epoch();
-        self.reads.ask_again();
+        self.reads.discard_survey();
         self.leading.depose();
 
         // The new epoch has no leader. Appointing one saves an election timeout.
-        let is_alone = self.entered.voters().len() == 1 && self.is_voter();
+        let is_alone = self.configuration.voters().len() == 1 && self.is_voter();
         if let Some(successor) = is_alone.then(|| self.me()).or(successor.flatten()) {
             self.appoint(successor);
         }
-        self.tell_all();
+        self.schedule_statuses();
     }
 
     /// Adopts the log's configuration, and moves the state of the members that stay to their new
     /// positions.
     #[inline(never)]
     fn enter_peers(&mut self) {
-        let before = mem::replace(&mut self.entered, self.log.configuration.clone());
+        let before = mem::replace(&mut self.configuration, self.log.configuration.clone());
         let known = self.peers;
         let now = self.clock.now();
         self.peers = array::from_fn(|position| {
-            let seat = self.entered.seats.get(position);
+            let seat = self.configuration.members.get(position);
             let member = seat.and_then(|seat| before.member(seat.identity));
             let peer = member.and_then(|member| known.get(member.index()));
             // A new member gets a full timeout before the leader counts it as absent.
@@ -74,8 +74,8 @@ where
     /// Starts the acceptor, if this node is a member.
     #[inline(never)]
     fn start_acceptor(&mut self, votes: Recovered<V, W>) -> Option<()> {
-        let me = self.entered.member(self.owner.identity)?;
-        let voters = self.entered.voters();
+        let me = self.configuration.member(self.owner.identity)?;
+        let voters = self.configuration.voters();
         let majority = voters.len() / 2 + 1;
         let sizes = Sizes {
             read: majority,
@@ -83,9 +83,9 @@ where
         };
         let config = Config::new(
             me,
-            Epoch::new(self.entered.epoch.into())?,
+            Epoch::new(self.configuration.epoch.into())?,
             sizes.among(voters).ok()?,
-            self.entered
+            self.configuration
                 .select(|_, seat| seat.standing == Standing::Learner),
             self.settings
                 .election_timeout_min
@@ -108,8 +108,8 @@ where
     }
 
     pub(super) fn is_voter(&self) -> bool {
-        let me = self.entered.member(self.owner.identity);
-        me.is_some_and(|me| self.entered.voters().contains(me))
+        let me = self.configuration.member(self.owner.identity);
+        me.is_some_and(|me| self.configuration.voters().contains(me))
     }
 
     /// Ends the joint phase once a majority of the new voters has stored the end of the previous
@@ -119,17 +119,17 @@ where
         if !self.is_joint {
             return;
         }
-        let stored = self.entered.select(|position, seat| {
+        let stored = self.configuration.select(|position, seat| {
             let status = self.peers.get(position).and_then(|peer| peer.status);
             let epoch = if seat.identity == self.owner.identity {
                 Some(self.storage.epoch)
             } else {
                 status.map(|status| status.stored_epoch)
             };
-            epoch >= Some(self.entered.epoch)
+            epoch >= Some(self.configuration.epoch)
         });
 
-        if self.entered.is_majority(stored) {
+        if self.configuration.is_majority(stored) {
             self.is_joint = false;
             // A former member is no longer needed from here on.
             self.is_removed |= self.owner.was_member && self.acceptor.is_none();
@@ -147,16 +147,17 @@ where
             return Err(ReconfigureError::Pending.into());
         }
 
-        let next = self.entered.after(changes)?;
+        let next = self.configuration.after(changes)?;
         let members_max = usize::from(self.common_capacity().members);
-        if next.seats.len() > members_max {
+        if next.members.len() > members_max {
             return Err(ReconfigureError::TooManyMembers { members_max }.into());
         }
 
         // Refuse a change after which the responsive voters would be no majority.
-        let answers =
-            |node| node == self.me() || self.peer(node).is_some_and(|peer| self.answers(peer));
-        let heard = next.select(|_, seat| answers(seat.identity.node));
+        let is_responsive = |node| {
+            node == self.me() || self.peer(node).is_some_and(|peer| self.is_responsive(peer))
+        };
+        let heard = next.select(|_, seat| is_responsive(seat.identity.node));
         if !next.is_majority(heard) {
             let heard = heard.intersection(next.voters()).len();
             let voters = next.voters().len();
@@ -168,7 +169,9 @@ where
         for change in changes {
             match *change {
                 Change::AddVoter(identity) => return Err(ChangeError::Stranger(identity.node)),
-                Change::Promote(node) if !answers(node) => return Err(ChangeError::Stranger(node)),
+                Change::Promote(node) if !is_responsive(node) => {
+                    return Err(ChangeError::Stranger(node));
+                }
                 _ => {}
             }
         }

@@ -35,7 +35,7 @@ where
         Header {
             group: self.owner.group,
             incarnation: self.owner.identity.incarnation,
-            epoch: self.entered.epoch,
+            epoch: self.configuration.epoch,
             commit: self.commit_index(),
         }
     }
@@ -80,7 +80,9 @@ where
         }
 
         // Another incarnation of a member has lost that member's votes, so it is a non-member.
-        let member = self.entered.member(Identity::new(from, header.incarnation));
+        let member = self
+            .configuration
+            .member(Identity::new(from, header.incarnation));
         if let Body::Status(status) = body {
             self.take_status((from, member), header, status)?;
         }
@@ -89,24 +91,25 @@ where
         let me = self.owner.identity.incarnation;
         // If the logs end in different terms, the sender needs a status to compare them before it
         // trusts this node's answer to a read.
-        let is_status_due = matches!(body, Body::Multi(_) | Body::Want(_))
+        let is_status_due = matches!(body, Body::Multi(_) | Body::CatchUpRequest(_))
             && self
                 .peer(from)
                 .and_then(|peer| peer.status)
                 .is_some_and(|status| self.ends_in_other_term(status));
         let peer = member.and_then(|member| self.peers.get_mut(member.index()));
         // Whether the sender counts this incarnation of this node as a member.
-        let mut knows_me = matches!(body, Body::Status(status) if status.seat == Some(me));
+        let mut knows_me =
+            matches!(body, Body::Status(status) if status.your_incarnation == Some(me));
         if let Some(peer) = peer {
             // A member's frames are ignored until its first status has passed the checks.
             let status = peer.status?;
             peer.heard = now;
             peer.commit = header.commit;
             peer.contact = if status.hears_you { now } else { peer.contact };
-            knows_me |= status.seat == Some(me);
+            knows_me |= status.your_incarnation == Some(me);
             peer.is_status_due |= is_status_due;
-            if let Body::Want(want) = body {
-                peer.want = Some((want, now));
+            if let Body::CatchUpRequest(request) = body {
+                peer.request = Some((request, now));
                 peer.is_answer_due = true;
             }
         }
@@ -122,12 +125,12 @@ where
             self.note_source(from, header);
         }
         // A sender in a later epoch proves that this node's epoch has ended.
-        if header.epoch > self.entered.epoch {
+        if header.epoch > self.configuration.epoch {
             self.resign();
         }
 
         match (body, member) {
-            (Body::Multi(frame), Some(member)) if header.epoch == self.entered.epoch => {
+            (Body::Multi(frame), Some(member)) if header.epoch == self.configuration.epoch => {
                 self.take_votes(member, frame, header.commit);
             }
             (Body::Entries(after, entries), _) if self.is_source(from) => {
@@ -141,11 +144,11 @@ where
 
     /// Treats progress of a long transfer to or from a member like an empty frame from it.
     pub(super) fn note_contact(&mut self, node: NodeId, at: Instant) -> Option<()> {
-        let position = self.entered.position(node)?;
+        let position = self.configuration.position(node)?;
         let me = self.owner.identity.incarnation;
         let peer = self.peers.get_mut(position)?;
         peer.status
-            .filter(|status| status.hears_you && status.seat == Some(me))?;
+            .filter(|status| status.hears_you && status.your_incarnation == Some(me))?;
         let at = at.min(self.clock.now());
         peer.heard = peer.heard.max(at);
         peer.contact = peer.contact.max(at);
@@ -175,14 +178,14 @@ where
         header: Header,
         status: Status,
     ) -> Option<()> {
-        let is_listed = status.seat == Some(self.owner.identity.incarnation);
+        let is_listed = status.your_incarnation == Some(self.owner.identity.incarnation);
         // `held` is the end of the votes that this node has acknowledged to the sender. If those
         // were in a later epoch than this node is in now, it has lost them.
         let has_lost = |held| {
-            if header.epoch == self.entered.epoch {
+            if header.epoch == self.configuration.epoch {
                 self.multi().is_some_and(|multi| multi.has_lost(held))
             } else {
-                header.epoch > self.entered.epoch
+                header.epoch > self.configuration.epoch
             }
         };
         // This node has less than it once reported, so its disk is an older copy. A `your_stored`
@@ -236,7 +239,7 @@ where
         // The sender does not count this node as a member. If it is in a later epoch whose change
         // is complete, this node was removed.
         if !is_listed {
-            let is_over = header.epoch > self.entered.epoch && !status.is_joint;
+            let is_over = header.epoch > self.configuration.epoch && !status.is_joint;
             self.is_removed |= is_over && self.acceptor.is_some();
             return Some(());
         }
@@ -252,7 +255,7 @@ where
             self.note_source(from, header);
             self.leader = None;
         }
-        if status.is_successor && header.epoch == self.entered.epoch {
+        if status.is_successor && header.epoch == self.configuration.epoch {
             self.accept_appointment(status.term);
         }
         Some(())
@@ -287,8 +290,8 @@ where
         let peer = position.and_then(|position| self.peers.get(position));
         // A non-member may have become a member since it asked.
         let seat = self
-            .entered
-            .seats
+            .configuration
+            .members
             .iter()
             .find(|seat| seat.identity.node == to);
         let member = position.and_then(Member::new);
@@ -305,7 +308,7 @@ where
             hears_you: peer.is_none_or(|peer| peer.status.is_some() && self.is_recent(peer.heard)),
             is_answer: peer.is_none(),
             is_successor: self.leading.successor() == Some(to) && is_drained,
-            seat: seat.map(|seat| seat.identity.incarnation),
+            your_incarnation: seat.map(|seat| seat.identity.incarnation),
             stored: self.storage.stored,
             stored_epoch: self.storage.epoch,
             your_stored: peer.map_or(LogIndex::ZERO, |peer| peer.stored),
@@ -331,15 +334,15 @@ where
 
         // Statuses and requests go first, then Multi-Paxos, and answers to catch-up requests last.
         let short = self.next_status(is_ready).or_else(|| {
-            let (to, want) = self.poll_want(is_ready)?;
-            Some((to, Body::Want(want)))
+            let (to, request) = self.poll_request(is_ready)?;
+            Some((to, Body::CatchUpRequest(request)))
         });
         if let Some((to, body)) = short {
             return Some((to, wire::encode(self.header(), body, buffer)?, None));
         }
         match self.send_votes(is_ready, buffer) {
             Some((to, len)) => Some((to, len, None)),
-            None => self.answer_want(is_ready, buffer),
+            None => self.answer_request(is_ready, buffer),
         }
     }
 
@@ -353,7 +356,7 @@ where
             .others()
             .find(|(node, peer)| peer.is_status_due && is_ready(*node));
         let (to, position) = match due.map(|(node, _)| node) {
-            Some(node) => (node, self.entered.position(node)),
+            Some(node) => (node, self.configuration.position(node)),
             None => (self.non_members.pop()?, None),
         };
         if let Some(peer) = position.and_then(|position| self.peers.get_mut(position)) {
@@ -377,14 +380,16 @@ where
                 frame_bytes.max(longest.map_or(0, |len| len + COMMAND_OVERHEAD_BYTES - 4));
         }
 
-        let ready = self.entered.select(|_, seat| is_ready(seat.identity.node));
+        let ready = self
+            .configuration
+            .select(|_, seat| is_ready(seat.identity.node));
         let Acceptor { multi, survey } = self.acceptor.as_mut()?;
         let body = buffer.get_mut(HEADER_BYTES..frame_bytes.min(buffer.len()))?;
         let frame = match multi.poll_short_frame_to(ready, body).ok()? {
             Some(frame) => frame,
             None => survey.poll_frame(body, multi).ok()??,
         };
-        let to = self.entered.seats.get(frame.to.index())?;
+        let to = self.configuration.members.get(frame.to.index())?;
         let len = frame.bytes.len();
         // The body is already in the buffer, so only the header is written.
         wire::encode(header, Body::Multi(&[]), buffer)?;

@@ -92,7 +92,7 @@ where
                     // marker.
                     self.leader = Some(self.me());
                     self.leading.pending_bytes = 0;
-                    self.tell_all();
+                    self.schedule_statuses();
                     Stage::Established(ballot)
                 } else {
                     // The term is not the one that the marker was to begin.
@@ -111,7 +111,7 @@ where
         if self.leader == Some(self.me()) && !self.is_established() {
             self.leader = None;
             self.leader_heard = self.clock.now();
-            self.tell_all();
+            self.schedule_statuses();
         }
     }
 
@@ -174,14 +174,15 @@ where
 
     /// Begins a leadership transfer to the voter `to`.
     pub(super) fn transfer_to(&mut self, to: NodeId) -> Result<(), TransferError> {
-        let mut seats = self.entered.seats.iter();
+        let mut members = self.configuration.members.iter();
         if !self.is_established() {
             return Err(TransferError::NotLeader {
                 leader: self.leader,
             });
         } else if to == self.me() {
             return Err(TransferError::ToItself);
-        } else if !seats.any(|seat| (seat.identity.node, seat.standing) == (to, Standing::Voter)) {
+        } else if !members.any(|seat| (seat.identity.node, seat.standing) == (to, Standing::Voter))
+        {
             return Err(TransferError::NotAVoter(to));
         } else if let Some(to) = self.leading.successor() {
             return Err(TransferError::UnderWay { to });
@@ -196,11 +197,11 @@ where
         let voters = self
             .log
             .configuration
-            .seats
+            .members
             .iter()
             .filter(|seat| seat.standing == Standing::Voter);
         let rank = |node: &NodeId| {
-            let peer = self.peer(*node).filter(|peer| self.answers(peer));
+            let peer = self.peer(*node).filter(|peer| self.is_responsive(peer));
             (*node == self.me(), peer.map(|peer| peer.commit))
         };
         voters.map(|seat| seat.identity.node).max_by_key(rank)
@@ -209,7 +210,7 @@ where
     /// Names the next leader, which may be this node. Another node learns it from a status.
     pub(super) fn appoint(&mut self, successor: NodeId) {
         self.leading.successor = Some((successor, self.clock.now()));
-        self.tell_all();
+        self.schedule_statuses();
     }
 
     /// Makes this node the successor, as the leader of `term` has asked. That leader repeats the
@@ -225,7 +226,7 @@ where
     /// over.
     fn campaign_if_successor(&mut self) {
         let is_ahead =
-            |(_, peer): (_, &Peer)| peer.commit > self.commit_index() && self.answers(peer);
+            |(_, peer): (_, &Peer)| peer.commit > self.commit_index() && self.is_responsive(peer);
         let is_due = self.leading.successor() == Some(self.me()) && !self.is_joint;
         if is_due
             && self.is_voter()
@@ -248,9 +249,9 @@ where
             return;
         }
 
-        let is_ahead = |peer: &Peer| peer.commit > self.commit_index() && self.answers(peer);
+        let is_ahead = |peer: &Peer| peer.commit > self.commit_index() && self.is_responsive(peer);
         let mut voters = self
-            .entered
+            .configuration
             .voters()
             .iter()
             .filter(|voter| Some(*voter) != leader);
@@ -279,7 +280,7 @@ where
         }
 
         // An established leader steps down without a majority in contact, like Raft's CheckQuorum.
-        let present = self.entered.select(|position, seat| {
+        let present = self.configuration.select(|position, seat| {
             let contact = self.peers.get(position).map(|peer| peer.contact);
             seat.identity.node == self.me() || contact.is_some_and(|at| self.is_recent(at))
         });
@@ -289,7 +290,7 @@ where
             .multi()
             .is_some_and(|multi| multi.chosen() > slot_after(self.commit_index()));
         let must_step_down = if self.is_established() {
-            !self.entered.is_majority(present)
+            !self.configuration.is_majority(present)
         } else {
             lacks_room && self.leading.was_full
         };

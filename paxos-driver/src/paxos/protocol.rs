@@ -27,7 +27,7 @@ const HELD_PERCENT: u8 = 75;
 
 impl<B, V, const N: usize, const W: usize> Seats for Paxos<B, V, N, W> {
     fn seat(&self, position: usize) -> Option<Seat> {
-        self.entered.seats.get(position).copied()
+        self.configuration.members.get(position).copied()
     }
 }
 
@@ -83,7 +83,10 @@ where
         }
 
         // A voter that still knows a leader would not help to elect another.
-        let status = self.peer(voter).filter(|peer| self.answers(peer))?.status?;
+        let status = self
+            .peer(voter)
+            .filter(|peer| self.is_responsive(peer))?
+            .status?;
         Some(!status.has_leader)
     }
 
@@ -118,19 +121,19 @@ where
     }
 
     fn progress(&self, member: NodeId) -> Option<MemberProgress> {
-        let position = self.entered.position(member)?;
+        let position = self.configuration.position(member)?;
         let peer = self.peers.get(position)?;
         let last = self.last().index;
-        let want = self.want_of(peer);
+        let request = self.request_of(peer);
         let held = self
             .multi()
             .and_then(|multi| multi.held(Member::new(position)?));
 
         // A catch-up request says where the member's log ends. Without one, use the commit index
         // that it has reported, or the slots that it has acknowledged to this leader.
-        let matched = match want {
+        let matched = match request {
             _ if member == self.me() => self.commit_index(),
-            Some(want) => want.after,
+            Some(request) => request.after,
             None => peer
                 .commit
                 .max(LogIndex::new(held.unwrap_or_default().number())),
@@ -138,9 +141,9 @@ where
 
         Some(MemberProgress {
             matched,
-            next: want.map_or(last, |want| want.after).next(),
-            room: want.map_or(u32::MAX, |want| want.room),
-            catching_up: want.map_or(CatchingUp::Replicating, |_| CatchingUp::Lending),
+            next: request.map_or(last, |request| request.after).next(),
+            room: request.map_or(u32::MAX, |request| request.room),
+            catching_up: request.map_or(CatchingUp::Replicating, |_| CatchingUp::Lending),
             contact: peer.contact,
         })
     }
@@ -200,10 +203,12 @@ where
     }
 
     fn is_held(&self, index: LogIndex) -> bool {
-        let mut wants = self.others().filter_map(|(_, peer)| self.want_of(peer));
+        let mut requests = self.others().filter_map(|(_, peer)| self.request_of(peer));
         // Waiting for a slow member must not keep the next command out of the log.
         let has_room = self.log.room() >= ENTRY_HEADER_BYTES + self.payload_bytes_max();
-        wants.any(|want| want.after < index) && has_room && !self.log.is_filled(HELD_PERCENT)
+        requests.any(|request| request.after < index)
+            && has_room
+            && !self.log.is_filled(HELD_PERCENT)
     }
 
     fn found_in(&mut self, config: Config, seed: u64, now: Instant) -> Result<(), RestoreError> {
@@ -293,7 +298,7 @@ where
             // Members exchange statuses as heartbeats. A removed member goes on while the change is
             // joint, because the new members may still need it.
             if self.is_joint || self.acceptor.is_some() && !self.is_removed {
-                self.tell_all();
+                self.schedule_statuses();
             }
         }
         self.advance();
@@ -394,7 +399,7 @@ where
         entries: &[u8],
         buffer: &'f mut [u8],
     ) -> Result<&'f [u8], LendError> {
-        self.lend(fetch, entries, buffer)
+        self.encode_fetched(fetch, entries, buffer)
     }
 
     fn lend_chunk<'f>(
@@ -420,11 +425,11 @@ where
     }
 
     fn stored_bytes(&self, frame: &[u8], snapshot: &Snapshot) -> Option<u64> {
-        let (header, Body::Want(want)) = wire::decode(frame)? else {
+        let (header, Body::CatchUpRequest(request)) = wire::decode(frame)? else {
             return None;
         };
-        let is_needed = header.group == self.owner.group && want.after < snapshot.last.index;
-        is_needed.then(|| want.stored_of(snapshot))
+        let is_needed = header.group == self.owner.group && request.after < snapshot.last.index;
+        is_needed.then(|| request.stored_of(snapshot))
     }
 
     fn has_amnesia(&self) -> bool {
@@ -441,7 +446,7 @@ where
     }
 
     fn handle_backlog(&mut self, to: NodeId) {
-        if let Some(member) = self.entered.position(to).and_then(Member::new)
+        if let Some(member) = self.configuration.position(to).and_then(Member::new)
             && let Some(Acceptor { multi, .. }) = &mut self.acceptor
         {
             multi.handle_backlog(member);
@@ -455,7 +460,7 @@ where
 
     fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
         self.observe(now);
-        if let Some(member) = self.entered.position(peer).and_then(Member::new)
+        if let Some(member) = self.configuration.position(peer).and_then(Member::new)
             && let Some(Acceptor { multi, .. }) = &mut self.acceptor
         {
             multi.handle_peer_down(self.clock.now(), member, None);

@@ -31,7 +31,7 @@ impl Reads {
 
     /// Discards the survey in flight when an epoch ends, because the next epoch may already have
     /// committed newer writes.
-    pub(super) const fn ask_again(&mut self) {
+    pub(super) const fn discard_survey(&mut self) {
         self.asked = None;
     }
 

@@ -35,7 +35,7 @@ where
                 was_member: false,
             },
             log,
-            entered: Configuration::default(),
+            configuration: Configuration::default(),
             acceptor: None,
             peers: [Peer::default(); N],
             non_members: heapless::Vec::new(),
@@ -155,7 +155,7 @@ where
         paxos.enter_epoch(votes);
 
         // A member whose votes could not be restored must not run: it could break its promises.
-        if paxos.acceptor.is_none() && paxos.entered.member(paxos.owner.identity).is_some() {
+        if paxos.acceptor.is_none() && paxos.configuration.member(paxos.owner.identity).is_some() {
             return Err(RestoreError::DamagedRecord);
         }
         Ok(paxos)

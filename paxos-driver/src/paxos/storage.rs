@@ -179,7 +179,7 @@ where
         self.storage.stored = last;
         // The other members wait for the stored epoch, to end the joint phase.
         if core::mem::replace(&mut self.storage.epoch, epoch) != epoch {
-            self.tell_all();
+            self.schedule_statuses();
         }
         self.advance();
         Some(())

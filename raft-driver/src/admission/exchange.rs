@@ -59,7 +59,7 @@ impl<const N: usize> Admission<N> {
 
     /// Handles an admission message. Returns the joining node that this node, as the leader, is to
     /// [`admit`](super::admit).
-    pub(crate) fn meet<B, P: Holder<B>>(
+    pub(crate) fn handle_message<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
         now: Instant,
@@ -167,7 +167,7 @@ impl<const N: usize> Admission<N> {
     /// Bootstraps the group if that is due, or sends the next discovery or admission request.
     ///
     /// `now` is the raw clock reading, and `latest` is the clock of the driver's timers.
-    pub(crate) fn introduce<B, P: Holder<B>>(
+    pub(crate) fn drive<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
         now: Instant,

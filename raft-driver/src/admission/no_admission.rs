@@ -76,7 +76,7 @@ impl<const N: usize> Admission<N> {
         &[]
     }
 
-    pub(crate) const fn meet<B, P>(
+    pub(crate) const fn handle_message<B, P>(
         &self,
         _: &mut Machine<B, P, N>,
         _: Instant,
@@ -87,7 +87,7 @@ impl<const N: usize> Admission<N> {
         Ok(None)
     }
 
-    pub(crate) const fn introduce<B, P>(
+    pub(crate) const fn drive<B, P>(
         &self,
         _: &mut Machine<B, P, N>,
         _: Instant,

@@ -59,7 +59,9 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     // If the operator has named the cluster that this one replaces, its members are to be stopped
     // even at other addresses.
     if let Some(mut lineage) = Lineage::load(&mut folder)?
-        && setup.succession.names(lineage.predecessor())?
+        && setup
+            .succession
+            .replaces_explicitly(lineage.predecessor())?
     {
         lineage.replace_explicitly();
         lineage.store(&mut folder)?;

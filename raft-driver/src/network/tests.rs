@@ -196,11 +196,11 @@ fn the_waker_ends_a_wait_of_each_transport_and_outlives_it() {
 fn a_member_of_the_replicated_list_is_dialled_without_a_frame() {
     let (_directory, data) = data("cluster-shop");
     let mut network = open(Protocol::Tcp, &data).unwrap();
-    network.follow(Instant::ZERO, None).unwrap();
+    network.update_cluster(Instant::ZERO, None).unwrap();
     let member = TcpListener::bind("127.0.0.1:0").unwrap();
     member.set_nonblocking(true).unwrap();
     network.set_addresses(&[(id(2), member.local_addr().unwrap().to_string())].into());
-    network.follow(Instant::ZERO, None).unwrap();
+    network.update_cluster(Instant::ZERO, None).unwrap();
 
     let step = time::Duration::from_millis(10);
     let mut inbound = Inbound::default();
@@ -280,7 +280,7 @@ fn the_old_group_stops_a_node_that_bootstraps_and_not_one_that_joins_another_gro
         let mut network = open(Protocol::Tcp, &data).unwrap();
         let mut connection = dial_from_old_group(&network);
         assert_eq!(connection.phase(), Phase::Open);
-        network.follow(now, Some(&raft)).unwrap();
+        network.update_cluster(now, Some(&raft)).unwrap();
         connection.handle_timeout(connection.poll_timeout());
         assert_eq!(is_refused(&connection), has_joined);
         assert_eq!(network.stop().is_none(), has_joined);

@@ -8,7 +8,7 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::forward::send;
 use super::serve::Frames;
-use super::{Forward, Forwarding, Loaded, Node, Origin, Out, complete, sizes};
+use super::{Forward, Forwarding, Loaded, Node, Origin, Out, sizes, with_driver_settings};
 use crate::admission::{Admission, Backoff, Machine, newcomer};
 use crate::disk::low_half;
 use crate::{Disk, Failure, Place, State};
@@ -34,7 +34,7 @@ where
     ) -> Result<(), Failure<D::Error>> {
         let timeout = settings.election_timeout_min();
         // All boards have the same `FRAME`, and the runner checks the number of members itself.
-        let config = complete(settings.members_alike(), frame_bytes).build();
+        let config = with_driver_settings(settings.members_alike(), frame_bytes).build();
         let config = config.map_err(Failure::Config)?;
         let id = config.id();
 

@@ -46,7 +46,7 @@ where
         let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
         let handled = self
             .admission
-            .meet(&mut self.machine, now, from, message, send);
+            .handle_message(&mut self.machine, now, from, message, send);
         if let Some(newcomer) = handled.map_err(Failure::Restore)?
             && let Some(raft) = self.machine.raft_mut()
         {
@@ -71,9 +71,7 @@ where
         let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
         let latest = self.latest.now();
         let was_founding = self.admission.is_founding();
-        let result = self
-            .admission
-            .introduce(&mut self.machine, now, latest, send);
+        let result = self.admission.drive(&mut self.machine, now, latest, send);
 
         if was_founding
             && !self.admission.is_founding()

@@ -24,7 +24,7 @@ const LATE: Duration = Duration::from_secs(10);
 /// its slot. After that its commands are dropped for as long as a duplicate may still arrive.
 #[derive(Clone, Debug)]
 pub(super) struct Senders<const N: usize> {
-    heard: Vec<Heard, N>,
+    histories: Vec<History, N>,
     /// A bit set of recently evicted ids, modulo 32, and the time of the last eviction.
     evicted: u32,
     evicted_at: Instant,
@@ -38,7 +38,7 @@ const fn bit(id: NodeId) -> u32 {
 impl<const N: usize> Senders<N> {
     pub(super) const fn new() -> Self {
         Senders {
-            heard: Vec::new(),
+            histories: Vec::new(),
             evicted: 0,
             evicted_at: Instant::ZERO,
         }
@@ -46,15 +46,15 @@ impl<const N: usize> Senders<N> {
 
     /// Forgets all members, at the end of a term.
     pub(super) fn clear(&mut self) {
-        self.heard.clear();
+        self.histories.clear();
         self.evicted = 0;
     }
 
     /// After a clock correction, moves timestamps that lie in the future to `now`.
     pub(super) fn restart_waits(&mut self, now: Instant) {
         self.evicted_at = self.evicted_at.min(now);
-        for heard in &mut self.heard {
-            heard.since = heard.since.min(now);
+        for history in &mut self.histories {
+            history.since = history.since.min(now);
         }
     }
 
@@ -66,9 +66,13 @@ impl<const N: usize> Senders<N> {
         (from, number): (NodeId, Number),
         (now, timeout): (Instant, Duration),
         is_member: impl Fn(NodeId) -> bool,
-    ) -> Option<&mut Heard> {
-        if let Some(known) = self.heard.iter().position(|heard| heard.from == from) {
-            return self.heard.get_mut(known);
+    ) -> Option<&mut History> {
+        if let Some(known) = self
+            .histories
+            .iter()
+            .position(|history| history.from == from)
+        {
+            return self.histories.get_mut(known);
         }
 
         // An eviction can be forgotten once the last retransmission can no longer be in flight.
@@ -80,11 +84,14 @@ impl<const N: usize> Senders<N> {
             return None;
         }
 
-        let Err(new) = self.heard.push(Heard::new(from, number, now)) else {
-            return self.heard.last_mut();
+        let Err(new) = self.histories.push(History::new(from, number, now)) else {
+            return self.histories.last_mut();
         };
         // The table is full, so evict a node that is no longer a member.
-        let slot = self.heard.iter_mut().find(|heard| !is_member(heard.from))?;
+        let slot = self
+            .histories
+            .iter_mut()
+            .find(|history| !is_member(history.from))?;
         self.evicted |= bit(slot.from);
         self.evicted_at = now;
         *slot = new;
@@ -94,7 +101,7 @@ impl<const N: usize> Senders<N> {
 
 /// The history of the commands that one member has forwarded recently.
 #[derive(Clone, Debug)]
-pub(super) struct Heard {
+pub(super) struct History {
     from: NodeId,
     /// The highest sequence number that has arrived from the latest start.
     latest: Number,
@@ -133,9 +140,9 @@ pub(super) enum Arrival {
     Doubtful,
 }
 
-impl Heard {
+impl History {
     const fn new(from: NodeId, latest: Number, since: Instant) -> Self {
-        Heard {
+        History {
             from,
             latest,
             before: latest.start,
@@ -162,7 +169,7 @@ impl Heard {
             if self.before != before && now < self.since.saturating_add(LATE.max(timeout)) {
                 return Arrival::Doubtful;
             }
-            *self = Heard::new(self.from, number, now);
+            *self = History::new(self.from, number, now);
             self.before = before;
         }
 

@@ -8,7 +8,9 @@ use quorum::NodeId;
 use raft_core::ConfigBuilder;
 use raft_core::error::RestoreError;
 
-use super::{Buffer, Forward, Loaded, Node, Origin, SnapshotState, complete, sizes, snapshot};
+use super::{
+    Buffer, Forward, Loaded, Node, Origin, SnapshotState, sizes, snapshot, with_driver_settings,
+};
 use crate::admission::{Admission, Blanks, Founders, Machine};
 use crate::clients::{Clients, Place};
 use crate::disk::low_half;
@@ -101,7 +103,9 @@ where
         now: Instant,
     ) -> Result<(), Failure<D::Error>> {
         let timeout = settings.election_timeout_min();
-        let config = complete(settings, F).build().map_err(Failure::Config)?;
+        let config = with_driver_settings(settings, F)
+            .build()
+            .map_err(Failure::Config)?;
         let id = config.id();
         let record_bytes_max = P::record_bytes_max(window.as_ref().len());
 

@@ -46,7 +46,7 @@ pub(crate) trait App: Send {
 
     /// Answers a retry with the original answer for its idempotency key. If the key is unknown, the
     /// call fails because the state is full.
-    fn repeat(&self, _key: &[u8], reply: &Reply) {
+    fn answer_retry(&self, _key: &[u8], reply: &Reply) {
         reply.fail(Error::StateFull);
     }
 
@@ -127,7 +127,7 @@ type Read = Box<dyn FnOnce(&dyn Any) + Send>;
 type Watch = Box<dyn FnMut(&dyn Any) + Send>;
 
 /// An operation that needs the state at one position of the log.
-pub(crate) enum Look {
+pub(crate) enum StateAccess {
     Read(Read),
     /// A read that is repeated after each change of the state, until its call has ended.
     Watch(Watch),
@@ -140,10 +140,10 @@ pub(crate) enum Look {
 /// A local read that has to wait.
 pub(crate) enum Deferred {
     /// A read that waits until the state has reached this position.
-    After(Position, Look),
+    After(Position, StateAccess),
     /// A watch that waits until the node is ready, and the call that gets its result. The request
     /// has a separate call, which ends when the watch begins.
-    Watch(Look, Reply),
+    Watch(StateAccess, Reply),
 }
 
 /// One operation of a [`Batch`].
@@ -151,7 +151,7 @@ pub(super) enum Item {
     /// Commands with consecutive indexes, and the length of their encoding in the batch's
     /// `entries`.
     Commands(RangeInclusive<LogIndex>, usize),
-    Look(Look, Reply),
+    StateAccess(StateAccess, Reply),
     Freeze(Content),
     Bind(GroupId),
     Digest(LogIndex),
@@ -174,7 +174,11 @@ impl Batch {
     pub(super) fn push(&mut self, item: Item) {
         self.is_long |= !matches!(
             item,
-            Item::Commands(..) | Item::Look(Look::Read(_) | Look::Watch(_) | Look::Key(_), _)
+            Item::Commands(..)
+                | Item::StateAccess(
+                    StateAccess::Read(_) | StateAccess::Watch(_) | StateAccess::Key(_),
+                    _
+                )
         );
         self.items.push(item);
     }
@@ -295,8 +299,8 @@ pub(crate) struct Applier {
 
 /// Shows the state to each watch, and drops the watches that have ended.
 fn run_watches(app: &dyn App, watches: &mut Vec<(Watch, Reply)>) {
-    watches.retain_mut(|(look, reply)| {
-        look(app.state());
+    watches.retain_mut(|(access, reply)| {
+        access(app.state());
         !reply.is_done()
     });
 }
@@ -324,14 +328,16 @@ impl Applier {
                     replies = entries.replies;
                 }
                 // The call has already ended, for example at its deadline.
-                Item::Look(_, reply) if reply.is_done() => {}
-                Item::Look(Look::Read(read), _) => read(self.app.state()),
-                Item::Look(Look::Key(key), reply) => self.app.repeat(&key, &reply),
-                Item::Look(Look::Watch(mut look), reply) => {
-                    look(self.app.state());
-                    self.watches.push((look, reply));
+                Item::StateAccess(_, reply) if reply.is_done() => {}
+                Item::StateAccess(StateAccess::Read(read), _) => read(self.app.state()),
+                Item::StateAccess(StateAccess::Key(key), reply) => {
+                    self.app.answer_retry(&key, &reply);
                 }
-                Item::Look(Look::Backup(backup), reply) => {
+                Item::StateAccess(StateAccess::Watch(mut access), reply) => {
+                    access(self.app.state());
+                    self.watches.push((access, reply));
+                }
+                Item::StateAccess(StateAccess::Backup(backup), reply) => {
                     let export = self.app.freeze(Content::Full)?;
                     self.outputs.push(Output::Backup(export, backup, reply));
                 }

@@ -13,7 +13,7 @@ use quorum::NodeId;
 use raft_core::GroupId;
 
 use super::prelude::*;
-use super::replica::open::{Begin, Found, Parts};
+use super::replica::open::{Parts, ReplayedJournal, StartMode};
 use super::settings::FRAME_BYTES_LIMIT;
 use super::storage::Storage;
 use super::typed::Typed;
@@ -28,7 +28,7 @@ use crate::protocol::Server;
 use crate::tcp::Options;
 
 /// The error for an invalid argument or setting.
-pub(super) fn wrong(why: String) -> io::Error {
+pub(super) fn invalid_input(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
 
@@ -164,7 +164,7 @@ impl<P: Server> Builder<P> {
         members: &[(u64, impl ToString)],
         state: S,
     ) -> io::Result<Handle<S>> {
-        self.start_listed(members, Begin::Seeds, state)
+        self.start_listed(members, StartMode::Seeds, state)
     }
 
     /// Like [`bootstrap`](Self::bootstrap), for a cluster that begins with a
@@ -184,14 +184,18 @@ impl<P: Server> Builder<P> {
         members: &[(u64, impl ToString)],
         state: S,
     ) -> io::Result<Handle<S>> {
-        self.start_listed(members, Begin::Restore(backup.as_ref().to_owned()), state)
+        self.start_listed(
+            members,
+            StartMode::Restore(backup.as_ref().to_owned()),
+            state,
+        )
     }
 
     /// Starts a node that is itself in the list of members.
     fn start_listed<S: StateMachine>(
         mut self,
         members: &[(u64, impl ToString)],
-        begin: Begin,
+        mode: StartMode,
         state: S,
     ) -> io::Result<Handle<S>> {
         let listed = self.list(members)?;
@@ -199,7 +203,7 @@ impl<P: Server> Builder<P> {
             .get(&self.id)
             .ok_or_else(|| unlisted(self.id.value()))?;
         self.announce.get_or_insert_with(|| own.clone());
-        self.start(listed, begin, state)
+        self.start(listed, mode, state)
     }
 
     /// Starts a node that joins a running cluster, of which it knows some `members`. It is admitted
@@ -217,11 +221,11 @@ impl<P: Server> Builder<P> {
         // The list may include this node. That entry only provides the default address.
         self.announce = self.announce.or(listed.remove(&self.id));
         if listed.is_empty() {
-            return Err(wrong(
+            return Err(invalid_input(
                 "a node that joins needs the address of another member".into(),
             ));
         }
-        self.start(listed, Begin::Seeds, state)
+        self.start(listed, StartMode::Seeds, state)
     }
 
     /// Creates a new cluster from a [backup](Handle::backup), with this node as its only member.
@@ -246,7 +250,7 @@ impl<P: Server> Builder<P> {
     ) -> io::Result<Handle<S>> {
         self.start(
             BTreeMap::new(),
-            Begin::Restore(backup.as_ref().to_owned()),
+            StartMode::Restore(backup.as_ref().to_owned()),
             state,
         )
     }
@@ -264,7 +268,7 @@ impl<P: Server> Builder<P> {
     /// As [`bootstrap`](Self::bootstrap). Also if the directory does not belong to that cluster.
     #[doc(alias("force_new_cluster", "quorum_loss"))]
     pub fn recover<S: StateMachine>(self, lost: GroupId, state: S) -> io::Result<Handle<S>> {
-        self.start(BTreeMap::new(), Begin::Recover(lost), state)
+        self.start(BTreeMap::new(), StartMode::Recover(lost), state)
     }
 
     /// Validates the members of one group: their ids, their addresses and their number.
@@ -283,17 +287,19 @@ impl<P: Server> Builder<P> {
         for (id, address) in members {
             let address = address.to_string();
             if self.transport.is_none() && !is_address(&address) {
-                return Err(wrong(format!(
+                return Err(invalid_input(format!(
                     "the address {address:?} of node {id} is not host:port"
                 )));
             }
             if self.transport.is_none() && listed.values().any(|other| *other == address) {
-                return Err(wrong(format!(
+                return Err(invalid_input(format!(
                     "the list of members has the address {address:?} twice"
                 )));
             }
             if listed.insert(NodeId::new(*id), address).is_some() {
-                return Err(wrong(format!("the list of members has node {id} twice")));
+                return Err(invalid_input(format!(
+                    "the list of members has node {id} twice"
+                )));
             }
         }
         Ok(listed)
@@ -301,7 +307,7 @@ impl<P: Server> Builder<P> {
 
     /// Validates the cluster's name, and prefixes it with the protocol's. The result identifies the
     /// cluster to its directories and peers.
-    pub(super) fn program_of(&self, prefix: &str) -> io::Result<String> {
+    pub(super) fn qualified_name(&self, prefix: &str) -> io::Result<String> {
         let name = &self.name;
         let is_plain = name
             .bytes()
@@ -309,7 +315,7 @@ impl<P: Server> Builder<P> {
         if is_plain && (1..=24).contains(&name.len()) && name.trim_matches('-') == name {
             Ok(format!("{prefix}-{name}"))
         } else {
-            Err(wrong(format!(
+            Err(invalid_input(format!(
                 "the cluster's name {name:?} is not 1 to 24 ASCII letters, digits and inner hyphens"
             )))
         }
@@ -330,10 +336,10 @@ impl<P: Server> Builder<P> {
         match address {
             address if self.transport.is_some() => Ok(address.unwrap_or_default()),
             Some(address) if is_address(&address) && !is_unspecified(&address) => Ok(address),
-            Some(address) => Err(wrong(format!(
+            Some(address) => Err(invalid_input(format!(
                 "peers cannot reach this node at {address:?}; give `announce` a host:port"
             ))),
-            None => Err(wrong(
+            None => Err(invalid_input(
                 "the node has no address; call `listen` or `announce`".into(),
             )),
         }
@@ -375,15 +381,15 @@ impl<P: Server> Builder<P> {
     fn start<S: StateMachine>(
         mut self,
         mut listed: BTreeMap<NodeId, String>,
-        begin: Begin,
+        mode: StartMode,
         state: S,
     ) -> io::Result<Handle<S>> {
         let id = self.id;
-        let program = self.program_of(P::engine().prefix)?;
+        let program = self.qualified_name(P::engine().prefix)?;
         let announce = self.announced()?;
         self.settings.check()?;
         if self.has_tls && self.transport.is_some() {
-            return Err(wrong(
+            return Err(invalid_input(
                 "a custom transport brings its own TLS; leave out `tls`".into(),
             ));
         }
@@ -405,24 +411,24 @@ impl<P: Server> Builder<P> {
 
         let mut data = Data::open(&self.directory, &program, id)?;
         let storage = Storage::new(data.folder.clone());
-        let found = Found::read(P::engine(), &storage, &self.settings);
-        let found = found.and_then(|found| {
-            prepare(&mut data, &found, &begin, &setup.announce)?;
-            Ok(found)
+        let replayed = ReplayedJournal::read(P::engine(), &storage, &self.settings);
+        let replayed = replayed.and_then(|replayed| {
+            prepare(&mut data, &replayed, &mode, &setup.announce)?;
+            Ok(replayed)
         });
-        let found = found.map_err(|error| data.within(error))?;
+        let replayed = replayed.map_err(|error| data.within(error))?;
 
         let parts = Parts {
             id,
             settings: self.settings.clone(),
             listed,
             frame_bytes: self.settings.frame_bytes().min(transport_bytes_max),
-            begin,
+            mode,
             app: Box::new(Typed::new(state)),
             format: Typed::<S>::FORMAT,
         };
         Ok(Handle::new(
-            runtime::start(data, found, parts, setup)?,
+            runtime::start(data, replayed, parts, setup)?,
             &self.settings,
         ))
     }
@@ -433,7 +439,7 @@ pub(crate) fn check_size(members: usize) -> io::Result<()> {
     if members <= MEMBERS_MAX {
         Ok(())
     } else {
-        Err(wrong(format!(
+        Err(invalid_input(format!(
             "the list has {members} members, and a cluster has at most {MEMBERS_MAX}"
         )))
     }
@@ -441,12 +447,17 @@ pub(crate) fn check_size(members: usize) -> io::Result<()> {
 
 /// If this start restores or recovers a cluster, prepares the directory for the new cluster id.
 /// Each step can be repeated after a crash.
-fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io::Result<()> {
-    if !found.is_new_cluster(begin, &Storage::new(data.folder.clone()))? {
+fn prepare(
+    data: &mut Data,
+    replayed: &ReplayedJournal,
+    mode: &StartMode,
+    announce: &str,
+) -> io::Result<()> {
+    if !replayed.is_new_cluster(mode, &Storage::new(data.folder.clone()))? {
         return Ok(());
     }
 
-    if let Begin::Recover(lost) = begin {
+    if let StartMode::Recover(lost) = mode {
         data.forget_group()?;
         tracing::warn!(
             "recovering from cluster {}: this node becomes the only member of a new cluster",

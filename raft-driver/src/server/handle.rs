@@ -13,7 +13,7 @@ use std::{any, fmt, panic};
 
 use quorum::NodeId;
 
-use super::applier::{Deferred, Look};
+use super::applier::{Deferred, StateAccess};
 use super::bundle::Draft;
 use super::call::{Pending as _, Slot};
 use super::prelude::*;
@@ -201,7 +201,7 @@ impl<S: StateMachine> Handle<S> {
         // The running watch holds the slot only weakly, so it ends when the caller drops the call.
         let weak = Arc::downgrade(&slot);
         let reply = Arc::new(weak.clone());
-        let look = Look::Watch(Box::new(move |state| {
+        let look = StateAccess::Watch(Box::new(move |state| {
             if let Some(slot) = weak.upgrade().filter(|slot| !slot.is_done())
                 && let Some(result) = guarded(state, &mut look).transpose()
             {
@@ -262,7 +262,7 @@ impl<S: StateMachine> Handle<S> {
     /// `path`, atomically. The deadline holds only until the state is frozen.
     #[doc(alias = "export")]
     pub fn backup(&self, path: impl Into<PathBuf>) -> Call<()> {
-        self.call(|_| Request::Read(Look::Backup(Backup::new(path.into(), None))))
+        self.call(|_| Request::Read(StateAccess::Backup(Backup::new(path.into(), None))))
     }
 
     /// Saves a snapshot at this node now, with every command that it has applied, so that a restart
@@ -389,12 +389,12 @@ impl<S: StateMachine> Handle<S> {
     /// Posts a read whose result is that of `look`. `request` chooses the kind of read.
     fn submit_read<R: Send + 'static>(
         &self,
-        request: impl FnOnce(Look) -> Request,
+        request: impl FnOnce(StateAccess) -> Request,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Call<R> {
         self.call(|slot| {
             let slot = Arc::clone(slot);
-            request(Look::Read(Box::new(move |state| {
+            request(StateAccess::Read(Box::new(move |state| {
                 slot.finish(guarded(state, look));
             })))
         })

@@ -8,7 +8,7 @@ use raft_core::Survivor;
 
 use super::Settings;
 use super::prelude::*;
-use super::replica::open::Found;
+use super::replica::open::ReplayedJournal;
 use super::storage::Storage;
 use crate::protocol::Server;
 
@@ -53,9 +53,9 @@ pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
         // The node's own window size is unknown, so take the largest. Its pages cost nothing until
         // they are used.
         let settings = Settings::new().window_bytes(1 << 30);
-        let found = Found::read(P::engine(), &Storage::new(folder), &settings)?;
-        let survivor = found.records().survivor().map_err(io::Error::other);
-        found.close().and(survivor)
+        let replayed = ReplayedJournal::read(P::engine(), &Storage::new(folder), &settings)?;
+        let survivor = replayed.records().survivor().map_err(io::Error::other);
+        replayed.close().and(survivor)
     })
 }
 

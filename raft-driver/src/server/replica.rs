@@ -221,8 +221,7 @@ impl Replica {
         self.admission.is_in_doubt =
             env.format.has_envelopes && (is_cut_off || self.membership.is_in_doubt);
         let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
-        self.admission
-            .introduce(&mut self.machine, now, now, send)?;
+        self.admission.drive(&mut self.machine, now, now, send)?;
         self.review_origin()?;
 
         let env = &mut self.env;
@@ -291,7 +290,7 @@ impl Replica {
         // No commands are accepted during the bootstrap, because the loss of one node would lose
         // them.
         let is_open = !self.membership.is_bootstrapping(raft, &self.admission);
-        self.store.is_cramped |= self.proposals.dispatch(env, raft, link, is_open);
+        self.store.is_window_full |= self.proposals.dispatch(env, raft, link, is_open);
         self.store.start(env, raft);
         self.reads.begin(env, raft);
 
@@ -306,7 +305,9 @@ impl Replica {
 
         while let Some(event) = raft.poll_event() {
             match event {
-                RaftEvent::WindowFull | RaftEvent::NoRoomToCampaign => self.store.is_cramped = true,
+                RaftEvent::WindowFull | RaftEvent::NoRoomToCampaign => {
+                    self.store.is_window_full = true;
+                }
                 // A notice for an earlier incarnation of this node also arrives here. It counts
                 // only if this incarnation was admitted.
                 RaftEvent::Removed => self.membership.is_removed |= self.admission.was_admitted(),

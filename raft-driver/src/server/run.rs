@@ -112,7 +112,7 @@ impl<'a> Run<'a, '_> {
                     // The key's first answer may be among those held back, so end the run first.
                     return Ok(None);
                 }
-                reply.inspect(|reply| repeat::<S>(&seen, reply, self.cluster, index));
+                reply.inspect(|reply| answer_retry::<S>(&seen, reply, self.cluster, index));
                 *self.entries = rest;
                 continue;
             }
@@ -217,7 +217,7 @@ fn finish<T: Send + 'static>(reply: &Reply, cluster: Option<GroupId>, index: u64
 
 /// Answers a command that is not applied because of its idempotency key: with the key's first
 /// answer if that is still stored, or else with an error. The state has reached `index`.
-pub(super) fn repeat<S: StateMachine>(
+pub(super) fn answer_retry<S: StateMachine>(
     seen: &Seen<'_>,
     reply: &Reply,
     cluster: Option<GroupId>,

@@ -22,7 +22,7 @@ use super::Stop;
 use super::job::Job;
 use super::prelude::*;
 use super::replica::Replica;
-use super::replica::open::{Found, Parts};
+use super::replica::open::{Parts, ReplayedJournal};
 use super::shared::{Mail, Shared};
 use super::storage::Storage;
 use super::watchdog::Watchdog;
@@ -94,7 +94,7 @@ impl Drop for Running {
 /// Starts a node whose directory is locked and whose journal has been read.
 pub(crate) fn start(
     mut data: Data,
-    found: Found,
+    replayed: ReplayedJournal,
     parts: Parts,
     mut setup: Setup,
 ) -> io::Result<Running> {
@@ -103,7 +103,7 @@ pub(crate) fn start(
     let storage = Storage::new(data.folder.clone());
     let seed = node_io::random()?;
     let mut replica =
-        Replica::open(parts, &storage, found, seed).map_err(|error| data.within(error))?;
+        Replica::open(parts, &storage, replayed, seed).map_err(|error| data.within(error))?;
     if data.identity.cluster.is_some() {
         // An earlier release may have served this cluster already.
         replica.end_listening()?;
@@ -286,7 +286,7 @@ impl Loop {
                 self.replica
                     .handle_frame(self.now, from, frame, &mut self.network)?;
             }
-            if let Some(cluster) = self.network.witness() {
+            if let Some(cluster) = self.network.running_cluster() {
                 self.replica.note_known(cluster)?;
             }
             self.replica.end_listening()?;
@@ -313,7 +313,7 @@ impl Loop {
     fn serve(&mut self) -> Result<(), Stop> {
         let now = self.now;
         self.network
-            .follow(now, self.replica.raft())
+            .update_cluster(now, self.replica.raft())
             .map_err(network_error)?;
         let served = self.replica.serve(now, &mut self.network);
         if let Some(addresses) = self.replica.poll_addresses() {
@@ -322,7 +322,7 @@ impl Loop {
         if let Some(raft) = self.replica.raft() {
             // The replica may have created the cluster just now.
             self.network
-                .follow(now, Some(raft))
+                .update_cluster(now, Some(raft))
                 .map_err(network_error)?;
         }
         // Send even if the replica has stopped. Its last frames may matter to the others.

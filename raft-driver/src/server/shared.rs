@@ -14,7 +14,7 @@ use node_io::health::{Health, SmallGroups};
 use node_io::peer::Security;
 use quorum::NodeId;
 
-use super::applier::{Deferred, Look};
+use super::applier::{Deferred, StateAccess};
 use super::bundle::{Bundle, Draft};
 use super::call::{Charge, Reply, Slot};
 use super::job::Job;
@@ -40,9 +40,9 @@ pub(crate) enum Request {
     /// The payload of a command that frees no space, while the state may be full.
     AboveQuota(Vec<u8>),
     /// A linearizable read.
-    Read(Look),
+    Read(StateAccess),
     /// A read of this node's state, which may be stale.
-    LocalRead(Look),
+    LocalRead(StateAccess),
     Deferred(Box<Deferred>),
     Operate(Operation),
     Snapshot,

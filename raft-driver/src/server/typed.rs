@@ -152,10 +152,10 @@ impl<S: StateMachine> App for Typed<S> {
         run.apply(&mut self.state)
     }
 
-    fn repeat(&self, key: &[u8], reply: &Reply) {
+    fn answer_retry(&self, key: &[u8], reply: &Reply) {
         match self.keys.look_up(key) {
             Seen::New | Seen::NoRoom => reply.fail(Error::StateFull),
-            seen => run::repeat::<S>(&seen, reply, self.cluster, self.clock.index),
+            seen => run::answer_retry::<S>(&seen, reply, self.cluster, self.clock.index),
         }
     }
 

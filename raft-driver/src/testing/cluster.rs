@@ -27,7 +27,7 @@ use super::network::{Network, micros};
 use crate::protocol::Server;
 use crate::server::Machine;
 use crate::server::prelude::*;
-use crate::server::replica::open::{Begin, Parts};
+use crate::server::replica::open::{Parts, StartMode};
 use crate::server::shared::Shared;
 use crate::server::typed::Typed;
 use crate::server::{Handle, Settings, StateMachine, Stop, check_size};
@@ -284,7 +284,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
 
         let settings = self.settings.clone();
         let state = (self.make)(id);
-        self.launch(id, &settings, listed, Begin::Seeds, state)
+        self.launch(id, &settings, listed, StartMode::Seeds, state)
             .map(drop)
     }
 
@@ -294,7 +294,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         id: u64,
         settings: &Settings,
         listed: BTreeMap<NodeId, String>,
-        begin: Begin,
+        mode: StartMode,
         state: T,
     ) -> io::Result<Arc<Shared>> {
         let parts = Parts {
@@ -302,7 +302,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
             settings: settings.clone(),
             listed,
             frame_bytes: settings.frame_bytes(),
-            begin,
+            mode,
             app: Box::new(Typed::new(state)),
             format: Typed::<T>::FORMAT,
         };

@@ -22,7 +22,7 @@ use crate::server::Machine;
 use crate::server::job::Job;
 use crate::server::prelude::*;
 use crate::server::replica::Replica;
-use crate::server::replica::open::{Found, Parts};
+use crate::server::replica::open::{Parts, ReplayedJournal};
 use crate::server::runtime::Running;
 use crate::server::shared::{Mail, Shared};
 use crate::server::storage::Storage;
@@ -269,8 +269,8 @@ impl Node {
         }
 
         let storage = Storage::new(self.directory.clone());
-        let found = Found::read(engine, &storage, &parts.settings)?;
-        let mut replica = Replica::open(parts, &storage, found, network.random.next())?;
+        let replayed = ReplayedJournal::read(engine, &storage, &parts.settings)?;
+        let mut replica = Replica::open(parts, &storage, replayed, network.random.next())?;
         let wall = WALL_CLOCK_START + Duration::from_micros(network.now);
         replica.set_wall_clock(Instant::ZERO, SystemTime::UNIX_EPOCH + wall);
 

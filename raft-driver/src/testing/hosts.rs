@@ -95,7 +95,7 @@ impl Process {
 
         while let Some(task) = self.node.poll_task() {
             let is_hung = task
-                .seat()
+                .slot()
                 .is_some_and(|replica| self.hung_replicas.contains(&replica));
             if is_hung && matches!(task.lane(), Lane::Apply | Lane::Open) {
                 self.hung_tasks.push(task);
@@ -121,14 +121,14 @@ impl Process {
 
     /// Halts the node, and completes the pending tasks before it finishes.
     fn end(mut self, stop: &Stop) {
-        let life = Arc::clone(&self.node.board().life);
+        let lifecycle = Arc::clone(&self.node.board().lifecycle);
         self.node.halt(stop);
         for (task, has_run) in self.pending.into_values() {
             let task = if has_run { task } else { task.run() };
             self.node.board().post_done(task);
         }
         self.node.finish();
-        life.finish();
+        lifecycle.finish();
     }
 }
 

@@ -7,7 +7,7 @@ use raft_driver::server::host::Placement;
 use super::world::{SECOND, World, names, push};
 
 #[test]
-fn a_call_that_ended_before_its_proposal_kept_the_reserve_from_all_groups() {
+fn a_call_that_ends_before_its_proposal_releases_the_reserve() {
     let mut world = World::with(1, 0, |it| it.memory_bytes_max(0));
     world.create(&["hasty", "other"], &Placement::any(1));
     let hasty = world.group(1, "hasty");
@@ -18,7 +18,7 @@ fn a_call_that_ended_before_its_proposal_kept_the_reserve_from_all_groups() {
 }
 
 #[test]
-fn a_state_that_hung_kept_the_reserve_from_all_groups() {
+fn a_hung_state_leaves_the_reserve_to_other_groups() {
     let mut world = World::with(1, 0, |it| it.memory_bytes_max(0).log_bytes_max(64 << 20));
     world.create(&["hung", "other"], &Placement::any(1));
     let (hung, number) = (world.group(1, "hung"), world.number(1, "hung"));
@@ -33,7 +33,7 @@ fn a_state_that_hung_kept_the_reserve_from_all_groups() {
 }
 
 #[test]
-fn forwarded_commands_waited_outside_the_budget() {
+fn forwarded_commands_wait_within_the_budget() {
     let (mut world, names) = (World::with(2, 0, |it| it.memory_bytes_max(0)), names(6));
     world.create(&names, &Placement::on(&[1, 2]));
     let (leader, follower) = (world.host(1), world.host(2).with_timeout(60 * SECOND));

@@ -55,7 +55,7 @@ fn assert_terms(world: &World, term: u64) {
 }
 
 #[test]
-fn too_many_groups_that_woke_at_once_held_elections_and_never_slept_again() {
+fn groups_that_all_wake_at_once_hold_no_elections_and_sleep_again() {
     for slow in [&[1, 2, 3][..], &[1]] {
         let mut world = asleep();
         (slow.iter()).for_each(|id| world.set_turn_time(*id, TURN_TIME));
@@ -135,7 +135,7 @@ fn slowed() -> World {
 }
 
 #[test]
-fn a_slowdown_kept_idle_groups_awake_and_so_fed_itself() {
+fn a_slowdown_ends_soon_when_the_groups_are_idle() {
     let mut world = slowed();
     let began = world.elapsed();
     world.wait(|it| it.host(2).status().slowdown == 1);
@@ -145,7 +145,7 @@ fn a_slowdown_kept_idle_groups_awake_and_so_fed_itself() {
 }
 
 #[test]
-fn a_slowdown_lengthened_the_shutdown() {
+fn a_slowdown_does_not_lengthen_the_shutdown() {
     let mut world = slowed();
     let (began, shutdown) = (world.elapsed(), world.host(2).shutdown());
     world.partition(&[2]);
@@ -154,7 +154,7 @@ fn a_slowdown_lengthened_the_shutdown() {
 }
 
 #[test]
-fn the_pause_after_a_restart_delayed_the_deadline_of_a_call() {
+fn the_pause_after_a_restart_delays_no_deadline() {
     let mut world = asleep();
     let name = (names(GROUPS).into_iter()).find(|it| world.hosts_of(it)[0] != 2);
     (1..=3).for_each(|id| world.kill(id));

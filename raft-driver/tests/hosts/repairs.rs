@@ -50,7 +50,7 @@ fn no_member_is_deleted_for_a_new_copy_unless_the_others_are_a_majority() {
 }
 
 #[test]
-fn the_vote_of_an_old_disk_does_not_settle_the_seat_of_a_new_one() {
+fn the_vote_of_an_old_disk_does_not_settle_the_slot_of_a_new_one() {
     let mut world = with_group(7, &[6, 7]);
     let disk = world.directory(7);
     // With the longer log, only host 6 can lead.
@@ -78,7 +78,7 @@ fn the_vote_of_an_old_disk_does_not_settle_the_seat_of_a_new_one() {
 }
 
 #[test]
-fn a_second_disk_gets_its_seat_back_after_a_third() {
+fn a_second_disk_gets_its_slot_back_after_a_third() {
     let mut world = with_group(7, &[1, 6, 7]);
     // This move keeps the group from settling.
     kill(&mut world, 5);
@@ -178,7 +178,7 @@ fn a_dead_host_is_removed_while_another_is_down_and_that_one_gets_no_member() {
 }
 
 #[test]
-fn a_group_without_room_for_another_seat_drops_the_dead_members_that_it_is_leaving() {
+fn a_group_without_room_for_another_slot_drops_the_dead_members_that_it_is_leaving() {
     let mut world = with_group(10, &[1, 2, 3, 6, 7]);
     (6..=8).for_each(|id| world.kill(id));
     let host = world.host(1);
@@ -246,7 +246,7 @@ fn a_group_that_has_lost_its_majority_is_restored_from_its_survivor() {
 }
 
 #[test]
-fn a_member_stayed_ready_although_its_leader_had_lost_committed_entries() {
+fn a_member_stops_if_its_leader_has_lost_committed_entries() {
     let mut world = with_group(3, &[1, 2, 3]);
     let copy = world.directory(2).fork();
     world.kill(3);

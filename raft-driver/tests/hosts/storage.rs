@@ -7,7 +7,7 @@ use raft_driver::testing::{Chaos, Cluster};
 use super::world::{Command, LOG_BYTES_MAX, SECOND, SETTINGS, World, names, push};
 
 #[test]
-fn a_host_with_lost_writes_went_on_voting_in_the_groups_that_had_not_noticed() {
+fn a_host_with_lost_writes_stops_all_its_groups() {
     let mut world = World::new(3);
     world.create(&["noticed"], &Placement::on(&[1, 2, 3]));
     world.create(&["unnoticed"], &Placement::on(&[2, 1, 3]));
@@ -31,7 +31,7 @@ fn a_host_with_lost_writes_went_on_voting_in_the_groups_that_had_not_noticed() {
 }
 
 #[test]
-fn a_directory_without_its_identity_was_taken_from_its_owner() {
+fn a_directory_without_its_identity_still_belongs_to_its_owner() {
     #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
     struct Nothing;
 
@@ -115,7 +115,7 @@ fn a_damaged_snapshot_stops_one_member_and_a_damaged_journal_the_host() {
 }
 
 #[test]
-fn a_host_whose_disk_hung_was_ready() {
+fn a_host_whose_disk_hangs_is_not_ready() {
     let mut world = World::new(1);
     world.create(&["written"], &Placement::any(1));
     let (host, job_delay_max) = (world.host(1), 100 * SECOND);
@@ -137,7 +137,7 @@ fn a_host_whose_disk_hung_was_ready() {
 }
 
 #[test]
-fn the_long_log_of_a_stopped_member_made_other_groups_save_snapshots() {
+fn the_long_log_of_a_stopped_member_causes_no_snapshots_in_other_groups() {
     let settings = SETTINGS.snapshot_log_bytes_min(1 << 20);
     let mut world = World::with(1, 0, move |it| it.settings(settings.clone()));
     world.create(&["stopped", "other"], &Placement::any(1));
@@ -153,7 +153,7 @@ fn the_long_log_of_a_stopped_member_made_other_groups_save_snapshots() {
 }
 
 #[test]
-fn the_limit_of_all_logs_made_a_snapshot_transfer_begin_again_for_ever() {
+fn a_snapshot_transfer_finishes_despite_the_limit_of_all_logs() {
     let mut world = World::new(2);
     world.create(&["moving"], &Placement::on(&[1]));
     let group = world.group(1, "moving");
@@ -173,7 +173,7 @@ fn the_limit_of_all_logs_made_a_snapshot_transfer_begin_again_for_ever() {
 }
 
 #[test]
-fn the_records_of_all_groups_made_one_batch_of_any_length() {
+fn a_batch_of_the_records_of_all_groups_is_bounded() {
     let (mut world, names) = (
         World::with(1, 0, |it| it.log_bytes_max(64 << 20)),
         names(42),
@@ -194,7 +194,7 @@ fn the_records_of_all_groups_made_one_batch_of_any_length() {
 }
 
 #[test]
-fn a_later_backup_under_the_same_path_counted_as_restored() {
+fn a_later_backup_under_the_same_path_does_not_count_as_restored() {
     let (mut world, directory) = (World::new(1), tempfile::tempdir().unwrap());
     world.create(&["a"], &Placement::any(1));
     let host = world.host(1);
@@ -209,7 +209,7 @@ fn a_later_backup_under_the_same_path_counted_as_restored() {
 }
 
 #[test]
-fn a_host_that_had_not_joined_made_an_empty_backup() {
+fn a_host_that_has_not_joined_makes_no_backup() {
     let (mut world, directory) = (World::new(1), tempfile::tempdir().unwrap());
     world.wipe(1);
     world.restart(1);
@@ -218,7 +218,7 @@ fn a_host_that_had_not_joined_made_an_empty_backup() {
 }
 
 #[test]
-fn sleeping_groups_were_never_verified() {
+fn sleeping_groups_are_verified() {
     let settings = SETTINGS.verify_interval(10 * SECOND);
     let mut world = World::with(3, 0, move |it| it.settings(settings.clone()));
     world.create(&["idle"], &Placement::any(3));

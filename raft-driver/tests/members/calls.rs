@@ -32,7 +32,7 @@ fn the_longest_command_fits_at_every_member_over_tcp_and_udp() {
 }
 
 #[test]
-fn follower_forwarded_sixteen_commands_at_a_time_and_reordered_them() {
+fn follower_forwards_commands_in_large_batches_and_in_order() {
     const COMMANDS: u32 = 2000;
     let cluster = Cluster::new(2);
     let members = cluster.start_all();
@@ -65,7 +65,7 @@ fn follower_forwarded_sixteen_commands_at_a_time_and_reordered_them() {
 }
 
 #[test]
-fn slow_apply_stalled_the_leaders_event_loop() {
+fn slow_apply_does_not_stall_the_event_loop() {
     static HAS_BEGUN: AtomicBool = AtomicBool::new(false);
     static STALL: Mutex<()> = Mutex::new(());
     #[derive(Clone, Default)]
@@ -112,7 +112,7 @@ fn callbacks_and_reads_run_on_the_nodes_threads_and_can_submit() {
 /// On the caller's thread, a callback that submitted again overflowed the stack, and one that took
 /// a lock of the caller's deadlocked.
 #[test]
-fn callback_ran_on_the_callers_thread_when_the_queue_was_full() {
+fn callback_runs_off_the_callers_thread_when_the_queue_is_full() {
     // Its peer never starts, so the queue stays full.
     let (cluster, (sender, outcomes)) = (Cluster::new(2), channel());
     let (member, filler) = (cluster.start::<()>(2), command(0, LARGE_BYTES));

@@ -23,7 +23,7 @@ impl Hooks for Refusing {
 }
 
 #[test]
-fn log_was_dropped_for_a_snapshot_that_the_state_cannot_load() {
+fn log_is_kept_if_the_state_cannot_load_the_snapshot() {
     let cluster = Cluster::new(1);
     let member = cluster.start::<Refusing>(1);
     // This is more than the window holds.
@@ -38,7 +38,7 @@ fn log_was_dropped_for_a_snapshot_that_the_state_cannot_load() {
 
 #[slow]
 #[test]
-fn snapshots_were_as_frequent_for_a_large_state_as_for_a_small_one() {
+fn snapshots_get_rarer_as_the_state_grows() {
     let cluster = Cluster::new(1);
     let member = cluster.start::<()>(1);
     write_until_saved(&member, u32::MAX, 3);
@@ -54,7 +54,7 @@ fn snapshots_were_as_frequent_for_a_large_state_as_for_a_small_one() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn restart_read_the_snapshot_128_bytes_at_a_time() {
+fn restart_reads_the_snapshot_in_large_blocks() {
     let reads = || -> u64 {
         let text = fs::read_to_string("/proc/thread-self/io").unwrap();
         let count = text.lines().find_map(|line| line.strip_prefix("syscr: "));
@@ -75,7 +75,7 @@ fn restart_read_the_snapshot_128_bytes_at_a_time() {
 
 #[slow]
 #[test]
-fn newcomer_began_again_whenever_the_leader_saved_a_snapshot() {
+fn newcomer_installs_one_snapshot_while_the_leader_saves_more() {
     static LOADS: AtomicU32 = AtomicU32::new(0);
     static SAVES: AtomicU32 = AtomicU32::new(0);
     static STALL: Mutex<()> = Mutex::new(());
@@ -116,7 +116,7 @@ fn newcomer_began_again_whenever_the_leader_saved_a_snapshot() {
 }
 
 #[test]
-fn snapshot_of_a_later_version_was_refused_silently_and_its_file_stayed() {
+fn snapshot_of_a_later_version_is_reported_and_its_file_removed() {
     let cluster = Cluster::new(1);
     let leader = cluster.start::<()>(1);
     write_until_saved(&leader, 2, 1);
@@ -134,7 +134,7 @@ fn snapshot_of_a_later_version_was_refused_silently_and_its_file_stayed() {
 }
 
 #[test]
-fn start_had_one_message_for_an_unknown_a_damaged_and_a_missing_snapshot() {
+fn start_tells_an_unknown_a_damaged_and_a_missing_snapshot_apart() {
     let cluster = Cluster::new(1);
     let member = cluster.start::<()>(1);
     write_until_saved(&member, 2, 1);

@@ -19,7 +19,7 @@ fn wait_for_reason(member: &Member<Store>, reason: &Waiting) {
 }
 
 #[test]
-fn founder_took_the_initial_members_from_the_list_of_its_restart() {
+fn founder_keeps_the_initial_members_when_restarted_with_another_list() {
     let cluster = Cluster::new(2);
     // Node 2 reports empty storage, and fails when it joins.
     let other: Member<Store> = cluster.start(2);
@@ -38,7 +38,7 @@ fn founder_took_the_initial_members_from_the_list_of_its_restart() {
 }
 
 #[test]
-fn leader_had_no_slot_for_the_commands_of_its_eighth_follower() {
+fn leader_takes_commands_from_nine_successive_followers() {
     let cluster = Cluster::new(1);
     let mut members = cluster.start_all();
     for id in 2..=10 {
@@ -53,7 +53,7 @@ fn leader_had_no_slot_for_the_commands_of_its_eighth_follower() {
 }
 
 #[test]
-fn removed_member_was_not_told_and_can_be_added_again() {
+fn removed_member_is_told_and_can_be_added_again() {
     let cluster = Cluster::new(3);
     let members = cluster.start_all();
     let removed = &members[(leader(&members) + 1) % 3];
@@ -70,7 +70,7 @@ fn removed_member_was_not_told_and_can_be_added_again() {
 }
 
 #[test]
-fn voter_that_the_leader_had_never_heard_kept_a_newcomer_out() {
+fn voter_that_the_leader_has_never_heard_keeps_no_newcomer_out() {
     let cluster = Cluster::new(3);
     drop(cluster.start_all());
     let _running: [Member<Store>; 2] = [1, 2].map(|id| cluster.start(id));
@@ -78,7 +78,7 @@ fn voter_that_the_leader_had_never_heard_kept_a_newcomer_out() {
 }
 
 #[test]
-fn eighth_member_waited_without_a_reason() {
+fn eighth_member_says_why_it_waits() {
     let cluster = Cluster::new(7);
     let members = cluster.start_all();
     let eighth = cluster.start(8);
@@ -88,7 +88,7 @@ fn eighth_member_waited_without_a_reason() {
 }
 
 #[test]
-fn witness_took_its_committed_command_for_lost_and_sent_it_again() {
+fn witness_does_not_send_its_committed_command_again() {
     let cluster = Cluster::new(2);
     let mut members = cluster.start_all();
     // Stall the leader until it knows the newcomer's identity, or it would add it as a learner.
@@ -124,7 +124,7 @@ fn witness_took_its_committed_command_for_lost_and_sent_it_again() {
 }
 
 #[test]
-fn eight_initial_members_were_neither_refused_nor_served() {
+fn eight_initial_members_are_refused() {
     let cluster = Cluster::new(8);
     let error = cluster.try_start::<()>(1).err().expect("it is refused");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");
@@ -133,7 +133,7 @@ fn eight_initial_members_were_neither_refused_nor_served() {
 
 /// A list grows that long when members are replaced and nobody removes the old ones from it.
 #[test]
-fn member_with_data_was_refused_for_a_list_of_eight() {
+fn member_with_data_starts_with_a_list_of_eight() {
     let cluster = Cluster::new(1);
     write(&cluster.start::<()>(1), 1, 4);
     let member = tcp::start::<Store>(1, &cluster.all[..8], cluster.path(1)).unwrap();
@@ -141,10 +141,11 @@ fn member_with_data_was_refused_for_a_list_of_eight() {
 }
 
 #[test]
-fn dropped_leader_did_not_transfer_its_leadership() {
+fn dropped_leader_transfers_its_leadership() {
     let cluster = Cluster::new(3);
     let mut members = cluster.start_all();
-    // On a busy machine a transfer can time out. Without one, the others still follow the old leader.
+    // On a busy machine a transfer can time out. Without one, the others still follow the old
+    // leader.
     let has_successor = (0..20).any(|_| {
         let position = leader(&members);
         write(&members[position], 1, 4);

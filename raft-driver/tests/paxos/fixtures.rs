@@ -9,7 +9,7 @@ use paxos_driver::server::{Context, InMemory, Settings};
 use paxos_driver::testing::Cluster;
 use paxos_driver::{Disk, Inline, Part, Paxos, Snapshot, Stored};
 
-use super::{CHUNK, COMMIT, ENTRIES, STATUS, VOTES, WANT, trio};
+use super::{CATCH_UP_REQUEST, CHUNK, COMMIT, ENTRIES, STATUS, VOTES, trio};
 use crate::world::{Frame, List, Medium, World, disk, name};
 
 const LEADER: usize = 0;
@@ -118,7 +118,10 @@ fn the_stored_follower_catches_up_from_the_stored_frames() {
             .filter(|it| it.to == name(LEADER))
             .map(|it| &it.bytes)
     };
-    assert_eq!(bodies(own(), WANT), bodies(theirs.iter(), WANT));
+    assert_eq!(
+        bodies(own(), CATCH_UP_REQUEST),
+        bodies(theirs.iter(), CATCH_UP_REQUEST)
+    );
     assert_eq!(
         bodies(own(), STATUS)[..2],
         bodies(theirs.iter(), STATUS)[..2]

@@ -37,7 +37,7 @@ fn a_wiped_member_catches_up_beside_an_idle_leader() {
 
 /// Its new incarnation counted as a live leader, so no node asked the other follower for entries.
 #[test]
-fn a_wiped_leader_kept_a_follower_from_catching_up() {
+fn a_follower_catches_up_after_its_leader_is_wiped() {
     let (mut world, [leader, behind, _]) = trio();
     world.lose(move |it| it.to == name(behind) && it.kind() != STATUS);
     let commands = world.commit(leader, 20);
@@ -68,7 +68,7 @@ fn an_older_copy_is_stopped_by_a_follower_while_the_leader_is_away() {
 }
 
 #[test]
-fn logs_that_an_older_copy_had_made_differ_went_on_side_by_side() {
+fn a_node_stops_if_an_older_copy_has_made_the_logs_differ() {
     // The longer log is that of the first leader, and then that of the others.
     for later in [1, 30] {
         let (mut world, [first, restored, other]) = trio();

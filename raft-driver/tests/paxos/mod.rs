@@ -17,7 +17,7 @@ use crate::world::{Frame, World};
 // The kinds of frames, and the fields of their header.
 const VOTES: u8 = 0xf0;
 const STATUS: u8 = 0xf1;
-const WANT: u8 = 0xf2;
+const CATCH_UP_REQUEST: u8 = 0xf2;
 const ENTRIES: u8 = 0xf3;
 const CHUNK: u8 = 0xf4;
 const GROUP: Range<usize> = 1..9;

@@ -7,7 +7,7 @@ use paxos_driver::server::{Context, InMemory, Settings};
 use paxos_driver::testing::Cluster;
 use paxos_driver::{Disk, Flash, Inline, Paxos, Protocol as _};
 
-use super::{CHUNK, COMMIT, ENTRIES, STATUS, WANT, trio};
+use super::{CATCH_UP_REQUEST, CHUNK, COMMIT, ENTRIES, STATUS, trio};
 use crate::world::{Frame, List, World, name};
 
 /// In a status frame: the offset of the flags, the flag that says that the receiver is a member,
@@ -29,13 +29,13 @@ impl World {
 }
 
 #[test]
-fn votes_after_a_gap_made_a_lagging_survivor_look_best() {
+fn votes_after_a_gap_do_not_make_a_lagging_survivor_look_best() {
     let (mut world, [leader, behind, other]) = trio();
     let gap = world.paxos(behind).commit();
     world.cut = vec![behind];
     world.commit(leader, 3);
     world.heal();
-    world.lose(|it| it.kind() == WANT);
+    world.lose(|it| it.kind() == CATCH_UP_REQUEST);
     world.cut = vec![other];
     world.commit(leader, 2);
     let [behind, other] = [behind, other].map(|place| {
@@ -49,7 +49,7 @@ fn votes_after_a_gap_made_a_lagging_survivor_look_best() {
 }
 
 #[test]
-fn a_source_that_sends_and_does_not_hear_was_kept_for_ever() {
+fn a_source_that_sends_and_does_not_hear_is_replaced() {
     let (mut world, [deaf, behind, level]) = trio();
     world.cut = vec![behind];
     let commands = world.commit(deaf, 20);
@@ -60,7 +60,7 @@ fn a_source_that_sends_and_does_not_hear_was_kept_for_ever() {
 }
 
 #[test]
-fn an_answer_to_a_non_member_denied_the_membership_that_it_had_got_meanwhile() {
+fn an_answer_to_a_non_member_reports_the_membership_that_it_got_meanwhile() {
     let mut world = World::new(4, 3, 1);
     world.nodes[3] = None;
     world.settle();
@@ -88,7 +88,7 @@ fn an_answer_to_a_non_member_denied_the_membership_that_it_had_got_meanwhile() {
 }
 
 #[test]
-fn a_lapsed_transfer_made_the_member_ignore_the_next_one() {
+fn a_member_accepts_a_transfer_after_a_lapsed_one() {
     let (mut world, [leader, behind, _]) = trio();
     world.cut = vec![behind];
     world.commit(leader, 10);
@@ -105,7 +105,7 @@ fn a_lapsed_transfer_made_the_member_ignore_the_next_one() {
 }
 
 #[test]
-fn the_short_frames_of_one_member_kept_a_vote_from_all_others() {
+fn the_short_frames_of_one_member_keep_no_vote_from_the_others() {
     let (mut world, [leader, small, _]) = trio();
     world.nodes[small] = None;
     world.run(10);
@@ -118,7 +118,7 @@ fn the_short_frames_of_one_member_kept_a_vote_from_all_others() {
 }
 
 #[test]
-fn entries_were_delivered_from_room_that_no_stored_record_had_freed() {
+fn entries_are_delivered_only_once_a_stored_record_has_freed_their_room() {
     let (mut world, [leader, follower, _]) = trio();
     let before = world.paxos(leader).commit();
     world.lose(move |it| it.to == name(follower) && it.field(COMMIT) > before.value());
@@ -136,7 +136,7 @@ fn entries_were_delivered_from_room_that_no_stored_record_had_freed() {
 }
 
 #[test]
-fn a_member_that_never_caught_up_held_compaction_until_a_long_command_had_no_room() {
+fn a_member_that_never_catches_up_leaves_room_for_a_long_command() {
     let mut world = World::new(3, 3, 1);
     world.window_bytes = 512;
     (0..3).for_each(|place| world.wipe(place));
@@ -164,7 +164,7 @@ impl InMemory for Nothing {
 }
 
 #[test]
-fn a_winner_without_room_for_its_marker_kept_the_others_from_leading() {
+fn a_winner_without_room_for_its_marker_lets_another_member_lead() {
     let command = "x".repeat(100_000);
     for seed in 0..6 {
         let settings = Settings::new()

@@ -3,7 +3,7 @@
 use paxos_driver::{Change, Identity, Protocol as _};
 use raft_core::{Incarnation, adapter};
 
-use super::{CHUNK, COMMIT, ENTRIES, STATUS, VOTES, WANT, trio};
+use super::{CATCH_UP_REQUEST, CHUNK, COMMIT, ENTRIES, STATUS, VOTES, trio};
 use crate::world::{World, name};
 
 #[test]
@@ -71,7 +71,7 @@ fn a_vote_outlasts_the_snapshot_before_it() {
         let base = world.paxos(leader).commit();
         let is_news = move |it: &crate::world::Frame| it.field(COMMIT) > base.value();
         world.cut = vec![other];
-        world.lose(move |it| it.kind() == WANT || is_news(it));
+        world.lose(move |it| it.kind() == CATCH_UP_REQUEST || is_news(it));
         commands.extend(world.commit(leader, 1));
         world.lose(move |it| it.kind() != CHUNK && is_news(it));
         world.run_until(|it| it.node(behind).state().0.len() == 2);

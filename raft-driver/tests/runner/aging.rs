@@ -33,7 +33,7 @@ fn pair() -> (Sim, Handle<'static, Old>, Events) {
 }
 
 #[test]
-fn worn_page_stopped_the_board_and_was_not_reported() {
+fn worn_page_is_reported_and_the_board_goes_on() {
     for is_dead in [true, false] {
         let (mut sim, node, events) = pair();
         assert_eq!(node.wear().map(|wear| wear.bad_pages), Some(0));
@@ -54,7 +54,7 @@ fn worn_page_stopped_the_board_and_was_not_reported() {
 }
 
 #[test]
-fn one_refused_write_stopped_the_board() {
+fn board_survives_one_refused_write() {
     let (mut sim, node, events) = pair();
     sim.chips[0].cells().refused = 0..1;
     let tally = sim.tally.clone();
@@ -63,7 +63,7 @@ fn one_refused_write_stopped_the_board() {
 }
 
 #[test]
-fn busy_flash_driver_stopped_the_board() {
+fn board_waits_for_a_busy_flash_driver() {
     let (mut sim, node, events) = pair();
     sim.keep_busy(0, node);
     // Together these failures exceed the retry limit for a single one.
@@ -91,7 +91,7 @@ fn flash_driver_that_keeps_failing_stops_the_board_after_its_pauses() {
 }
 
 #[test]
-fn command_was_acknowledged_on_a_chip_that_ignores_writes() {
+fn chip_that_ignores_writes_stops_the_board_before_it_acknowledges() {
     let (mut sim, node, _) = pair();
     sim.chips[0].cells().ignored = 0..usize::MAX;
     let tally = sim.tally.clone();
@@ -101,7 +101,7 @@ fn command_was_acknowledged_on_a_chip_that_ignores_writes() {
 }
 
 #[test]
-fn flash_operation_was_dropped_when_the_link_closed() {
+fn flash_operation_finishes_when_the_link_closes() {
     let (mut sim, node, _) = pair();
     sim.keep_busy(0, node);
     sim.ether.erase_time.set(1_000_000);

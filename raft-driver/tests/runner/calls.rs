@@ -20,7 +20,7 @@ fn more_callers_than_slots_all_get_their_answers() {
 }
 
 #[test]
-fn callers_in_a_loop_kept_their_slots_and_starved_the_others() {
+fn callers_in_a_loop_do_not_starve_the_others() {
     let mut sim = Sim::new(1);
     let node = sim.start_all::<Old>()[0];
     for _ in 0..4 {
@@ -68,7 +68,7 @@ fn longest_command_has_78_bytes_less_than_a_frame_at_every_member() {
 }
 
 #[test]
-fn long_command_found_no_room_in_a_window_too_empty_to_be_compacted() {
+fn long_command_finds_room_in_a_partly_filled_window() {
     for (short_commands, board) in (0..8).zip((0..3).cycle()) {
         let mut sim = Sim::new(1);
         let (node, tally) = (sim.start_all::<Old>()[board], sim.tally.clone());

@@ -17,7 +17,7 @@ fn transfer(sim: &mut Sim, at: Handle<'static, Old>) -> Result<(), CallError> {
 }
 
 #[test]
-fn founder_took_the_initial_members_from_the_seeds_of_its_restart() {
+fn founder_keeps_the_initial_members_when_restarted_with_other_seeds() {
     let mut sim = Sim::new(1);
     let mut founder = sim.start_all::<Old>()[0];
     let leads = |node: Handle<'_, Old>| node.status().is_some_and(|it| it.role == Role::Leader);
@@ -106,7 +106,7 @@ fn another_board_can_go_as_soon_as_an_erased_one_is_a_voter() {
 /// The power cycle makes the peers forget the spare's start number, which would otherwise expose
 /// the old board.
 #[test]
-fn board_that_returned_after_a_spare_had_replaced_it_stayed_a_stale_voter() {
+fn board_that_returns_after_a_spare_has_replaced_it_stops() {
     each_seed(6, |seed| {
         let mut sim = Sim::new(seed);
         sim.quiet_after = (seed % 6 >= 3).then_some(Duration::from_secs(2));

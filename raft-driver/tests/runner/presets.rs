@@ -235,7 +235,7 @@ fn idle_boards_on_batteries_neither_send_nor_wake() {
 }
 
 #[test]
-fn requests_to_every_seed_without_backoff_filled_the_bus_and_no_group_formed() {
+fn group_forms_on_a_can_bus_with_the_ethernet_preset() {
     each_seed(5, |seed| {
         let mut group = Group::form(seed, Medium::Can(250_000), 5, Preset::ethernet());
         group.commit(4);
@@ -262,7 +262,7 @@ fn lost_frames_cost_a_group_on_802_15_4_neither_its_leader_nor_its_short_frames(
 
 #[slow]
 #[test]
-fn stickiness_of_the_founder_kept_new_timers_from_taking_effect_in_an_update() {
+fn new_timers_take_effect_in_a_rolling_update() {
     let (medium, fast, slow) = (
         Medium::Ieee802154,
         Preset::ethernet(),
@@ -293,7 +293,7 @@ fn stickiness_of_the_founder_kept_new_timers_from_taking_effect_in_an_update() {
 
 /// Such a board is meant to lead only when it is told to.
 #[test]
-fn leader_with_a_long_election_timeout_imposed_it_on_the_group_as_stickiness() {
+fn leader_with_a_long_election_timeout_does_not_slow_the_failover() {
     let mut sim = Sim::new(1);
     let nodes = sim.start_all::<Old>();
     let leader = sim.leader(&nodes);

@@ -18,7 +18,7 @@ fn radio(factor: SpreadingFactor, airtimes: u64) -> Sim {
 }
 
 #[test]
-fn fixed_admission_timers_formed_no_group_on_a_slow_link() {
+fn group_forms_on_a_slow_link() {
     for factor in FACTORS {
         let mut sim = radio(factor, 20);
         let nodes = sim.start_all::<Old>();

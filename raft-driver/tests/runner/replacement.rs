@@ -31,7 +31,7 @@ fn power_cycle(sim: &mut Sim) -> [Handle<'static, Old>; 3] {
 /// The old board's frames are also what it sends and receives if it is switched on again.
 #[slow]
 #[test]
-fn frames_of_the_old_board_stopped_its_replacement_for_good() {
+fn frames_of_the_old_board_do_not_stop_its_replacement() {
     let mut outnumbered = 0;
     each_seed(8, |seed| {
         let mut sim = Sim::new(seed);
@@ -67,7 +67,7 @@ fn frames_of_the_old_board_stopped_its_replacement_for_good() {
 }
 
 #[test]
-fn superseded_board_took_the_start_numbers_again_after_each_reset() {
+fn superseded_board_stays_silent_after_each_reset() {
     let mut sim = Sim::new(1);
     power_cycle(&mut sim);
     let old = std::mem::replace(&mut sim.chips[2], Chip::new(Kind::Ecc, PAGES));
@@ -84,7 +84,7 @@ fn superseded_board_took_the_start_numbers_again_after_each_reset() {
 }
 
 #[test]
-fn group_grew_past_the_limit_of_a_voter_that_was_down() {
+fn group_does_not_grow_past_the_limit_of_a_voter_that_is_down() {
     let mut sim = Sim::new(1);
     power_cycle(&mut sim);
     sim.cut_power(2);
@@ -108,7 +108,7 @@ fn group_grew_past_the_limit_of_a_voter_that_was_down() {
 }
 
 #[test]
-fn dead_voter_kept_the_replacement_of_another_out() {
+fn dead_voter_does_not_block_the_replacement_of_another() {
     let mut sim = Sim::new(1);
     sim.seeds = &FIVE_SEEDS;
     for boards in [5, 4] {
@@ -122,7 +122,7 @@ fn dead_voter_kept_the_replacement_of_another_out() {
 }
 
 #[test]
-fn refused_admission_was_silent() {
+fn refused_admission_is_reported() {
     let mut sim = Sim::new(1);
     let nodes = sim.start_all::<Old>();
     let leader = sim.leader(&nodes);
@@ -141,7 +141,7 @@ fn refused_admission_was_silent() {
 }
 
 #[test]
-fn unplugged_spare_took_the_grace_period_from_the_next() {
+fn each_spare_gets_its_own_grace_period() {
     let mut sim = Sim::new(1);
     power_cycle(&mut sim);
     // The voter that is down keeps both spares out.

@@ -25,7 +25,7 @@ pub(super) fn events(sim: &mut Sim, board: usize, node: Handle<'static, Old>) ->
 }
 
 #[test]
-fn missing_seed_at_the_first_start_was_silent() {
+fn missing_seed_at_the_first_start_is_reported() {
     let mut sim = Sim::new(1);
     let nodes = [0, 1].map(|board| sim.start::<Old>(board));
     let waiting = Event::WaitingForSeed { seed: id(2) };
@@ -38,7 +38,7 @@ fn missing_seed_at_the_first_start_was_silent() {
 }
 
 #[test]
-fn wrong_key_was_silent() {
+fn wrong_key_is_reported() {
     let mut sim = Sim::new(1);
     let nodes = [0, 1].map(|board| sim.start::<Old>(board));
     let (hardware, resources) = (sim.hardware(2), Box::leak(Box::new(Small::<Old>::new())));
@@ -57,7 +57,7 @@ fn wrong_key_was_silent() {
 }
 
 #[test]
-fn duplicate_id_gave_advice_on_start_numbers_that_only_the_runner_sets() {
+fn duplicate_id_error_names_the_id_and_not_start_numbers() {
     let start_min = NonZeroU32::MAX;
     let text = Error::<u8, ()>::Link(links::Error::StartReused { start_min }).to_string();
     assert!(text.contains("its own id") && !text.contains("start number"));

@@ -10,7 +10,7 @@ use super::states::{Ledger, Old};
 
 /// The seeds vary whether the others restart too, and whether the board has missed commands.
 #[test]
-fn outputs_went_through_old_states_after_a_restart() {
+fn wait_for_current_skips_old_states_after_a_restart() {
     each_seed(4, |seed| {
         let mut sim = Sim::new(seed);
         let nodes = sim.start_all::<Old>();
@@ -74,7 +74,7 @@ fn board_with_shorter_timers_than_its_group_stays_current() {
 }
 
 #[test]
-fn quiescent_board_that_missed_a_command_stayed_behind() {
+fn quiescent_board_that_missed_a_command_catches_up() {
     let mut sim = Sim::new(1);
     sim.quiet_after = Some(Duration::from_secs(2));
     let nodes = sim.start_all::<Old>();

@@ -65,7 +65,7 @@ fn assert_rolled_back(sim: &mut Sim, board: usize) {
 }
 
 #[test]
-fn restarts_wore_down_the_check_for_an_older_copy_of_the_flash() {
+fn older_copy_of_the_flash_is_refused_at_every_restart() {
     // Without a start in between, only the leader's record of acknowledged entries reveals it.
     for starts in [0, 1, 5] {
         let mut sim = Sim::new(1);
@@ -88,14 +88,14 @@ fn restarts_wore_down_the_check_for_an_older_copy_of_the_flash() {
 
 #[slow]
 #[test]
-fn copy_that_was_over_a_thousand_starts_old_passed_for_an_erased_flash() {
+fn copy_that_is_over_a_thousand_starts_old_is_refused() {
     let mut sim = Sim::new(1);
     let board = roll_back(&mut sim, 1100);
     assert_rolled_back(&mut sim, board);
 }
 
 #[test]
-fn old_copy_passed_for_a_replacement_while_the_leader_was_down() {
+fn old_copy_is_refused_while_the_leader_is_down() {
     let mut sim = Sim::new(1);
     let nodes = sim.start_all::<Old>();
     let leader = sim.leader(&nodes);
@@ -119,7 +119,7 @@ fn old_copy_passed_for_a_replacement_while_the_leader_was_down() {
 }
 
 #[test]
-fn forget_kept_the_low_start_number_of_the_copy() {
+fn forget_raises_the_start_number_of_the_copy() {
     let mut sim = Sim::new(1);
     let board = roll_back(&mut sim, 5);
     let sent = sim.ether.sent.take();
@@ -149,7 +149,7 @@ fn stored_mark_of_a_rollback_stops_the_node() {
 }
 
 #[test]
-fn same_entropy_after_an_erase_gave_the_same_start_number() {
+fn same_entropy_after_an_erase_gives_a_new_start_number() {
     let mut sim = Sim::new(1);
     // One runner, whose flash the application erases between two runs.
     let ((_, mut runner), ether) = (sim.build::<Old>(0), sim.ether.clone());
@@ -172,7 +172,7 @@ fn same_entropy_after_an_erase_gave_the_same_start_number() {
 
 /// No peer remembers a later start, so all use their start numbers again.
 #[test]
-fn group_that_was_restored_as_a_whole_repeated_its_nonces() {
+fn group_that_is_restored_as_a_whole_repeats_no_nonce() {
     let mut sim = Sim::new(1);
     let node = sim.start_all::<Old>()[0];
     sim.commit(node, 1);

@@ -96,7 +96,7 @@ fn flash_too_small_for_the_window_is_refused_at_the_first_start() {
 }
 
 #[test]
-fn range_that_was_too_small_was_formatted_so_that_a_larger_one_was_refused() {
+fn range_that_is_too_small_is_not_formatted() {
     let mut sim = Sim::new(1);
     let flash = BlockingFlash(sim.chips[0].clone(), 0..2048);
     let (_, run) = start::<1024, 300>(&mut sim, 0, flash);
@@ -106,7 +106,7 @@ fn range_that_was_too_small_was_formatted_so_that_a_larger_one_was_refused() {
 }
 
 #[test]
-fn link_that_carries_less_than_a_frame_did_not_name_the_cure() {
+fn link_that_carries_less_than_a_frame_names_the_cure() {
     let mut sim = Sim::new(1);
     let resources = Box::leak(Box::new(Resources::<Old, 1024, 300, 257, 3>::new()));
     let (settings, hardware) = (sim.settings(0), sim.hardware(0));
@@ -118,7 +118,7 @@ fn link_that_carries_less_than_a_frame_did_not_name_the_cure() {
 }
 
 #[test]
-fn commands_waited_for_ever_once_the_state_had_outgrown_its_buffer() {
+fn commands_are_refused_once_the_state_has_outgrown_its_buffer() {
     let mut sim = Sim::new(1);
     let refusal = |sim: &mut Sim, node: Handle<'static, Old>| {
         let tally = sim.tally.clone();
@@ -147,7 +147,7 @@ fn commands_waited_for_ever_once_the_state_had_outgrown_its_buffer() {
 
 /// These are the start number and an empty record of `replication-driver`.
 #[test]
-fn journal_of_settings_was_called_damaged() {
+fn journal_of_settings_is_refused_as_foreign() {
     let mut sim = Sim::new(1);
     let journal = Journal::open_range(sim.chips[0].clone(), RANGE, &mut [0; 16], |_| {});
     let records: [&[&[u8]]; 2] = [&[b"N\x01\x07\0\0\0"], &[b"S\x01\x05\0\0\0"]];

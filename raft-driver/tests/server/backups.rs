@@ -47,7 +47,7 @@ fn a_backup_under_load_begins_a_new_cluster() {
 }
 
 #[test]
-fn a_backup_from_before_the_first_command_could_not_be_restored() {
+fn a_backup_from_before_the_first_command_is_restored() {
     // The state is usually frozen before the first list of members is committed.
     let mut cluster = Cluster::<Ledger>::planned(Site::switched(), 1);
     cluster.start(1);
@@ -90,7 +90,7 @@ fn a_failed_backup_leaves_the_last_one_and_no_other_file() {
 }
 
 #[test]
-fn a_backup_overwrote_the_files_of_the_node() {
+fn a_backup_cannot_overwrite_the_files_of_the_node() {
     let mut cluster = Cluster::switched(1);
     push(&cluster[1], 1..=1);
     let result = cluster[1].backup(cluster.site.path("1/journal")).wait();
@@ -149,7 +149,7 @@ fn a_bad_backup_is_refused_and_the_directory_stays_usable() {
 }
 
 #[test]
-fn a_backup_that_the_state_refused_left_its_copy_in_the_directory() {
+fn a_backup_that_the_state_refuses_leaves_no_copy_in_the_directory() {
     let cluster = Cluster::switched(1);
     let path = cluster.site.path("backup");
     cluster[1].backup(&path).wait().unwrap();

@@ -27,7 +27,7 @@ pub(super) fn push(cluster: &mut Cluster<Ledger>, id: u64) {
 }
 
 #[test]
-fn a_follower_whose_apply_hung_was_ready_until_its_backlog_was_large() {
+fn a_follower_whose_apply_hangs_is_not_ready() {
     let (mut cluster, [leader, stuck, _]) = trio();
     cluster.delay_jobs(stuck, "apply", 20 * SECOND);
     push(&mut cluster, leader);
@@ -46,7 +46,7 @@ fn a_follower_whose_apply_hung_was_ready_until_its_backlog_was_large() {
 }
 
 #[test]
-fn a_leader_whose_apply_hung_kept_the_leadership() {
+fn a_leader_whose_apply_hangs_gives_up_the_leadership() {
     let (mut cluster, [stuck, other, _]) = trio();
     cluster.delay_jobs(stuck, "apply", 1000 * SECOND);
     push(&mut cluster, other);
@@ -67,7 +67,7 @@ fn a_command_that_is_slow_at_every_member_moves_no_leadership() {
 }
 
 #[test]
-fn a_follower_that_was_far_behind_in_the_log_was_ready() {
+fn a_follower_that_is_far_behind_in_the_log_is_not_ready() {
     let (mut cluster, [leader, behind, _]) = trio();
     cluster.kill(behind);
     for _ in 0..50 {
@@ -84,7 +84,7 @@ fn a_follower_that_was_far_behind_in_the_log_was_ready() {
 }
 
 #[test]
-fn a_dead_member_of_an_idle_cluster_changed_no_metric() {
+fn a_dead_member_of_an_idle_cluster_shows_in_the_metrics() {
     let (mut cluster, [leader, dead, other]) = trio();
     cluster.run_for(SECOND);
     let ready = |value| format!("raft_member_ready{{member=\"{dead}\"}} {value}");

@@ -29,13 +29,13 @@ fn lower_limits(before: Settings, command: &Command, after: [Settings; 2]) {
 }
 
 #[test]
-fn a_lowered_command_size_made_frames_too_short_for_the_log() {
+fn a_lowered_command_size_still_replicates_longer_entries() {
     let lowered = SETTINGS.command_bytes_max(256);
     lower_limits(SETTINGS, &padding(), [lowered.clone(), lowered]);
 }
 
 #[test]
-fn a_member_with_a_lowered_window_never_got_past_a_long_entry() {
+fn a_member_with_a_lowered_window_gets_past_a_long_entry() {
     let large = SETTINGS.command_bytes_max(64 << 10).window_bytes(1 << 20);
     let command = Command::Pad("x".repeat(60_000));
     lower_limits(large.clone(), &command, [large, SETTINGS]);
@@ -169,7 +169,7 @@ fn commands_that_wait_for_a_snapshot_leave_room_for_reads_and_deletions() {
 }
 
 #[test]
-fn idempotency_keys_above_the_limit_never_expired() {
+fn idempotency_keys_above_the_limit_expire() {
     let settings = SETTINGS.state_bytes_max(4000).key_retention(5 * SECOND);
     let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
     let (node, command) = (cluster.handle(1), Some((0, String::new())));
@@ -214,7 +214,7 @@ fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
 
 #[slow]
 #[test]
-fn the_log_for_a_lagging_member_grew_far_beyond_the_state() {
+fn the_log_for_a_lagging_member_is_bounded() {
     let settings = Settings::new().snapshot_log_bytes_min(4 << 20);
     let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
     cluster.join(2);

@@ -155,7 +155,7 @@ fn a_state_and_a_directory_that_do_not_belong_together_are_refused() {
 }
 
 #[test]
-fn the_state_of_another_cluster_was_taken_because_only_its_index_was_compared() {
+fn the_state_of_another_cluster_is_refused() {
     let mut cluster = Cluster::<Stored>::on(Site::switched(), 1);
     push(&cluster[1], 1..=3);
     let (path, own) = (cluster.state_path(1), cluster[1].status().cluster);

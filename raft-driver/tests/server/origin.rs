@@ -45,7 +45,7 @@ fn finish_bootstrap(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_founder_took_its_snapshot_for_proof_that_the_cluster_was_formed() {
+fn a_founder_still_waits_for_the_others_after_a_snapshot() {
     let mut cluster = half_founded();
     cluster[1].snapshot().wait().unwrap();
     cluster.restart(1);
@@ -54,7 +54,7 @@ fn a_founder_took_its_snapshot_for_proof_that_the_cluster_was_formed() {
 }
 
 #[test]
-fn a_founder_took_the_initial_members_from_the_arguments_of_its_restart() {
+fn a_founder_keeps_the_initial_members_when_restarted_with_other_arguments() {
     let mut cluster = half_founded();
     cluster.stop(1);
     let (site, state) = (&cluster.site, Ledger::default);
@@ -96,7 +96,7 @@ fn a_cluster_that_has_shrunk_to_its_founder_goes_on_with_and_without_the_file() 
 }
 
 #[test]
-fn a_formed_cluster_without_commands_said_that_it_was_still_bootstrapping() {
+fn a_formed_cluster_without_commands_is_not_bootstrapping() {
     for id in 1..=3 {
         let mut cluster = testing::Cluster::new(3, |_| Ledger::default());
         cluster.run_for(Duration::from_secs(2));
@@ -132,7 +132,7 @@ fn restore_again(cluster: &mut Cluster, path: &Path) {
 }
 
 #[test]
-fn a_restore_into_a_directory_with_other_data_served_that_data() {
+fn a_restore_into_a_directory_with_other_data_is_refused() {
     log::capture();
     let (mut cluster, path) = with_backup(Site::switched());
     cluster.stop(1);
@@ -148,7 +148,7 @@ fn a_restore_into_a_directory_with_other_data_served_that_data() {
 }
 
 #[test]
-fn a_restart_with_the_same_backup_was_warned_like_one_with_another() {
+fn a_restart_with_the_same_backup_logs_no_warning() {
     log::capture();
     let (mut cluster, path) = with_backup(Site::switched());
     let other = cluster.site.path("other");
@@ -167,7 +167,7 @@ fn a_restart_with_the_same_backup_was_warned_like_one_with_another() {
 }
 
 #[test]
-fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
+fn a_restored_node_that_lost_its_disk_creates_no_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {
         let (mut cluster, path) = with_backup(site);
         restore_again(&mut cluster, &path);
@@ -198,7 +198,7 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
 
 #[slow]
 #[test]
-fn a_restore_of_a_running_clusters_own_backup_founded_a_second_cluster() {
+fn a_restore_of_a_running_clusters_own_backup_creates_no_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {
         let mut cluster = Cluster::on(site, 3);
         let path = cluster.site.path("backup");

@@ -82,7 +82,7 @@ impl Trial {
 }
 
 #[test]
-fn heartbeats_waited_behind_long_commands_until_the_leader_was_replaced() {
+fn long_commands_on_a_slow_link_cause_no_election() {
     Trial::check(1_200_000, |trial, [leader, ..], slow_down| {
         slow_down(trial);
         trial.execute(leader, 2, 600_000);
@@ -90,7 +90,7 @@ fn heartbeats_waited_behind_long_commands_until_the_leader_was_replaced() {
 }
 
 #[test]
-fn forwarded_commands_were_repeated_while_they_were_on_their_way() {
+fn forwarded_commands_are_not_repeated_while_in_flight() {
     Trial::check(800_000, |trial, [_, follower, _], slow_down| {
         slow_down(trial);
         trial.execute(follower, 4, 200_000);

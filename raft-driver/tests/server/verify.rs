@@ -117,7 +117,7 @@ fn the_default_digest_ignores_the_order_of_maps_and_only_reports() {
 }
 
 #[test]
-fn a_restart_of_the_differing_member_cleared_the_alarm() {
+fn the_alarm_outlasts_a_restart_of_the_differing_member() {
     let mut cluster = filled(3, |id| Unordered {
         error: u64::from(id == 3),
         ..Unordered::default()
@@ -145,7 +145,7 @@ fn a_slow_digest_is_awaited_and_a_dead_member_is_not() {
 }
 
 #[test]
-fn later_calls_prolonged_the_wait_for_a_dead_member() {
+fn later_calls_do_not_prolong_the_wait_for_a_dead_member() {
     let mut cluster = filled(3, |_| exact(0));
     cluster.kill(3);
     let first = cluster.handle(1).verify();

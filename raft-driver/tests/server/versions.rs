@@ -174,7 +174,7 @@ fn a_newer_command_stops_an_old_node_until_it_is_upgraded() {
 }
 
 #[test]
-fn a_program_that_was_rolled_back_ignored_a_new_field() {
+fn a_program_that_is_rolled_back_below_the_floor_stops() {
     let site = Site::switched();
     let [first, second] = [1, 2].map(|id| start::<New>(&site, id).unwrap());
     first.add_learner(2, site.address(2)).wait().unwrap();

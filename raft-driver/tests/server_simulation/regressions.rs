@@ -106,7 +106,7 @@ impl Scene {
 }
 
 #[test]
-fn checkpoint_replaced_the_snapshot_before_the_member_had_asked_again() {
+fn new_member_joins_while_checkpoints_go_on() {
     let mut scene = Scene::eager(Oracle {
         is_on_disk: true,
         ..Oracle::default()
@@ -121,7 +121,7 @@ fn checkpoint_replaced_the_snapshot_before_the_member_had_asked_again() {
 }
 
 #[test]
-fn transfer_began_again_while_the_member_was_installing_it() {
+fn transfer_is_not_repeated_while_the_member_installs_it() {
     let mut scene = Scene::eager(Oracle {
         snapshot_bytes: 50_000,
         ..Oracle::default()
@@ -139,7 +139,7 @@ fn transfer_began_again_while_the_member_was_installing_it() {
 }
 
 #[test]
-fn record_of_a_cut_made_the_next_snapshot_due() {
+fn record_of_a_cut_does_not_make_the_next_snapshot_due() {
     let (log_bytes, commands) = (100 << 10, 1000);
     let settings = Settings::new().window_bytes(4 << 20);
     let mut scene = Scene::new(
@@ -161,7 +161,7 @@ fn record_of_a_cut_made_the_next_snapshot_due() {
 }
 
 #[test]
-fn initial_member_took_a_cluster_with_one_voter_for_an_unfinished_bootstrap() {
+fn wiped_initial_member_rejoins_a_cluster_with_one_voter() {
     let mut scene = Scene::plain(2);
     scene.complete(scene.cluster.handle(1).demote(2));
     scene.cluster.wipe(2);
@@ -171,7 +171,7 @@ fn initial_member_took_a_cluster_with_one_voter_for_an_unfinished_bootstrap() {
 }
 
 #[test]
-fn notice_for_the_earlier_incarnation_stopped_the_new_one() {
+fn notice_for_the_earlier_incarnation_does_not_stop_the_new_one() {
     let mut scene = Scene::plain(3);
     scene.load(200, SECOND / 1000);
     scene.cluster.wipe(3);
@@ -193,7 +193,7 @@ fn notice_for_the_earlier_incarnation_stopped_the_new_one() {
 }
 
 #[test]
-fn node_that_was_added_again_before_it_knew_of_its_removal_never_asked() {
+fn node_that_is_added_again_before_it_knows_of_its_removal_rejoins() {
     let mut scene = Scene::plain(3);
     scene.cluster.kill(3);
     scene.complete(scene.cluster.handle(1).remove(3));
@@ -222,7 +222,7 @@ fn node_that_was_added_again_before_it_knew_of_its_removal_never_asked() {
 }
 
 #[test]
-fn wiped_member_asked_only_seeds_that_had_been_replaced() {
+fn wiped_member_rejoins_after_its_seeds_were_replaced() {
     let mut scene = Scene::plain(3);
     for (old, new) in [(1, 4), (2, 5)] {
         scene.cluster.join(new);
@@ -236,7 +236,7 @@ fn wiped_member_asked_only_seeds_that_had_been_replaced() {
 }
 
 #[test]
-fn late_acknowledgement_moved_a_transfer_beyond_what_the_member_had() {
+fn transfer_finishes_despite_a_late_acknowledgement() {
     let mut scene = Scene::eager(Oracle {
         snapshot_bytes: 500_000,
         ..Oracle::default()
@@ -255,7 +255,7 @@ fn late_acknowledgement_moved_a_transfer_beyond_what_the_member_had() {
 }
 
 #[test]
-fn fixed_admission_timers_kept_a_cluster_from_forming_on_a_slow_network() {
+fn cluster_forms_on_a_slow_network() {
     let settings = Settings::new()
         .election_timeout(30 * SECOND, 60 * SECOND)
         .heartbeat_interval(5 * SECOND)
@@ -270,7 +270,7 @@ fn fixed_admission_timers_kept_a_cluster_from_forming_on_a_slow_network() {
 }
 
 #[test]
-fn each_new_pre_vote_called_a_healthy_voter_silent() {
+fn healthy_voter_is_not_called_silent_at_a_new_pre_vote() {
     let mut cluster = Scene::plain(4).cluster;
     cluster.run_for(10 * SECOND);
     cluster.set_latency(SECOND / 50, SECOND / 50);
@@ -296,7 +296,7 @@ fn each_new_pre_vote_called_a_healthy_voter_silent() {
 }
 
 #[test]
-fn a_learner_was_promoted_before_it_had_the_configuration() {
+fn a_learner_is_promoted_only_once_it_has_the_configuration() {
     let mut cluster = Scene::plain(3).cluster;
     cluster.run_for(10 * SECOND);
     cluster.kill(3);

@@ -118,9 +118,12 @@ impl Channel {
     }
 
     /// Checks that the other end's certificate, if TLS is on, belongs to `node`.
-    pub(super) fn prove(&self, node: NodeId) -> Result<(), Refusal> {
-        let proof = self.session.as_ref().map(|session| session.prove(node));
-        proof.unwrap_or(Ok(())).map_err(Refusal::Tls)
+    pub(super) fn verify_node(&self, node: NodeId) -> Result<(), Refusal> {
+        let verdict = self
+            .session
+            .as_ref()
+            .map(|session| session.verify_node(node));
+        verdict.unwrap_or(Ok(())).map_err(Refusal::Tls)
     }
 }
 
@@ -138,7 +141,7 @@ impl Channel {
         false
     }
 
-    pub(super) fn prove(&self, _: NodeId) -> Result<(), Refusal> {
+    pub(super) fn verify_node(&self, _: NodeId) -> Result<(), Refusal> {
         Ok(())
     }
 }

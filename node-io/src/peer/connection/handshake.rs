@@ -107,14 +107,14 @@ impl Connection {
 
         // The certificate is checked first, because the later checks can stop this node.
         let hello = self.peer.insert(hello);
-        self.channel.prove(hello.node())?;
+        self.channel.verify_node(hello.node())?;
         if hello.is_legacy() && self.peers.is_upgraded() {
             return Err(Refusal::LegacyEnded.into());
         }
         let state = &mut *self.peers.state();
         state.check_successor(hello, Source::Hello)?;
         state.check_predecessor(hello)?;
-        state.judge(hello)?;
+        state.check_greeting(hello)?;
 
         // Only one process at a time may be connected under the peer's id.
         let claimed = state
@@ -136,7 +136,7 @@ impl Connection {
     /// connection.
     fn answer_probe(&mut self, hello: &Greeting) -> Result<(), Closed> {
         self.is_probe = true;
-        self.channel.prove(hello.node())?;
+        self.channel.verify_node(hello.node())?;
         self.peers.state().check_successor(hello, Source::Hello)?;
         if let Some(stop) = self.peers.stop() {
             return Err(Closed::Stop(stop));
@@ -198,7 +198,9 @@ impl Connection {
         // Only a probe or a dial to a current member can reveal a successor. The address of a
         // former member may belong to a mere copy of the cluster by now.
         let is_member = |node| self.peers.state().members.contains(&node);
-        if (self.is_probe || own.to.is_some_and(is_member)) && self.channel.prove(found).is_ok() {
+        if (self.is_probe || own.to.is_some_and(is_member))
+            && self.channel.verify_node(found).is_ok()
+        {
             let source = if self.is_probe {
                 Source::Probe
             } else {
@@ -213,8 +215,8 @@ impl Connection {
         if let Some(wanted) = own.to.filter(|to| *to != found) {
             return Err(Refusal::Address { wanted, found }.into());
         }
-        self.channel.prove(found)?;
-        self.peers.state().judge(&answer)?;
+        self.channel.verify_node(found)?;
+        self.peers.state().check_greeting(&answer)?;
         if let Some(legacy) = &self.legacy {
             self.channel.send(&legacy.confirmation(&answer));
         }

@@ -36,7 +36,7 @@ impl State {
     /// Only an acceptor passes the peer's `start`. That number may replace this node's sighting of
     /// the peer only once the peer has checked the sighting, or a rollback would go unnoticed. A
     /// dialer makes that check before it sends anything after the hello.
-    pub(in crate::peer) fn meet(&mut self, peer: &Greeting, start: Option<u64>) {
+    pub(in crate::peer) fn record_peer(&mut self, peer: &Greeting, start: Option<u64>) {
         if peer.identity.cluster.is_none() || peer.identity.cluster != self.identity.cluster {
             return;
         }
@@ -49,10 +49,10 @@ impl State {
         if let Some(own) = self
             .start
             .filter(|_| start.is_none() && self.members.contains(&peer.node()))
-            && self.history.told.insert(peer.node(), own) != Some(own)
+            && self.history.start_seen_by.insert(peer.node(), own) != Some(own)
         {
             self.history
-                .told
+                .start_seen_by
                 .retain(|node, _| self.members.contains(node));
             self.note_change();
         }
@@ -61,7 +61,10 @@ impl State {
             let mut sighting = Sighting::new(peer.identity.incarnation, start);
             sighting.address.clone_from(&peer.address);
             let is_member = |node| self.members.contains(&node);
-            if self.history.meet(peer.node(), sighting, is_member) {
+            if self
+                .history
+                .record_sighting(peer.node(), sighting, is_member)
+            {
                 self.note_change();
             }
         }

@@ -17,7 +17,7 @@ fn a_start_is_stored_before_it_is_announced_and_no_sighting_is_lost_in_any_inter
         let mut stored = directory.clone();
         let keep = move || store(|| shared.lock().unwrap(), &mut stored, Some(7), true);
         let keeper = loom::thread::spawn(keep);
-        state.lock().unwrap().meet(&peer, Some(9));
+        state.lock().unwrap().record_peer(&peer, Some(9));
         if let Some(start) = state.lock().unwrap().greeting(None, None, &[]).start {
             assert_eq!(
                 History::load(&mut directory).unwrap().unwrap().starts,

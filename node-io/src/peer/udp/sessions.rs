@@ -452,7 +452,7 @@ impl Sessions {
         // is connected through the current protocol.
         let mut peer = Greeting::new(&state.identity.program, None, from, 0);
         peer.address = remote.to_string();
-        if state.speakers.has_process(from) || state.judge(&peer).is_err() {
+        if state.speakers.has_process(from) || state.check_greeting(&peer).is_err() {
             return Arrived::Nothing;
         }
         state.note_protocol(&peer);

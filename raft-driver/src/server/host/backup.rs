@@ -10,7 +10,7 @@ use std::{fs, io, mem};
 use super::checks::HostCall;
 use super::{Host, Placement};
 use crate::network::lock;
-use crate::server::applier::Look;
+use crate::server::applier::StateAccess;
 use crate::server::call::{Reply, Slot};
 use crate::server::handle::failed;
 use crate::server::prelude::*;
@@ -172,7 +172,7 @@ impl Host {
     }
 
     /// `read` chooses between a linearizable read, for a backup, and a local one, for a salvage.
-    fn back_up_all(&self, directory: &Path, read: fn(Look) -> Request) -> Call<Vec<String>> {
+    fn back_up_all(&self, directory: &Path, read: fn(StateAccess) -> Request) -> Call<Vec<String>> {
         // A host lists no groups until it has joined, and an empty backup would look like a
         // success.
         let status = self.status();
@@ -191,7 +191,7 @@ impl Host {
         let formed = groups.iter().rev().filter(|(_, group)| group.is_formed);
         let here = formed.filter_map(|(name, group)| {
             let path = directory.join(format!("{name}.{}{ENDING}", group.kind));
-            let backup = Look::Backup(Backup::new(path, Some(roster.clone())));
+            let backup = StateAccess::Backup(Backup::new(path, Some(roster.clone())));
             Some((name.clone(), read(backup), group.shared.clone()?))
         });
         let here = here.collect();
@@ -231,7 +231,7 @@ impl Host {
         let cluster = predecessor.as_ref().map(|old| old.cluster);
         let is_own = cluster.map(|id| id.value()) == self.status().cluster.map(|id| id.value());
         // If the operator has named the cluster to replace, the backups must be from it.
-        if !is_own && let Err(error) = self.setup.succession.names(cluster) {
+        if !is_own && let Err(error) = self.setup.succession.replaces_explicitly(cluster) {
             return failed(Error::Invalid(error.to_string()));
         }
 

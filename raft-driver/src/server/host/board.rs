@@ -54,7 +54,7 @@ pub(super) struct Listing {
 pub(crate) struct Board {
     /// The shared state of a node, reused for the host as a whole. It serves only for the host's
     /// shutdown, its reason to stop, and the queue limit of its own calls.
-    pub(crate) life: Arc<Shared>,
+    pub(crate) lifecycle: Arc<Shared>,
     mailbox: Mutex<Mailbox>,
     /// Interrupts the loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
@@ -63,19 +63,19 @@ pub(crate) struct Board {
 }
 
 impl Board {
-    pub(super) fn new(life: Shared) -> Arc<Self> {
+    pub(super) fn new(lifecycle: Shared) -> Arc<Self> {
         let board = Arc::new(Board {
-            status: Mutex::new(Status::new(life.id.value())),
-            life: Arc::new(life),
+            status: Mutex::new(Status::new(lifecycle.id.value())),
+            lifecycle: Arc::new(lifecycle),
             mailbox: Mutex::default(),
             waker: OnceLock::new(),
             groups: Mutex::default(),
         });
 
-        // A shutdown is posted to the mailbox of `life`, which calls its waker only while it counts
-        // as asleep.
-        board.life.set_waker(board.waker_for(None));
-        board.life.fall_asleep();
+        // A shutdown is posted to the mailbox of `lifecycle`, which calls its waker only while it
+        // counts as asleep.
+        board.lifecycle.set_waker(board.waker_for(None));
+        board.lifecycle.fall_asleep();
         board
     }
 
@@ -124,7 +124,7 @@ impl Board {
 
     /// Fails the calls in the mailbox if the host has stopped.
     pub(super) fn fail_calls(&self) {
-        if let Some(stop) = self.life.stop() {
+        if let Some(stop) = self.lifecycle.stop() {
             let calls = mem::take(&mut lock(&self.mailbox).mail.calls);
             for (_, reply, _) in &calls {
                 reply.fail(Error::Stopped(stop.clone()));

@@ -14,7 +14,7 @@ use super::{Group, Host, Replica, runtime};
 use crate::data::Data;
 use crate::files::JOURNAL;
 use crate::network::unlisted;
-use crate::server::builder::wrong;
+use crate::server::builder::invalid_input;
 use crate::server::prelude::*;
 use crate::server::{self, Inbox, Settings, StateMachine, Transport};
 
@@ -176,7 +176,7 @@ impl Builder {
         let mut listed = self.node.addresses(hosts)?;
         self.node.announce = self.node.announce.or(listed.remove(&self.node.id));
         if listed.is_empty() {
-            Err(wrong(
+            Err(invalid_input(
                 "a host that joins needs the address of another".into(),
             ))
         } else {
@@ -193,10 +193,12 @@ impl Builder {
     /// The host's directory is in use or damaged, or some group was not written. The others were.
     pub fn salvage(mut self, directory: impl AsRef<Path>) -> io::Result<Vec<Group>> {
         self.node = self.node.insecure().transport(Unplugged);
-        let program = self.node.program_of("hosts")?;
+        let program = self.node.qualified_name("hosts")?;
         let own = self.node.directory.clone();
         if !own.join(JOURNAL).exists() {
-            return Err(wrong(format!("{own:?} is not the directory of a host")));
+            return Err(invalid_input(format!(
+                "{own:?} is not the directory of a host"
+            )));
         }
 
         let network = self
@@ -213,7 +215,7 @@ impl Builder {
     }
 
     fn start(mut self, listed: BTreeMap<NodeId, String>) -> io::Result<Host> {
-        let program = self.node.program_of("hosts")?;
+        let program = self.node.qualified_name("hosts")?;
         let announce = self.node.announced()?;
         let directory = self.node.directory.clone();
         let threads = self.threads;
@@ -227,7 +229,7 @@ impl Builder {
         // After a restart, a displaced host would serve a second cluster until the first one dials
         // it again.
         if data.was_displaced()? {
-            return Err(data.within(wrong(
+            return Err(data.within(invalid_input(
                 "another cluster knows this host at this address; to return to that cluster, start \
                  with an empty directory, or else stop its hosts and remove the file `displaced`"
                     .into(),
@@ -245,10 +247,10 @@ impl Builder {
 
         // A kind is looked up both by its name and by its state's type, so both must be unique.
         for (position, kind) in self.kinds.iter().enumerate() {
-            check_name("kind", &kind.name).map_err(wrong)?;
+            check_name("kind", &kind.name).map_err(invalid_input)?;
             let is_alike = |other: &&Kind| other.name == kind.name || other.state == kind.state;
             if let Some(other) = self.kinds.iter().take(position).find(is_alike) {
-                return Err(wrong(format!(
+                return Err(invalid_input(format!(
                     "the kinds {:?} and {:?} need different names and types",
                     other.name, kind.name
                 )));
@@ -277,7 +279,7 @@ impl Builder {
                 is_offline: false,
             });
         };
-        Err(wrong(format!("the settings are wrong: {rule}")))
+        Err(invalid_input(format!("the settings are wrong: {rule}")))
     }
 }
 

@@ -9,8 +9,8 @@
 //!
 //! # Replica slots
 //!
-//! A *slot* (`Seat`) stands for one incarnation of one member of a group. Its number names the
-//! replica's journal stream and files. Group ids and slot numbers come from one counter and are
+//! A *slot* (`ReplicaSlot`) stands for one incarnation of one member of a group. Its number names
+//! the replica's journal stream and files. Group ids and slot numbers come from one counter and are
 //! never reused, so a delayed message can neither reach a later group nor revive a replica.
 //!
 //! A host that starts with another data directory gets new slots. That may be the operator's
@@ -29,7 +29,7 @@
 mod placing;
 mod plan;
 mod released;
-mod seats;
+mod slots;
 #[cfg(test)]
 mod tests;
 
@@ -54,7 +54,7 @@ pub(super) const HOSTS_MAX: usize = 256;
 
 /// A replica slot: the assignment of one incarnation of a group's member to a host.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Seat {
+pub(crate) struct ReplicaSlot {
     pub(crate) host: u64,
     /// Unique in the cluster. It changes when the member has to start again with an empty replica.
     pub(crate) number: u32,
@@ -74,7 +74,8 @@ pub(crate) struct Group {
     pub(super) name: String,
     pub(super) kind: String,
     /// The replica slots, in order of preference for leadership.
-    pub(crate) seats: Vec<Seat>,
+    #[serde(rename = "seats")]
+    pub(crate) slots: Vec<ReplicaSlot>,
     /// Counts the changes of the slots.
     pub(crate) epoch: u64,
     /// The group's Raft configuration matches the slots of this epoch.
@@ -90,12 +91,12 @@ pub(crate) struct Group {
 impl Group {
     /// The hosts of all slots, including those that are leaving.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = NodeId> {
-        self.seats.iter().map(|slot| NodeId::new(slot.host))
+        self.slots.iter().map(|slot| NodeId::new(slot.host))
     }
 
     /// The hosts of the slots that are not leaving, in order of preference for leadership.
     pub(crate) fn staying(&self) -> impl Iterator<Item = NodeId> {
-        let staying = self.seats.iter().filter(|slot| !slot.is_leaving);
+        let staying = self.slots.iter().filter(|slot| !slot.is_leaving);
         staying.map(|slot| NodeId::new(slot.host))
     }
 
@@ -104,28 +105,28 @@ impl Group {
     }
 
     /// The group's slot on `host`. A group has at most one on each host.
-    pub(crate) fn seat(&self, host: u64) -> Option<&Seat> {
-        self.seats.iter().find(|slot| slot.host == host)
+    pub(crate) fn slot_on(&self, host: u64) -> Option<&ReplicaSlot> {
+        self.slots.iter().find(|slot| slot.host == host)
     }
 
     /// Whether the group has a slot on `host` that is not leaving.
     fn stays(&self, host: u64) -> bool {
-        self.seat(host).is_some_and(|slot| !slot.is_leaving)
+        self.slot_on(host).is_some_and(|slot| !slot.is_leaving)
     }
 
     pub(crate) fn is_moving(&self) -> bool {
-        self.seats.iter().any(|slot| slot.is_leaving)
+        self.slots.iter().any(|slot| slot.is_leaving)
     }
 
     /// Whether the group has no room for another slot.
     pub(crate) const fn is_full(&self) -> bool {
-        self.seats.len() >= MEMBERS_MAX + 2
+        self.slots.len() >= MEMBERS_MAX + 2
     }
 }
 
 /// Whether a host takes replicas. The order of the variants is part of the stored format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) enum Duty {
+pub(super) enum HostState {
     Serving,
     /// The host gets no slots.
     Drained,
@@ -139,9 +140,10 @@ pub(super) struct Host {
     pub(super) address: String,
     /// The random id of the host's data directory, once it has joined.
     pub(super) disk: Option<u64>,
-    pub(super) duty: Duty,
+    pub(super) duty: HostState,
     /// The number of its slots, including the catalog's and those that are leaving.
-    pub(super) seats: u32,
+    #[serde(rename = "seats")]
+    pub(super) slots: u32,
     /// The number of its slots in the application's groups that are not leaving.
     staying: u32,
     /// The number of the application's groups whose preferred leader it is.
@@ -173,7 +175,7 @@ pub(super) enum Command {
     AddHost(u64, String),
     Drain {
         host: u64,
-        duty: Duty,
+        duty: HostState,
         down: Vec<u64>,
     },
     /// Records that a host runs with the directory `disk`, in place of the `previous` one.
@@ -324,7 +326,7 @@ impl Catalog {
             );
         }
         self.hosts
-            .retain(|_, host| host.duty != Duty::Removed || host.seats > 0);
+            .retain(|_, host| host.duty != HostState::Removed || host.slots > 0);
         self.version += 1;
         Ok(changed)
     }
@@ -333,13 +335,13 @@ impl Catalog {
         let host = self.hosts.entry(id).or_insert(Host {
             address: String::new(),
             disk: None,
-            duty: Duty::Serving,
-            seats: 0,
+            duty: HostState::Serving,
+            slots: 0,
             staying: 0,
             leading: 0,
         });
         host.address = address;
-        host.duty = Duty::Serving;
+        host.duty = HostState::Serving;
         host
     }
 
@@ -349,8 +351,8 @@ impl Catalog {
         self.counter
     }
 
-    const fn new_slot(&mut self, host: u64) -> Seat {
-        Seat {
+    const fn new_slot(&mut self, host: u64) -> ReplicaSlot {
+        ReplicaSlot {
             host,
             number: self.next_number(),
             is_leaving: false,
@@ -368,13 +370,13 @@ impl Catalog {
         hosts: &[u64],
         backup: Option<String>,
     ) -> Group {
-        let slots: Vec<Seat> = hosts.iter().map(|host| self.new_slot(*host)).collect();
+        let slots: Vec<ReplicaSlot> = hosts.iter().map(|host| self.new_slot(*host)).collect();
         Group {
             name,
             kind,
             founder: slots.first().map(|slot| slot.number),
             formed_as: None,
-            seats: slots,
+            slots,
             epoch: 1,
             is_settled: false,
             backup,
@@ -394,9 +396,9 @@ impl Catalog {
         };
 
         add(&mut self.unsettled, is_user_group && !group.is_settled);
-        for slot in &group.seats {
+        for slot in &group.slots {
             if let Some(host) = self.hosts.get_mut(&slot.host) {
-                add(&mut host.seats, true);
+                add(&mut host.slots, true);
                 add(&mut host.staying, is_user_group && !slot.is_leaving);
                 add(&mut host.leading, leader == Some(slot.host));
             }
@@ -424,12 +426,12 @@ impl Catalog {
     fn change_slots(
         &mut self,
         id: u32,
-        change: impl FnOnce(&mut Self, &mut Vec<Seat>),
+        change: impl FnOnce(&mut Self, &mut Vec<ReplicaSlot>),
     ) -> [u32; 2] {
         let Some(mut group) = self.take(id) else {
             return [id; 2];
         };
-        change(self, &mut group.seats);
+        change(self, &mut group.slots);
         group.epoch += 1;
         group.is_settled = false;
 

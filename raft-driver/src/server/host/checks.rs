@@ -257,7 +257,7 @@ impl Check {
         let groups = catalog.groups.iter().map(|(id, group)| (*id, group));
         // A group that is not formed has nothing to lose.
         let affected =
-            groups.filter(|(_, group)| group.is_formed() && group.seat(self.host).is_some());
+            groups.filter(|(_, group)| group.is_formed() && group.slot_on(self.host).is_some());
         let pending: Vec<_> = affected
             .filter(|(id, group)| !self.is_safe(*id, group))
             .collect();
@@ -279,8 +279,8 @@ impl Check {
             .find_member(&name, self.host)
             .map_err(Error::Invalid)?;
         let original = self.original.get_or_insert_with(|| group.clone());
-        let slot_number = |group: &Group| group.seat(self.host).map(|slot| slot.number);
-        let was_new = original.seat(self.host).is_some_and(|slot| slot.is_new);
+        let slot_number = |group: &Group| group.slot_on(self.host).map(|slot| slot.number);
+        let was_new = original.slot_on(self.host).is_some_and(|slot| slot.is_new);
         let has_changed = original.epoch != group.epoch;
 
         // The member has got a new slot since the call began, or was already being copied then. A
@@ -350,7 +350,7 @@ impl Check {
         for to in hosts {
             let hosted = groups
                 .iter()
-                .filter(|(_, group)| group.seat(to.value()).is_some());
+                .filter(|(_, group)| group.slot_on(to.value()).is_some());
             let question = Question {
                 call,
                 host: self.host,

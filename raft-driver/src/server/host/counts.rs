@@ -8,7 +8,7 @@ use crate::server::replica::hosted::{Condition, Hosted};
 
 /// One replica's contribution to the counts. The default contributes nothing.
 #[derive(Clone, Copy, PartialEq, Default)]
-pub(super) struct Share {
+pub(super) struct Contribution {
     /// False for the catalog's replica, which counts only for the health.
     is_user_group: bool,
     is_running: bool,
@@ -18,10 +18,10 @@ pub(super) struct Share {
     condition: Condition,
 }
 
-impl Share {
+impl Contribution {
     pub(super) fn of(replica: &Hosted, is_user_group: bool) -> Self {
         let raft = replica.raft();
-        Share {
+        Contribution {
             is_user_group,
             is_running: true,
             leads: raft.is_some_and(|raft| raft.is_leader()),
@@ -51,22 +51,22 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn replace(&mut self, old: Share, new: Share) {
+    pub(super) fn replace(&mut self, old: Contribution, new: Contribution) {
         self.add(old, -1);
         self.add(new, 1);
     }
 
-    /// `step` is 1 to add the share, and -1 to subtract it.
-    fn add(&mut self, share: Share, step: isize) {
+    /// `step` is 1 to add the contribution, and -1 to subtract it.
+    fn add(&mut self, contribution: Contribution, step: isize) {
         let add = |count: &mut usize, holds: bool| {
             *count = count.saturating_add_signed(step * isize::from(holds));
         };
-        let condition = share.condition;
-        if share.is_user_group {
-            add(&mut self.running, share.is_running);
-            add(&mut self.leading, share.leads);
-            add(&mut self.asleep, share.is_asleep);
-            add(&mut self.with_leader, share.has_leader);
+        let condition = contribution.condition;
+        if contribution.is_user_group {
+            add(&mut self.running, contribution.is_running);
+            add(&mut self.leading, contribution.leads);
+            add(&mut self.asleep, contribution.is_asleep);
+            add(&mut self.with_leader, contribution.has_leader);
             add(&mut self.ready, condition.is_ready);
             add(&mut self.alarmed, condition.has_alarm);
         }

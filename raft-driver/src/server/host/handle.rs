@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::board::Board;
-use super::catalog::{Command, Duty};
+use super::catalog::{Command, HostState};
 use super::checks::{HostCall, Purpose};
 use super::setup::{Setup, check_name};
 use super::{Builder, Group, Placement, Status};
@@ -90,7 +90,7 @@ impl Host {
         thread: Option<JoinHandle<()>>,
     ) -> Self {
         let running = Running {
-            shared: Arc::clone(&board.life),
+            shared: Arc::clone(&board.lifecycle),
             is_address,
             thread,
             host: None,
@@ -210,13 +210,13 @@ impl Host {
     /// Moves all members from a host to those with the fewest, and gives it no new ones. It is
     /// refused if some group would find no host. It works for a host that is down.
     pub fn drain(&self, id: u64) -> Call<()> {
-        self.drain_as(id, Duty::Drained)
+        self.drain_as(id, HostState::Drained)
     }
 
     /// [Drains](Self::drain) a host, and then forgets it. To replace a host, add the new one first.
     #[doc(alias = "replace")]
     pub fn remove_host(&self, id: u64) -> Call<()> {
-        self.drain_as(id, Duty::Removed)
+        self.drain_as(id, HostState::Removed)
     }
 
     /// Moves members and leaderships, at most one of each in a group, so that all hosts have about
@@ -249,17 +249,17 @@ impl Host {
     /// leadership. The call ends when the port and the directory are free and all states are
     /// dropped. It gives up on a job that hangs, as the shutdown of a standalone node does.
     pub fn shutdown(&self) -> Call<()> {
-        self.board.life.shutdown(self.timeout)
+        self.board.lifecycle.shutdown(self.timeout)
     }
 
     /// Waits, without a deadline, until the whole host has stopped, and says why. A failure of its
     /// journal or its network stops it, and one of a group does not.
     pub fn stopped(&self) -> Call<Stop> {
-        self.board.life.stopped(self.timeout)
+        self.board.lifecycle.stopped(self.timeout)
     }
 
     /// Drains a host. `duty` says whether it is then kept or forgotten.
-    fn drain_as(&self, host: u64, duty: Duty) -> Call<()> {
+    fn drain_as(&self, host: u64, duty: HostState) -> Call<()> {
         let down = Vec::new();
         self.call(Ok(Command::Drain { host, duty, down }))
     }
@@ -300,7 +300,7 @@ impl Host {
 
     /// Reserves room in the host's queue, and posts a call.
     fn submit(&self, host_call: Result<HostCall, String>) -> Call<()> {
-        let Some(charge) = self.board.life.charge(0) else {
+        let Some(charge) = self.board.lifecycle.charge(0) else {
             return failed(Error::Busy);
         };
         let slot = Slot::new(Some(charge));

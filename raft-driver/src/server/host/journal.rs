@@ -22,7 +22,9 @@ use node_io::journal::{BLOCK_BYTES, Batch, Position};
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::storage::log::Log;
-use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Place, Stream, Table, split};
+use crate::server::storage::stream::{
+    Location, OVERHEAD_BYTES, RecordAddress, Stream, Table, split,
+};
 
 /// A write that copies records examines at least this much of the oldest batches, and at least
 /// twice its own size.
@@ -201,20 +203,20 @@ impl Journal {
         Ok(was_full)
     }
 
-    /// Adds the record of a replica's job to the batch, and does the job's chores, as `Log::run`
-    /// does for a standalone node.
+    /// Adds the record of a replica's job to the batch, and does the job's maintenance, as
+    /// `Log::run` does for a standalone node.
     fn push_job(&mut self, id: u32, log: &mut Log) {
-        let chores = mem::take(&mut log.chores);
-        if let Some(Place::Number(number)) = chores.drop_before {
+        let maintenance = mem::take(&mut log.maintenance);
+        if let Some(RecordAddress::Number(number)) = maintenance.drop_before {
             self.drop_before(id, number);
         }
-        if chores.release_space {
+        if maintenance.release_space {
             self.journal.release_space();
         }
 
         if let (Some(append), Some(record)) = (&mut log.append, log.batch.records().next()) {
             let number = self.push(id, record.bytes, append.summary.replaces().is_some());
-            append.position = Some(Place::Number(number));
+            append.position = Some(RecordAddress::Number(number));
             append.bytes = record.bytes.len() as u64 + OVERHEAD_BYTES;
         }
         log.batch.clear();

@@ -88,7 +88,7 @@ impl<'a> Packet<'a> {
 }
 
 /// The frames that one group has in the queue of one link.
-pub(super) struct Flight {
+pub(super) struct GroupBacklog {
     to: NodeId,
     /// The value of `Links::queued` after the group's last frame.
     end: u64,
@@ -150,7 +150,7 @@ pub(super) struct GroupLink<'a> {
     pub(super) link: &'a mut dyn Link,
     pub(super) links: &'a mut Links,
     pub(super) group: u32,
-    pub(super) flights: &'a mut Vec<Flight>,
+    pub(super) backlogs: &'a mut Vec<GroupBacklog>,
     /// `is_busy` has told the replica to wait. No event says when there is room again, so the host
     /// has to set a timer.
     pub(super) was_busy: Cell<bool>,
@@ -176,8 +176,8 @@ impl Link for GroupLink<'_> {
         self.wrap(frame);
         let end = self.links.enqueue(self.link, to);
         let bytes = before + frame.len();
-        self.flights.retain(|flight| flight.to != to);
-        self.flights.push(Flight { to, end, bytes });
+        self.backlogs.retain(|backlog| backlog.to != to);
+        self.backlogs.push(GroupBacklog { to, end, bytes });
     }
 
     fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
@@ -201,16 +201,20 @@ impl Link for GroupLink<'_> {
 
     /// An upper bound of this group's bytes that are still in the link's queue.
     fn backlog(&self, to: NodeId) -> usize {
-        let Some(flight) = self.flights.iter().find(|flight| flight.to == to) else {
+        let Some(backlog) = self.backlogs.iter().find(|backlog| backlog.to == to) else {
             return 0;
         };
         // The queue drains in order, so the bytes behind the group's last frame are not its own.
-        let behind = self.links.queued.get(&to).map_or(0, |end| end - flight.end);
+        let behind = self
+            .links
+            .queued
+            .get(&to)
+            .map_or(0, |end| end - backlog.end);
         let behind = usize::try_from(behind).unwrap_or(usize::MAX);
         self.link
             .backlog(to)
             .saturating_sub(behind)
-            .min(flight.bytes)
+            .min(backlog.bytes)
     }
 }
 

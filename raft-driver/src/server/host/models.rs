@@ -96,7 +96,7 @@ fn a_call_that_races_with_the_stop_of_a_host_fails() {
             own.post_call((), slot, Duration::MAX);
             wait(call)
         });
-        board.life.close(&Stop::Removed);
+        board.lifecycle.close(&Stop::Removed);
         board.fail_calls();
         assert_eq!(caller.join().unwrap(), Err(Error::Stopped(Stop::Removed)));
     });
@@ -115,12 +115,12 @@ fn a_task_that_hangs_keeps_no_idle_thread_from_the_next_one() {
         // The first task blocks until the second has run, so they need a thread each.
         let tasks = || [Task::Waits, Task::Sets].map(|task| task(Arc::clone(&latch)));
         for task in tasks() {
-            pool.new.push(task);
+            pool.submitted.push(task);
             pool.serve(Instant::ZERO).unwrap();
         }
         collect(&board, &signal, 2);
 
-        pool.new.extend(tasks());
+        pool.submitted.extend(tasks());
         pool.serve(Instant::ZERO).unwrap();
         collect(&board, &signal, 2);
         pool.finish();
@@ -132,7 +132,7 @@ fn a_pool_that_ends_runs_its_queue() {
     model(|| {
         let (board, _) = board();
         let mut pool = Pool::new("model", (1, 1), &board);
-        pool.new
+        pool.submitted
             .extend([(); 2].map(|()| Task::Sets(Arc::default())));
         pool.serve(Instant::ZERO).unwrap();
         pool.finish();

@@ -213,8 +213,8 @@ impl Node {
     /// The lane in which a task must run. The catalog has its own, so that it can still destroy or
     /// move groups whose tasks hang.
     pub(crate) fn lane_of(&self, task: &Task) -> Lane {
-        match task.seat() {
-            Some(slot) if self.table.seats.get(&CATALOG) == Some(&slot) => Lane::Catalog,
+        match task.slot() {
+            Some(slot) if self.table.slots.get(&CATALOG) == Some(&slot) => Lane::Catalog,
             Some(_) | None => task.lane(),
         }
     }
@@ -252,7 +252,7 @@ impl Node {
             // A frame for an unknown group is dropped. Only the catalog creates replicas: one that
             // a delayed frame created would have forgotten its vote.
             Packet::Frame(group, frame) => {
-                if let Some(&slot) = self.table.seats.get(&group) {
+                if let Some(&slot) = self.table.slots.get(&group) {
                     let handle = |replica: &mut Hosted, turn: Turn<'_>| {
                         replica.handle_frame(turn, from, frame)
                     };
@@ -460,7 +460,7 @@ impl Node {
             self.table
                 .entries
                 .entry(slot)
-                .and_modify(|entry| entry.away += 1);
+                .and_modify(|entry| entry.tasks_in_flight += 1);
             match fetched_for(&job) {
                 // Reads for a member that catches up are rationed by `start_fetches`.
                 Some(to) => {

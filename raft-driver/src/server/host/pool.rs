@@ -41,7 +41,7 @@ pub(super) struct Pool {
     /// The usual number of threads, and the most that stalls may raise it to.
     limits: (usize, usize),
     /// The tasks that the next `serve` adds to the queue.
-    pub(super) new: Vec<Task>,
+    pub(super) submitted: Vec<Task>,
     /// Set while tasks may be waiting: the value of `State::begun`, and the time at which the pool
     /// has stalled if that value is still the same.
     watch: Option<(u64, Instant)>,
@@ -55,7 +55,7 @@ impl Pool {
             board: Arc::clone(board),
             threads: Vec::new(),
             limits,
-            new: Vec::new(),
+            submitted: Vec::new(),
             watch: None,
         }
     }
@@ -66,13 +66,13 @@ impl Pool {
 
     /// Queues the new tasks, and adds a thread if one is needed.
     pub(super) fn serve(&mut self, now: Instant) -> io::Result<()> {
-        if self.new.is_empty() && now < self.poll_timeout() {
+        if self.submitted.is_empty() && now < self.poll_timeout() {
             return Ok(());
         }
 
         let (usual, most) = self.limits;
         let mut state = lock(&self.shared.0);
-        state.queue.extend(self.new.drain(..));
+        state.queue.extend(self.submitted.drain(..));
         let begun = state.begun;
         let waiting = state.queue.len();
 

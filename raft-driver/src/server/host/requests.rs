@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 
-use super::catalog::{CATALOG, Catalog, Command, Duty, Group};
+use super::catalog::{CATALOG, Catalog, Command, Group, HostState};
 use super::view::{Answer, State};
 use crate::server::call::{Phase, Reply, answer};
 use crate::server::prelude::*;
@@ -78,12 +78,12 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
             .get(id)
             .is_some_and(|host| host.disk.is_some()),
         Command::Drain { host: id, .. } => match catalog.hosts.get(id) {
-            Some(host) if host.duty == Duty::Serving => {
+            Some(host) if host.duty == HostState::Serving => {
                 return Err(Error::Invalid(format!(
                     "host {id} was added again meanwhile"
                 )));
             }
-            host => host.is_none_or(|host| host.seats == 0),
+            host => host.is_none_or(|host| host.slots == 0),
         },
         Command::Rebalance => !catalog.groups.values().any(Group::is_moving),
         Command::Destroy(_)

@@ -97,7 +97,7 @@ impl Loop {
         if let (Some(hosts), Some(cluster)) = (self.node.poll_hosts(), self.node.cluster()) {
             // This writes only once for each directory, so the loop may block on it.
             self.data.note_group(Some(cluster)).map_err(Stop::storage)?;
-            self.network.follow_hosts(cluster, &hosts);
+            self.network.update_hosts(cluster, &hosts);
         }
         self.follow_restore();
         self.network.flush();
@@ -105,12 +105,12 @@ impl Loop {
         let [journal, apply, catalog, open, save, transfer] = &mut self.pools;
         while let Some(task) = self.node.poll_task() {
             match self.node.lane_of(&task) {
-                Lane::Journal => journal.new.push(task),
-                Lane::Apply => apply.new.push(task),
-                Lane::Catalog => catalog.new.push(task),
-                Lane::Open => open.new.push(task),
-                Lane::Save => save.new.push(task),
-                Lane::Transfer => transfer.new.push(task),
+                Lane::Journal => journal.submitted.push(task),
+                Lane::Apply => apply.submitted.push(task),
+                Lane::Catalog => catalog.submitted.push(task),
+                Lane::Open => open.submitted.push(task),
+                Lane::Save => save.submitted.push(task),
+                Lane::Transfer => transfer.submitted.push(task),
             }
         }
 
@@ -186,15 +186,18 @@ impl Loop {
 
         // A task that hangs would block the pools' shutdown for ever. The watchdog then ends the
         // calls that wait for the host to finish.
-        let life = Arc::clone(&self.node.board().life);
+        let lifecycle = Arc::clone(&self.node.board().lifecycle);
         self.node.halt(&stop);
-        let watchdog = Watchdog::start(Arc::clone(&life), "a job of a group or the journal".into());
+        let watchdog = Watchdog::start(
+            Arc::clone(&lifecycle),
+            "a job of a group or the journal".into(),
+        );
         drop(self.network);
         self.pools.into_iter().for_each(Pool::finish);
         self.node.finish();
         // The directory stays locked until all tasks have ended and the journal is closed.
         drop(self.data);
         drop(watchdog);
-        life.finish();
+        lifecycle.finish();
     }
 }

@@ -136,13 +136,13 @@ impl Setup {
     }
 
     /// The state directory of the replica with this number. The path is empty in a simulation.
-    pub(super) fn directory_of(&self, seat: u32) -> PathBuf {
+    pub(super) fn directory_of(&self, slot: u32) -> PathBuf {
         self.states()
-            .map_or_else(PathBuf::new, |states| states.join(seat.to_string()))
+            .map_or_else(PathBuf::new, |states| states.join(slot.to_string()))
     }
 
     /// The numbers of the replicas whose state directories exist.
-    pub(super) fn seats_with_directories(&self) -> Vec<u32> {
+    pub(super) fn slots_with_directories(&self) -> Vec<u32> {
         let entries = self.states().and_then(|states| fs::read_dir(states).ok());
         let entries = entries.into_iter().flatten().flatten();
         entries
@@ -152,9 +152,9 @@ impl Setup {
 
     /// Removes a replica's state directory. Errors are ignored, because the next start removes any
     /// leftovers.
-    pub(super) fn remove_directory(&self, seat: u32) {
+    pub(super) fn remove_directory(&self, slot: u32) {
         if self.directory.is_some() {
-            let _ = fs::remove_dir_all(self.directory_of(seat));
+            let _ = fs::remove_dir_all(self.directory_of(slot));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The replicas of a host, with a queue of those that have work and a heap of their timers.
 //!
-//! Replicas are keyed by *seat*, the number that the catalog gives to one incarnation of a member.
+//! Replicas are keyed by *slot*, the number that the catalog gives to one incarnation of a member.
 //!
 //! A turn of the event loop costs time only for the replicas that have work. An error or a panic in
 //! a replica stops only that replica. Its state is dropped by a task, once all its other tasks have
@@ -18,8 +18,8 @@ use std::time::SystemTime;
 use clocks::{Duration, Instant};
 
 use super::catalog::CATALOG;
-use super::counts::{Counts, Share};
-use super::links::{Flight, GroupLink, Links};
+use super::counts::{Contribution, Counts};
+use super::links::{GroupBacklog, GroupLink, Links};
 use super::pace::Pace;
 use crate::data::REJOIN;
 use crate::network::Link;
@@ -40,10 +40,10 @@ pub(super) struct Entry {
     pub(super) replica: Option<Box<Hosted>>,
     pub(super) stop: Option<Stop>,
     /// The number of its tasks that have not returned yet.
-    pub(super) away: u32,
+    pub(super) tasks_in_flight: u32,
     /// After a stop: the values that still own its state or its files, for a task to drop.
-    pub(super) remains: Vec<Box<dyn Send>>,
-    /// Whether the catalog no longer has its seat, so that its files have to be removed.
+    pub(super) to_drop: Vec<Box<dyn Send>>,
+    /// Whether the catalog no longer has its slot, so that its files have to be removed.
     pub(super) is_gone: bool,
     pub(super) has_mail: bool,
     /// When its members and its leader are next compared with the catalog.
@@ -54,25 +54,25 @@ pub(super) struct Entry {
     due: Instant,
     /// The time of its earliest item in `Table::timers`, which may be before `due`.
     scheduled: Instant,
-    flights: Vec<Flight>,
+    backlogs: Vec<GroupBacklog>,
     /// Its current contribution to `Table::counts`.
-    counted: Share,
+    counted: Contribution,
 }
 
 pub(super) struct Table {
-    /// The replicas, by seat.
+    /// The replicas, by slot.
     pub(super) entries: BTreeMap<u32, Entry>,
-    /// The seat of each group that has a replica here, by group id.
-    pub(super) seats: BTreeMap<u32, u32>,
-    /// The seats of the replicas that are still being opened, and the real time at which that
+    /// The slot of each group that has a replica here, by group id.
+    pub(super) slots: BTreeMap<u32, u32>,
+    /// The slots of the replicas that are still being opened, and the real time at which that
     /// began.
     pub(super) opening: BTreeMap<u32, Instant>,
-    /// The seats of the replicas that have work, oldest first.
+    /// The slots of the replicas that have work, oldest first.
     ready: VecDeque<u32>,
-    /// Times and seats, earliest first. An item is obsolete unless its time is the entry's
+    /// Times and slots, earliest first. An item is obsolete unless its time is the entry's
     /// `scheduled`.
     timers: BinaryHeap<Reverse<(Instant, u32)>>,
-    /// The seats of the replicas that have stopped since the host last looked.
+    /// The slots of the replicas that have stopped since the host last looked.
     pub(super) stopped: Vec<u32>,
     pub(super) counts: Counts,
     pub(super) links: Links,
@@ -88,7 +88,7 @@ impl Table {
     pub(super) fn new(frame_bytes: usize, budget: Budget) -> Self {
         Table {
             entries: BTreeMap::new(),
-            seats: BTreeMap::new(),
+            slots: BTreeMap::new(),
             opening: BTreeMap::new(),
             ready: VecDeque::new(),
             timers: BinaryHeap::new(),
@@ -104,26 +104,26 @@ impl Table {
 
     /// Adds an entry for a replica that is not open yet. It counts the task that opens the replica
     /// as started.
-    pub(super) fn insert(&mut self, seat: u32, group: u32, shared: Arc<Shared>) {
+    pub(super) fn insert(&mut self, slot: u32, group: u32, shared: Arc<Shared>) {
         let entry = Entry {
             group,
             shared,
             replica: None,
             stop: None,
-            away: 1,
-            remains: Vec::new(),
+            tasks_in_flight: 1,
+            to_drop: Vec::new(),
             is_gone: false,
             has_mail: true,
             next_steering: Instant::ZERO,
             is_ready: false,
             due: Instant::MAX,
             scheduled: Instant::MAX,
-            flights: Vec::new(),
-            counted: Share::default(),
+            backlogs: Vec::new(),
+            counted: Contribution::default(),
         };
-        self.entries.insert(seat, entry);
-        self.seats.insert(group, seat);
-        self.opening.insert(seat, self.pace.real());
+        self.entries.insert(slot, entry);
+        self.slots.insert(group, slot);
+        self.opening.insert(slot, self.pace.real());
     }
 
     /// Times out the calls to replicas that are still being opened. Their arrival times are
@@ -131,8 +131,8 @@ impl Table {
     pub(super) fn expire_early_calls(&self) {
         let now = self.pace.real();
         let error = Error::Unavailable(Waiting::CatchingUp);
-        for (seat, since) in &self.opening {
-            if let Some(entry) = self.entries.get(seat) {
+        for (slot, since) in &self.opening {
+            if let Some(entry) = self.entries.get(slot) {
                 entry
                     .shared
                     .fail_waiting(&error, now.saturating_since(*since).into());
@@ -140,22 +140,22 @@ impl Table {
         }
     }
 
-    /// The seat and the entry of a group's replica on this host.
+    /// The slot and the entry of a group's replica on this host.
     pub(super) fn of_group(&self, group: u32) -> Option<(u32, &Entry)> {
-        let seat = *self.seats.get(&group)?;
-        Some((seat, self.entries.get(&seat)?))
+        let slot = *self.slots.get(&group)?;
+        Some((slot, self.entries.get(&slot)?))
     }
 
     /// How many of the users' groups have a member here.
     pub(super) fn replicas(&self) -> usize {
-        self.seats.len() - usize::from(self.seats.contains_key(&CATALOG))
+        self.slots.len() - usize::from(self.slots.contains_key(&CATALOG))
     }
 
     /// Queues a replica for a turn, unless it is already queued or does not run. Returns its entry.
-    pub(super) fn schedule(&mut self, seat: u32) -> Option<&mut Entry> {
-        let entry = self.entries.get_mut(&seat)?;
+    pub(super) fn schedule(&mut self, slot: u32) -> Option<&mut Entry> {
+        let entry = self.entries.get_mut(&slot)?;
         if entry.replica.is_some() && !mem::replace(&mut entry.is_ready, true) {
-            self.ready.push_back(seat);
+            self.ready.push_back(slot);
         }
         Some(entry)
     }
@@ -170,13 +170,13 @@ impl Table {
 
     /// Queues the replicas whose timers have expired.
     pub(super) fn handle_timeout(&mut self, now: Instant) {
-        while let Some(&Reverse((at, seat))) = self.timers.peek()
+        while let Some(&Reverse((at, slot))) = self.timers.peek()
             && at <= now
         {
             self.timers.pop();
             let Some(entry) = self
                 .entries
-                .get_mut(&seat)
+                .get_mut(&slot)
                 .filter(|entry| entry.scheduled == at)
             else {
                 continue;
@@ -185,33 +185,33 @@ impl Table {
             entry.scheduled = Instant::MAX;
             let due = entry.due;
             if due <= now {
-                self.schedule(seat);
+                self.schedule(slot);
             } else {
                 // The timer was postponed after this item had been pushed.
-                self.set_timer(seat, due);
+                self.set_timer(slot, due);
             }
         }
     }
 
     /// Sets the time of a replica's next turn. Postponing a timer does not touch the heap: the
     /// earlier item stays, and is pushed again when it expires.
-    pub(super) fn set_timer(&mut self, seat: u32, due: Instant) {
-        if let Some(entry) = self.entries.get_mut(&seat) {
+    pub(super) fn set_timer(&mut self, slot: u32, due: Instant) {
+        if let Some(entry) = self.entries.get_mut(&slot) {
             entry.due = due;
             if due < entry.scheduled {
                 entry.scheduled = due;
-                self.timers.push(Reverse((due, seat)));
+                self.timers.push(Reverse((due, slot)));
             }
         }
     }
 
-    /// Takes the seat of the replica that has had work for the longest time.
+    /// Takes the slot of the replica that has had work for the longest time.
     pub(super) fn poll_ready(&mut self) -> Option<u32> {
-        let seat = self.ready.pop_front()?;
+        let slot = self.ready.pop_front()?;
         self.entries
-            .entry(seat)
+            .entry(slot)
             .and_modify(|entry| entry.is_ready = false);
-        Some(seat)
+        Some(slot)
     }
 
     pub(super) fn ready_len(&self) -> usize {
@@ -224,11 +224,11 @@ impl Table {
     /// more, or not yet.
     pub(super) fn call<T>(
         &mut self,
-        seat: u32,
+        slot: u32,
         (now, link): (Instant, &mut dyn Link),
         call: impl FnOnce(&mut Hosted, Turn<'_>) -> Result<T, Stop>,
     ) -> Option<(T, bool)> {
-        let entry = self.entries.get_mut(&seat)?;
+        let entry = self.entries.get_mut(&slot)?;
         let replica = entry.replica.as_mut()?;
         replica.set_lag(self.pace.lag());
 
@@ -236,7 +236,7 @@ impl Table {
             link,
             links: &mut self.links,
             group: entry.group,
-            flights: &mut entry.flights,
+            backlogs: &mut entry.backlogs,
             was_busy: Cell::new(false),
         };
         let turn = Turn {
@@ -255,17 +255,17 @@ impl Table {
         match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
             Ok(value) => Some((value, was_busy)),
             Err(stop) => {
-                self.stop(seat, stop);
+                self.stop(slot, stop);
                 None
             }
         }
     }
 
     /// Stops a replica and ends its calls, unless it has already stopped.
-    pub(super) fn stop(&mut self, seat: u32, stop: Stop) {
+    pub(super) fn stop(&mut self, slot: u32, stop: Stop) {
         let Some(entry) = self
             .entries
-            .get_mut(&seat)
+            .get_mut(&slot)
             .filter(|entry| entry.stop.is_none())
         else {
             return;
@@ -282,7 +282,7 @@ impl Table {
                     &stop
                 };
                 replica.halt(shown, &mut self.frame, &mut self.budget);
-                entry.remains.push(replica);
+                entry.to_drop.push(replica);
             }
             // The replica was never opened, so its calls are still in its mailbox.
             None => {
@@ -294,20 +294,24 @@ impl Table {
         }
         entry.count(&mut self.counts);
 
-        // The task that drops the remains also tells the handles that the replica has finished.
+        // The task that drops `to_drop` also tells the handles that the replica has finished.
         // This placeholder ensures that there is such a task.
-        entry.remains.push(Box::new(()));
+        entry.to_drop.push(Box::new(()));
         entry.stop = Some(stop);
         entry.due = Instant::MAX;
-        self.stopped.push(seat);
+        self.stopped.push(slot);
     }
 }
 
 impl Entry {
     /// Updates this replica's contribution to the host's counts.
     fn count(&mut self, counts: &mut Counts) {
-        let share = |replica| Share::of(replica, self.group != CATALOG);
-        let new = self.replica.as_deref().map(share).unwrap_or_default();
+        let contribution = |replica| Contribution::of(replica, self.group != CATALOG);
+        let new = self
+            .replica
+            .as_deref()
+            .map(contribution)
+            .unwrap_or_default();
         if new != self.counted {
             counts.replace(mem::replace(&mut self.counted, new), new);
         }

@@ -15,7 +15,7 @@ use crate::server::replica::hosted::Hosted;
 /// Builds a replica from its stored data.
 pub(super) type Open = Box<dyn FnOnce() -> io::Result<Box<Hosted>> + Send>;
 
-/// A piece of work, or its result after [`run`](Self::run). The `u32` is the replica's seat: the
+/// A piece of work, or its result after [`run`](Self::run). The `u32` is the replica's slot: the
 /// number that the catalog has given it.
 pub(crate) enum Task {
     /// Writes the records of all replicas to the shared journal. The result is that of the write.
@@ -68,14 +68,14 @@ impl Task {
         }
     }
 
-    pub(crate) const fn seat(&self) -> Option<u32> {
+    pub(crate) const fn slot(&self) -> Option<u32> {
         match self {
             Task::Journal(..) => None,
-            Task::Job(seat, _)
-            | Task::Open(seat, _)
-            | Task::Opened(seat, _)
-            | Task::Close(seat, _)
-            | Task::Closed(seat) => Some(*seat),
+            Task::Job(slot, _)
+            | Task::Open(slot, _)
+            | Task::Opened(slot, _)
+            | Task::Close(slot, _)
+            | Task::Closed(slot) => Some(*slot),
         }
     }
 
@@ -86,20 +86,20 @@ impl Task {
                 let written = guarded(|| journal.run().map_err(Stop::storage));
                 Task::Journal(journal, written)
             }
-            Task::Job(seat, mut job) => {
+            Task::Job(slot, mut job) => {
                 job.run();
-                Task::Job(seat, job)
+                Task::Job(slot, job)
             }
-            Task::Open(seat, open) => {
+            Task::Open(slot, open) => {
                 // The I/O error may wrap a `Stop`, for example if the state machine has failed.
                 let opened = guarded(|| {
                     open().map_err(|error| error.downcast().unwrap_or_else(Stop::storage))
                 });
-                Task::Opened(seat, opened)
+                Task::Opened(slot, opened)
             }
-            Task::Close(seat, close) => {
+            Task::Close(slot, close) => {
                 close();
-                Task::Closed(seat)
+                Task::Closed(slot)
             }
             done @ (Task::Opened(..) | Task::Closed(_)) => done,
         }

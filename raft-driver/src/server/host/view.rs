@@ -18,7 +18,7 @@ use crate::network::lock;
 use crate::server::prelude::*;
 use crate::server::{Context, StateMachine};
 
-/// The journal stream of the copy. Replicas use their seat numbers, which are never zero.
+/// The journal stream of the copy. Replicas use their slot numbers, which are never zero.
 pub(super) const STREAM: u32 = 0;
 /// How many commands are kept for hosts that lag. A host that lacks more gets the whole catalog.
 const RECENT_MAX: usize = 1024;
@@ -144,7 +144,7 @@ impl View {
 
     /// The catalog, if it lists `host` with this directory. An earlier version may tell the host to
     /// bootstrap groups that it has already bootstrapped.
-    pub(super) fn own(&self, host: u64) -> Option<&Catalog> {
+    pub(super) fn catalog_if_listed(&self, host: u64) -> Option<&Catalog> {
         let catalog = self.catalog.as_ref()?;
         let listed_disk = catalog.hosts.get(&host)?.disk;
         (listed_disk == Some(self.disk)).then_some(catalog)

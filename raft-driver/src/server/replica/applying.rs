@@ -164,7 +164,7 @@ impl Applying {
 
     /// Drops the queued reads whose calls have ended.
     pub(super) fn purge(&mut self) {
-        let is_over = |item: &Item| matches!(item, Item::Look(_, reply) if reply.is_done());
+        let is_over = |item: &Item| matches!(item, Item::StateAccess(_, reply) if reply.is_done());
         self.batch.items.retain(|item| !is_over(item));
     }
 }

@@ -69,7 +69,7 @@ impl Deadlines {
     }
 
     /// Removes the deadline of a call. It still ends when the node stops.
-    pub(super) fn lift(&mut self, reply: &Reply) {
+    pub(super) fn remove_deadline(&mut self, reply: &Reply) {
         let found = self
             .calls
             .iter_mut()

@@ -27,8 +27,8 @@ pub(super) struct Divergence {
     storage: Storage,
     /// The index that a state on disk had applied at the start. It may have been committed in a
     /// term that this node has not stored.
-    pub(super) contained: Option<LogIndex>,
-    /// Whether a leader's log has conflicted with the entries up to `contained`. That proves
+    pub(super) applied_at_start: Option<LogIndex>,
+    /// Whether a leader's log has conflicted with the entries up to `applied_at_start`. That proves
     /// nothing yet, because the leader may be from before the term that committed them.
     is_in_doubt: bool,
 }
@@ -53,7 +53,7 @@ impl Divergence {
     pub(super) const fn new(storage: Storage) -> Self {
         Divergence {
             storage,
-            contained: None,
+            applied_at_start: None,
             is_in_doubt: false,
         }
     }
@@ -110,7 +110,7 @@ impl Divergence {
         }
 
         // The commit index is not merely that of the state on disk, so the conflict is real.
-        if Some(commit) > self.contained {
+        if Some(commit) > self.applied_at_start {
             return Err(self.stop_contradicted(from));
         }
 
@@ -128,7 +128,7 @@ impl Divergence {
         from: NodeId,
         frame: &[u8],
     ) -> Result<(), Stop> {
-        self.is_in_doubt = self.is_in_doubt && Some(raft.commit()) <= self.contained;
+        self.is_in_doubt = self.is_in_doubt && Some(raft.commit()) <= self.applied_at_start;
         if self.is_in_doubt && raft.contradicts(frame) {
             return Err(self.stop_contradicted(from));
         }

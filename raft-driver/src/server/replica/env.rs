@@ -95,7 +95,7 @@ impl Env {
         self.since(quiet.map_or(at, |(_, until)| at.max(until)))
     }
 
-    /// Records the commit index twice per shortest election timeout, for `caught_up`.
+    /// Records the commit index twice per shortest election timeout, for `caught_up_index`.
     pub(super) fn sample_commit(&mut self, commit: LogIndex) {
         let ([_, newer], due) = self.commit_samples;
         if self.now >= due {
@@ -105,7 +105,7 @@ impl Env {
     }
 
     /// A member whose log reaches this index lags by less than an election timeout.
-    pub(super) const fn caught_up(&self) -> LogIndex {
+    pub(super) const fn caught_up_index(&self) -> LogIndex {
         let ([older, _], _) = self.commit_samples;
         older
     }

@@ -27,7 +27,7 @@ pub(super) const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
 
 /// The leader's knowledge of one forwarded command.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum ForwardedStatus {
     /// The command has not been received, or was dropped for lack of room.
     Absent,
     /// The command waits to be proposed.
@@ -42,7 +42,7 @@ struct Sender {
     /// The highest number received.
     latest: Number,
     /// Indexed by the distance back from `latest`. The commands beyond the end are absent.
-    fates: VecDeque<Fate>,
+    statuses: VecDeque<ForwardedStatus>,
     /// How many numbers are remembered, at most [`SPAN`].
     span: u32,
 }
@@ -81,7 +81,7 @@ impl Forwarded {
     }
 
     /// The slot for a command's result, or `None` if its number is too old.
-    pub(super) fn fate(&mut self, node: NodeId, number: Number) -> Option<&mut Fate> {
+    pub(super) fn status(&mut self, node: NodeId, number: Number) -> Option<&mut ForwardedStatus> {
         let is_sender =
             |sender: &Sender| sender.node == node && sender.latest.start == number.start;
         if !self.senders.iter().any(is_sender) {
@@ -91,7 +91,7 @@ impl Forwarded {
             self.senders.push(Sender {
                 node,
                 latest: number,
-                fates: VecDeque::new(),
+                statuses: VecDeque::new(),
                 span: SPAN,
             });
         }
@@ -102,9 +102,9 @@ impl Forwarded {
         let ahead = number.count.wrapping_sub(sender.latest.count);
         if ahead < 1 << 31 {
             let added = ahead.min(SPAN);
-            sender.fates.truncate((SPAN - added) as usize);
+            sender.statuses.truncate((SPAN - added) as usize);
             for _ in 0..added {
-                sender.fates.push_front(Fate::Absent);
+                sender.statuses.push_front(ForwardedStatus::Absent);
             }
             sender.latest = number;
             sender.span = SPAN.min(sender.span + added);
@@ -112,16 +112,16 @@ impl Forwarded {
 
         let back = sender.latest.count.wrapping_sub(number.count);
         let back = (back < sender.span).then_some(back as usize)?;
-        if back >= sender.fates.len() {
-            sender.fates.resize(back + 1, Fate::Absent);
+        if back >= sender.statuses.len() {
+            sender.statuses.resize(back + 1, ForwardedStatus::Absent);
         }
-        sender.fates.get_mut(back)
+        sender.statuses.get_mut(back)
     }
 
     /// Frees the memory of an idle group. All numbers so far count as forgotten.
     pub(super) fn trim(&mut self) {
         for sender in &mut self.senders {
-            sender.fates = VecDeque::new();
+            sender.statuses = VecDeque::new();
             sender.span = 0;
         }
     }
@@ -144,17 +144,17 @@ mod tests {
     #[test]
     fn restarts_of_one_sender_do_not_evict_another() {
         let mut forwarded = Forwarded::default();
-        let answer = Fate::Answered(LogIndex::new(7));
+        let answer = ForwardedStatus::Answered(LogIndex::new(7));
         let steady = NodeId::new(2);
         let restarting = NodeId::new(3);
         let first = |start| Number { start, count: 0 };
 
-        *forwarded.fate(steady, first(0)).unwrap() = answer;
+        *forwarded.status(steady, first(0)).unwrap() = answer;
         for start in 0..3 * SENDERS_MAX as u32 {
-            *forwarded.fate(restarting, first(start)).unwrap() = Fate::Queued;
+            *forwarded.status(restarting, first(start)).unwrap() = ForwardedStatus::Queued;
         }
 
-        assert!(forwarded.fate(steady, first(0)).copied() == Some(answer));
+        assert!(forwarded.status(steady, first(0)).copied() == Some(answer));
         assert_eq!(forwarded.senders.len(), SENDERS_MAX);
     }
 }

@@ -90,7 +90,7 @@ impl Replica {
             alarms.push(Alarm::WindowTooSmall(node));
             // Ask for a compaction. Once the entry has left the window, the member gets a snapshot
             // in its place.
-            self.store.is_cramped |= index <= raft.delivered();
+            self.store.is_window_full |= index <= raft.delivered();
         }
         if self.store.quota.is_exceeded() {
             alarms.push(Alarm::StateTooLarge);

@@ -23,7 +23,7 @@ use quorum::NodeId;
 
 use super::Replica;
 use super::env::Env;
-use super::open::{Found, Parts, unusable};
+use super::open::{Parts, ReplayedJournal, unusable};
 use super::outgoing::SILENCE_MAX;
 use super::report::REVIEW_INTERVAL_MAX;
 use crate::network::Link;
@@ -33,7 +33,7 @@ use crate::server::prelude::*;
 use crate::server::shared::{Mail, Request, Shared};
 use crate::server::storage::Storage;
 use crate::server::storage::index::{Index, Summary};
-use crate::server::storage::stream::{OVERHEAD_BYTES, Place, Records, Stream};
+use crate::server::storage::stream::{OVERHEAD_BYTES, RecordAddress, Records, Stream};
 use crate::server::{Machine, Stop};
 use clock::Clock;
 pub(crate) use condition::Condition;
@@ -72,7 +72,7 @@ pub(crate) struct Hosted {
     is_asleep: bool,
 }
 
-impl Found {
+impl ReplayedJournal {
     /// Replays a replica's stream of the journal. Also returns the size of the log window that was
     /// allocated for it.
     fn read_stream(
@@ -97,7 +97,7 @@ impl Found {
             }
             let bytes = record.len() as u64 + OVERHEAD_BYTES;
             if let Some(summary) = summary {
-                index.push(Place::Number(number), 0, bytes, summary);
+                index.push(RecordAddress::Number(number), 0, bytes, summary);
             }
             tail.push(record);
         }
@@ -108,14 +108,14 @@ impl Found {
             recovered.replay(record).map_err(unusable)?;
         }
 
-        let found = Found {
+        let replayed = ReplayedJournal {
             journal: Records::Stream(stream, storage.clone()),
             index,
             engine,
             recovered,
             shared: Some(shared),
         };
-        Ok((found, bytes))
+        Ok((replayed, bytes))
     }
 }
 
@@ -125,11 +125,11 @@ impl Hosted {
         parts: Parts,
         (stream, storage): (Stream, &Storage),
         shared: Arc<Shared>,
-        (seat, seed): (u32, u64),
+        (slot, seed): (u32, u64),
     ) -> io::Result<Box<Self>> {
-        let (found, bytes) = Found::read_stream(stream.clone(), storage, shared)?;
-        let window = Window::new(seat, bytes, parts.settings.window());
-        let mut replica = Replica::open(parts, storage, found, seed)?;
+        let (replayed, bytes) = ReplayedJournal::read_stream(stream.clone(), storage, shared)?;
+        let window = Window::new(slot, bytes, parts.settings.window());
+        let mut replica = Replica::open(parts, storage, replayed, seed)?;
 
         // The link and the disk are shared with other groups, so catching up a member must use them
         // sparingly.
@@ -144,7 +144,7 @@ impl Hosted {
             clock: Clock::default(),
             is_preferred_leader: None,
             window,
-            steering: Steering::new(seat),
+            steering: Steering::new(slot),
             export: Export::None,
             was_quiet: false,
             is_asleep: false,
@@ -346,7 +346,7 @@ impl Hosted {
                 raft.set_idle_heartbeats(count);
             }
         }
-        if is_review_due || replica.store.is_wanted {
+        if is_review_due || replica.store.is_snapshot_wanted {
             self.export.review(replica, &mut turn.budget.exports);
         }
 
@@ -380,7 +380,7 @@ impl Hosted {
         let last = self.replica.verifier.begun.1;
         let stagger = interval
             .saturating_div(1024)
-            .saturating_mul(u64::from(self.window.seat % 256));
+            .saturating_mul(u64::from(self.window.slot % 256));
         let soonest = self.replica.report.next_review;
         let due = last.saturating_add(interval).saturating_add(stagger);
         self.clock.host_at(now, due.max(soonest))

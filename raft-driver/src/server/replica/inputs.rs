@@ -15,7 +15,7 @@ use super::soundness::Probe;
 use super::{Replica, peers};
 use crate::message::DriverMessage;
 use crate::network::Link;
-use crate::server::applier::{Item, Look, Output};
+use crate::server::applier::{Item, Output, StateAccess};
 use crate::server::call::answer;
 use crate::server::job::{Job, Work};
 use crate::server::prelude::*;
@@ -48,21 +48,23 @@ impl Replica {
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
             Request::AboveQuota(bytes) => self.store.quota.hold(&self.env, bytes, reply),
-            Request::Read(look) => {
+            Request::Read(access) => {
                 self.env.counters.reads += 1;
                 self.pacing.is_urgent = true;
-                self.reads.push(look, reply);
+                self.reads.push(access, reply);
             }
-            Request::LocalRead(Look::Backup(mut backup)) => match backup.add_tail(self.raft()) {
-                Ok(()) => {
-                    let look = Look::Backup(backup);
-                    self.applying.batch.push(Item::Look(look, reply));
+            Request::LocalRead(StateAccess::Backup(mut backup)) => {
+                match backup.add_tail(self.raft()) {
+                    Ok(()) => {
+                        let access = StateAccess::Backup(backup);
+                        self.applying.batch.push(Item::StateAccess(access, reply));
+                    }
+                    Err(why) => reply.fail(Error::Backup(format!("{:?}: {why}", backup.path))),
                 }
-                Err(why) => reply.fail(Error::Backup(format!("{:?}: {why}", backup.path))),
-            },
-            Request::LocalRead(look) => {
+            }
+            Request::LocalRead(access) => {
                 self.env.counters.reads += 1;
-                self.applying.batch.push(Item::Look(look, reply));
+                self.applying.batch.push(Item::StateAccess(access, reply));
             }
             Request::Deferred(deferred) => {
                 self.env.counters.reads += 1;
@@ -70,7 +72,7 @@ impl Replica {
             }
             Request::Snapshot => {
                 // Writing a large state may take longer than any timeout.
-                self.deadlines.lift(&reply);
+                self.deadlines.remove_deadline(&reply);
                 let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
                 self.store.request(delivered, reply);
             }
@@ -112,7 +114,7 @@ impl Replica {
                                 || Some(self.membership.for_backup(raft.as_deref()?));
                             backup.roster = backup.roster.take().or_else(current_list);
                             // The state is frozen, and writing it may take longer than any timeout.
-                            self.deadlines.lift(reply);
+                            self.deadlines.remove_deadline(reply);
                         }
                         Output::Digest(_, index) => {
                             self.verifier.handle_frozen(*index, &mut self.deadlines);
@@ -219,9 +221,9 @@ impl Replica {
                 let send = &mut |to, response: DriverMessage<'_>| {
                     env.send(link, to, origin.salt(response))
                 };
-                let newcomer = self
-                    .admission
-                    .meet(&mut self.machine, now, from, message, send)?;
+                let newcomer =
+                    self.admission
+                        .handle_message(&mut self.machine, now, from, message, send)?;
                 if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
                     self.membership
                         .admit(env, raft, link, newcomer, &self.admission);

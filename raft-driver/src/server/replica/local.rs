@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use raft_core::GroupId;
 
-use crate::server::applier::{Batch, Deferred, Item, Look};
+use crate::server::applier::{Batch, Deferred, Item, StateAccess};
 use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
 use crate::server::{Error, Machine, Waiting};
@@ -20,7 +20,7 @@ pub(super) struct LocalReads {
     /// Whether `new` may hold a request that need not wait any more.
     must_check_new: bool,
     /// The reads that wait for a log index, by that index.
-    after: BTreeMap<u64, Vec<(Look, Reply)>>,
+    after: BTreeMap<u64, Vec<(StateAccess, Reply)>>,
     /// The calls of the watches that have begun.
     watches: Vec<Reply>,
     is_ready: bool,
@@ -46,8 +46,8 @@ impl LocalReads {
         while let Some(first) = self.after.first_entry()
             && *first.key() <= raft.delivered().value()
         {
-            for (look, reply) in first.remove() {
-                batch.push(Item::Look(look, reply));
+            for (access, reply) in first.remove() {
+                batch.push(Item::StateAccess(access, reply));
             }
         }
     }
@@ -65,13 +65,13 @@ impl LocalReads {
                          or a recovery; drop it, and use `read`"
                     )));
                 }
-                Deferred::After(position, look) => {
+                Deferred::After(position, access) => {
                     let reads = self.after.entry(position.index).or_default();
-                    reads.push((look, reply));
+                    reads.push((access, reply));
                 }
-                Deferred::Watch(look, watch) => {
+                Deferred::Watch(access, watch) => {
                     self.watches.push(Reply::clone(&watch));
-                    batch.push(Item::Look(look, watch));
+                    batch.push(Item::StateAccess(access, watch));
                     // This ends only the request to begin. The watch has a call of its own.
                     answer(&reply, ());
                 }

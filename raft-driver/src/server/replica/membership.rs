@@ -95,7 +95,7 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
 
 /// At the leader: decides whether a change is safe to make now. It is refused if it depends on
 /// members that do not respond, and postponed if they respond but are not ready.
-pub(super) fn judge(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
+pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
     match envelope::change_in(payload) {
         Some((Change::Remove(id) | Change::Demote(id), ..)) => {
             // A majority of the remaining voters must be able to commit.
@@ -116,7 +116,7 @@ pub(super) fn judge(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
             if !env.is_heard(raft, NodeId::new(id)) {
                 return Verdict::Refused;
             }
-            let lags = raft.matched(NodeId::new(id)) < Some(env.caught_up());
+            let lags = raft.matched(NodeId::new(id)) < Some(env.caught_up_index());
             if lags || !is_sound(env, raft, NodeId::new(id)) {
                 return Verdict::Postponed;
             }
@@ -253,7 +253,7 @@ impl Membership {
         }
 
         let node = newcomer.node;
-        let caught_up = env.caught_up();
+        let caught_up = env.caught_up_index();
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
         let changed = match (self.current_list(raft), find_member(raft, node)) {
@@ -387,7 +387,7 @@ impl Membership {
         };
 
         // A learner without the current configuration may yet apply an earlier removal, and stop.
-        let caught_up = env.caught_up().max(raft.configuration_index());
+        let caught_up = env.caught_up_index().max(raft.configuration_index());
         let caught_up = caught_up.max(LogIndex::new(1));
         let step = |member: Seat| {
             let node = member.identity.node;

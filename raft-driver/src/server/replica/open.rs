@@ -27,7 +27,7 @@ use super::origin::{self, Origin};
 use super::outgoing::Outgoing;
 use super::proposals::Proposals;
 use super::quota::Quota;
-use super::rebuilt::Rebuilt;
+use super::rebuilt::StateRebuilder;
 use super::report::Report;
 use super::store::Store;
 use super::verify::Verifier;
@@ -47,11 +47,11 @@ use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::log::{Log, stored_bytes};
 use crate::server::storage::receiver::Receiver;
 use crate::server::storage::saver::Saver;
-use crate::server::storage::stream::{Place, Records};
+use crate::server::storage::stream::{RecordAddress, Records};
 use crate::server::{Settings, Stop};
 
 /// How a node starts, besides resuming from its directory.
-pub(crate) enum Begin {
+pub(crate) enum StartMode {
     /// With an empty directory, the node bootstraps or joins a cluster, depending on its seeds.
     Seeds,
     /// With an empty directory, the node and all its seeds create a cluster from this backup.
@@ -69,13 +69,13 @@ pub(crate) struct Parts {
     /// The seeds and their addresses. A node that joins is not among them.
     pub(crate) listed: BTreeMap<NodeId, String>,
     pub(crate) frame_bytes: usize,
-    pub(crate) begin: Begin,
+    pub(crate) mode: StartMode,
     pub(crate) app: Box<dyn App>,
     pub(crate) format: Format,
 }
 
 /// The contents of a journal that has been read.
-pub(crate) struct Found {
+pub(crate) struct ReplayedJournal {
     pub(super) journal: Records,
     pub(super) index: Index,
     pub(super) engine: Engine,
@@ -103,7 +103,7 @@ pub(super) fn unusable(error: RestoreError) -> io::Error {
     }
 }
 
-impl Found {
+impl ReplayedJournal {
     /// Reads and replays the journal of a standalone node.
     pub(crate) fn read(engine: Engine, storage: &Storage, settings: &Settings) -> io::Result<Self> {
         let mut options = Options::new();
@@ -136,12 +136,17 @@ impl Found {
                 } else {
                     len as u64
                 };
-                index.push(Place::Batch(position), number, bytes, Summary::of(&decoded));
+                index.push(
+                    RecordAddress::Batch(position),
+                    number,
+                    bytes,
+                    Summary::of(&decoded),
+                );
             }
         })?;
         replayed.map_err(unusable)?;
 
-        Ok(Found {
+        Ok(ReplayedJournal {
             journal: Records::Own(Box::new(journal)),
             index,
             engine,
@@ -164,8 +169,8 @@ impl Found {
     }
 
     /// Whether this start creates a cluster, from a backup or from the directory.
-    pub(crate) fn is_new_cluster(&self, begin: &Begin, storage: &Storage) -> io::Result<bool> {
-        origin::is_new_cluster(begin, self.stored(), &mut storage.clone())
+    pub(crate) fn is_new_cluster(&self, mode: &StartMode, storage: &Storage) -> io::Result<bool> {
+        origin::is_new_cluster(mode, self.stored(), &mut storage.clone())
     }
 
     pub(crate) fn close(self) -> io::Result<()> {
@@ -182,22 +187,27 @@ impl Replica {
     pub(crate) fn open(
         parts: Parts,
         storage: &Storage,
-        found: Found,
+        replayed: ReplayedJournal,
         seed: u64,
     ) -> io::Result<Self> {
         // After a panic in the state machine, the state is never used again.
-        let build = AssertUnwindSafe(|| Self::build(parts, storage, found, seed));
+        let build = AssertUnwindSafe(|| Self::build(parts, storage, replayed, seed));
         catch_unwind(build).unwrap_or_else(|panic| Err(Stop::panicked(&*panic).into()))
     }
 
-    fn build(parts: Parts, storage: &Storage, found: Found, seed: u64) -> io::Result<Self> {
+    fn build(
+        parts: Parts,
+        storage: &Storage,
+        replayed: ReplayedJournal,
+        seed: u64,
+    ) -> io::Result<Self> {
         let settings = parts.settings;
         let format = parts.format;
         let now = Instant::ZERO;
 
         let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
         config = config.commands_version(format.version.min(settings.version_held));
-        let is_hosted = found.shared.is_some();
+        let is_hosted = replayed.shared.is_some();
         if is_hosted {
             config = config.quiet_after(settings.election_timeout_max.into());
         }
@@ -208,7 +218,7 @@ impl Replica {
             .build()
             .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
 
-        let mut state = Rebuilt {
+        let mut state = StateRebuilder {
             app: parts.app,
             format,
             storage: storage.detach(),
@@ -216,40 +226,40 @@ impl Replica {
             snapshot: None,
         };
         let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
-        let is_new = found.is_new_cluster(&parts.begin, storage)?;
+        let is_new = replayed.is_new_cluster(&parts.mode, storage)?;
         let own_files = (!is_hosted).then(|| storage.clone());
-        let mut origin = Origin::load(own_files, found.stored(), parts.listed)?;
+        let mut origin = Origin::load(own_files, replayed.stored(), parts.listed)?;
 
         let mut divergence = Divergence::new(state.storage.clone());
         // A diverged node must not rejoin its cluster, but its data may still be recovered or
         // salvaged.
-        if !(is_new || origin.is_recovering() || matches!(parts.begin, Begin::Salvage)) {
+        if !(is_new || origin.is_recovering() || matches!(parts.mode, StartMode::Salvage)) {
             divergence.check_start()?;
         }
         origin.check_owner(&*state.app)?;
-        if let (Begin::Restore(path), false) = (&parts.begin, is_new) {
+        if let (StartMode::Restore(path), false) = (&parts.mode, is_new) {
             origin.check_backup(path, format)?;
         }
 
         // Rebuild the state up to the start of the log window.
         remove_leftovers(&mut state.storage);
-        if !found.is_blank() {
-            let applied = state.load(&found.index)?;
-            state.replay(&found, applied)?;
+        if !replayed.is_blank() {
+            let applied = state.load(&replayed.index)?;
+            state.replay(&replayed, applied)?;
         }
 
-        let is_blank = found.is_blank();
-        let base = found.records().snapshot().last.index;
-        let recovered = found.recovered;
-        let machine = match &parts.begin {
+        let is_blank = replayed.is_blank();
+        let base = replayed.records().snapshot().last.index;
+        let recovered = replayed.recovered;
+        let machine = match &parts.mode {
             // Only the first seed imports the backup, and sends the others the state as it would to
             // any newcomer. They read their copies just to identify them.
-            Begin::Restore(path) if is_new && seeds.first() != Some(&parts.id) => {
+            StartMode::Restore(path) if is_new && seeds.first() != Some(&parts.id) => {
                 let file = backup::read(path, format, |_| Ok(()));
                 origin.note_backup(Some(file.map_err(|error| backup::within(path, &error))?))?;
                 Machine::blank(config, recovered.vacant())
             }
-            Begin::Restore(path) if is_new => {
+            StartMode::Restore(path) if is_new => {
                 let names = state.import(path);
                 let (file, first) = names.map_err(|error| backup::within(path, &error))?;
                 let raft = recovered.found_after(config.clone(), first, seed);
@@ -266,11 +276,11 @@ impl Replica {
                     // it.
                     state.snapshot = None;
                     origin.prepared = Some(raft);
-                    let spare = (found.engine.open)(vec![0; settings.window()]);
+                    let spare = (replayed.engine.open)(vec![0; settings.window()]);
                     Machine::blank(config, spare.map_err(unusable)?.vacant())
                 }
             }
-            Begin::Recover(lost) if is_new => {
+            StartMode::Recover(lost) if is_new => {
                 let survivor = recovered.records().survivor().map_err(io::Error::other)?;
                 let raft = recovered.recover(config, base, seed);
                 let raft = raft.map_err(io::Error::other)?;
@@ -286,16 +296,16 @@ impl Replica {
 
         // A state on disk must not be ahead of the log. A prepared restore is exempt, because it
         // has no log yet.
-        let contained = state.app.applied_index().map(LogIndex::new);
+        let applied_at_start = state.app.applied_index().map(LogIndex::new);
         let (applied, last) = machine.raft().map_or_else(Default::default, |raft| {
             (raft.delivered(), raft.last().index)
         });
-        if let Some(contained) =
-            contained.filter(|index| *index > last && origin.prepared.is_none())
+        if let Some(ahead) =
+            applied_at_start.filter(|index| *index > last && origin.prepared.is_none())
         {
             return Err(invalid(format!(
-                "the state has applied index {contained}, and the log ends at {last}, so they do not \
-                 belong together; put the right directory back, or {REJOIN}"
+                "the state has applied index {ahead}, and the log ends at {last}, so they \
+                 do not belong together; put the right directory back, or {REJOIN}"
             )));
         }
 
@@ -309,7 +319,7 @@ impl Replica {
 
         let files = &state.storage;
         let quota = Quota::new(&settings, &*state.app)?;
-        divergence.contained = contained;
+        divergence.applied_at_start = applied_at_start;
         let mut verifier = Verifier::new(divergence);
         verifier.replayed = last;
         let own_shared = || Arc::new(Shared::new(parts.id, settings.queue_bytes_max));
@@ -329,7 +339,7 @@ impl Replica {
                 settings: settings.clone(),
                 peers: Default::default(),
                 format,
-                shared: found.shared.unwrap_or_else(own_shared),
+                shared: replayed.shared.unwrap_or_else(own_shared),
                 counters: Default::default(),
                 jobs: VecDeque::new(),
                 frame: vec![0; if is_hosted { 0 } else { parts.frame_bytes }],
@@ -341,13 +351,13 @@ impl Replica {
             reads: Default::default(),
             applying: Applying::new(state.app, applied),
             incoming: Incoming::new(Receiver::new(files.clone(), format)),
-            outgoing: Outgoing::new(Fetcher::new(found.journal.clone(), found.engine)),
+            outgoing: Outgoing::new(Fetcher::new(replayed.journal.clone(), replayed.engine)),
             store: Store::new(
-                (Log::new(found.journal.into_own()), found.index),
+                (Log::new(replayed.journal.into_own()), replayed.index),
                 (files.clone(), Saver::new(files.clone(), format)),
                 state.snapshot,
                 settings.snapshot_log_bytes_min,
-                contained,
+                applied_at_start,
                 quota,
             ),
             membership: Membership::new(state.roster, origin.addresses.clone()),

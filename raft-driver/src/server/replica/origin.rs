@@ -24,7 +24,7 @@ use raft_core::{EntryId, GroupId, Snapshot};
 use serde::{Deserialize, Serialize};
 
 use super::backup;
-use super::open::Begin;
+use super::open::StartMode;
 use crate::admission::Admission;
 use crate::data::REJOIN;
 use crate::disk::low_half;
@@ -128,14 +128,14 @@ fn superseded(cluster: u64) -> String {
 /// Whether this start creates a cluster, from a backup or from the directory. `records` is `None`
 /// if the journal is empty. Nothing is written.
 pub(super) fn is_new_cluster(
-    begin: &Begin,
+    mode: &StartMode,
     records: Option<&dyn Replay>,
     storage: &mut Storage,
 ) -> io::Result<bool> {
-    let lost = match begin {
-        Begin::Seeds | Begin::Salvage => return Ok(false),
-        Begin::Restore(_) => return Ok(records.is_none()),
-        Begin::Recover(lost) => lost.value(),
+    let lost = match mode {
+        StartMode::Seeds | StartMode::Salvage => return Ok(false),
+        StartMode::Restore(_) => return Ok(records.is_none()),
+        StartMode::Recover(lost) => lost.value(),
     };
 
     let empty = "it is empty, so it cannot be recovered from; start the node with `join`";

@@ -218,7 +218,7 @@ impl Outgoing {
         let Some((name, cut)) =
             name.and_then(|name| Some((name, store.index.cut(name.last.index)?)))
         else {
-            store.is_wanted = true;
+            store.is_snapshot_wanted = true;
             return;
         };
 
@@ -259,7 +259,7 @@ impl Outgoing {
             let bytes_max = entries_bytes.min(fetch.bytes_max() as usize);
             self.last_receiver = None;
             let plan = store.index.plan(fetch.after(), fetch.last(), bytes_max);
-            return Some(Task::Loan(fetch, plan));
+            return Some(Task::Entries(fetch, plan));
         }
 
         let (to, name, (offset, len)) = range?;
@@ -282,7 +282,7 @@ impl Outgoing {
         fetcher: &mut Fetcher,
     ) {
         match (fetcher.task.take(), &fetcher.result) {
-            (Some(Task::Loan(fetch, _)), Ok(prev)) => {
+            (Some(Task::Entries(fetch, _)), Ok(prev)) => {
                 self.fetches
                     .retain(|other| (other.to(), other.after()) != (fetch.to(), fetch.after()));
 
@@ -306,7 +306,7 @@ impl Outgoing {
             }
             // A failed read does not prove damage: the entries may have been dropped meanwhile, or
             // the record of their compaction was not written yet.
-            (Some(Task::Loan(fetch, plan)), Err(error)) => {
+            (Some(Task::Entries(fetch, plan)), Err(error)) => {
                 if fetch.after() >= store.index.start().index && plan.is_covered() {
                     self.give_up_log(env, &fetch, error.to_string());
                 }
@@ -327,8 +327,10 @@ impl Outgoing {
                 if let Err(error) = result {
                     env.counters.snapshots_failed += 1;
                     env.report(Event::StorageDamaged(error.to_string()));
-                    if let Some(kept) = store.snapshot.as_mut().filter(|kept| kept.name == name) {
-                        kept.is_sendable = false;
+                    if let Some(stored) =
+                        store.snapshot.as_mut().filter(|stored| stored.name == name)
+                    {
+                        stored.is_sendable = false;
                     }
                 } else if send_chunks(env, raft, link, (to, transfer), offset, &fetcher.bytes) {
                     return;

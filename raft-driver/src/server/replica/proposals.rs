@@ -23,7 +23,7 @@ use raft_core::{Entry, EntryId, LogIndex, Term};
 
 use super::clock::LeaderClock;
 use super::env::Env;
-use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED};
+use super::forwarded::{FORGOTTEN, Forwarded, ForwardedStatus, REFUSED};
 use super::membership;
 use super::runs::Bundles;
 use crate::message::{DriverMessage, Number};
@@ -200,7 +200,7 @@ impl Proposals {
             if env.format.has_envelopes {
                 envelope::set_clocks(&mut bytes, wall, monotonic);
                 if envelope::is_change(&bytes) {
-                    let verdict = membership::judge(env, raft, &bytes);
+                    let verdict = membership::check_change(env, raft, &bytes);
                     envelope::set_verdict(&mut bytes, raft.group(), verdict);
                 }
             }
@@ -283,20 +283,20 @@ impl Proposals {
 
         let is_valid = !env.format.has_envelopes || Envelope::read(command).is_some();
         let has_room = self.queued_bytes < QUEUED_BYTES_MAX.min(env.queued_bytes_max);
-        let index = match self.forwarded.fate(from, number) {
+        let index = match self.forwarded.status(from, number) {
             None => FORGOTTEN,
             // A retransmission gets the same answer, and is not proposed again.
-            Some(Fate::Answered(index)) => *index,
-            Some(Fate::Absent) if !is_valid => REFUSED,
-            Some(fate @ Fate::Absent) if has_room => {
-                *fate = Fate::Queued;
+            Some(ForwardedStatus::Answered(index)) => *index,
+            Some(ForwardedStatus::Absent) if !is_valid => REFUSED,
+            Some(status @ ForwardedStatus::Absent) if has_room => {
+                *status = ForwardedStatus::Queued;
                 self.queued_bytes += cost(command);
                 self.queue
                     .push_back(Queued::Forwarded(from, number, command.to_vec()));
                 return;
             }
             // The queue is full, or has the command already. There is no answer yet.
-            Some(Fate::Absent | Fate::Queued) => return,
+            Some(ForwardedStatus::Absent | ForwardedStatus::Queued) => return,
         };
         self.answer(env, link, from, number, index);
     }
@@ -311,8 +311,8 @@ impl Proposals {
         number: Number,
         index: LogIndex,
     ) {
-        if let Some(fate) = self.forwarded.fate(to, number) {
-            *fate = Fate::Answered(index);
+        if let Some(status) = self.forwarded.status(to, number) {
+            *status = ForwardedStatus::Answered(index);
         }
         let id = EntryId::new(index, self.forwarded.term);
         env.send(link, to, DriverMessage::Taken { number, id });

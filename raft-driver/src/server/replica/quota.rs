@@ -14,7 +14,7 @@ use clocks::Instant;
 
 use super::Replica;
 use super::env::Env;
-use crate::server::applier::{App, Look};
+use crate::server::applier::{App, StateAccess};
 use crate::server::call::Reply;
 use crate::server::prelude::*;
 use crate::server::shared::OVERHEAD_BYTES;
@@ -161,7 +161,7 @@ impl Replica {
                 // An earlier attempt may have been applied. Only a linearizable read can tell.
                 Some(key) => {
                     self.pacing.is_urgent = true;
-                    self.reads.push(Look::Key(key.into()), reply);
+                    self.reads.push(StateAccess::Key(key.into()), reply);
                 }
                 None => reply.fail(Error::StateFull),
             }

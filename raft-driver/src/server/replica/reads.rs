@@ -11,14 +11,14 @@ use raft_core::{ReadOutcome, ReadTicket};
 
 use super::env::Env;
 use crate::server::Machine;
-use crate::server::applier::{Batch, Item, Look};
+use crate::server::applier::{Batch, Item, StateAccess};
 use crate::server::call::Reply;
 use crate::server::prelude::*;
 
 #[derive(Default)]
 pub(super) struct Reads {
     /// Reads without a ticket. Every turn tries to get one for them.
-    waiting: Vec<(Look, Reply)>,
+    waiting: Vec<(StateAccess, Reply)>,
     /// The tickets in flight.
     asked: Vec<Round>,
     /// The latest time for which this node is known to have delivered all committed entries.
@@ -32,15 +32,15 @@ pub(super) struct Reads {
 struct Round {
     ticket: ReadTicket,
     began: Instant,
-    reads: Vec<(Look, Reply)>,
+    reads: Vec<(StateAccess, Reply)>,
 }
 
 /// The most tickets in flight. More would only wait for the same heartbeat rounds.
 const TICKETS_MAX: usize = 16;
 
 impl Reads {
-    pub(super) fn push(&mut self, look: Look, reply: Reply) {
-        self.waiting.push((look, reply));
+    pub(super) fn push(&mut self, access: StateAccess, reply: Reply) {
+        self.waiting.push((access, reply));
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -102,8 +102,8 @@ impl Reads {
                     // The node uses no leases, so no clock check is needed.
                     ReadOutcome::Ready { .. } if raft.has_matched_leader() => {
                         self.confirmed = self.confirmed.max(Some(round.began));
-                        for (look, reply) in round.reads {
-                            batch.push(Item::Look(look, reply));
+                        for (access, reply) in round.reads {
+                            batch.push(Item::StateAccess(access, reply));
                         }
                     }
                     // `Ready` alone is not enough: a log that differs from the leader's can be long

@@ -9,8 +9,8 @@ use node_io::Directory as _;
 use raft_core::{Config, Entries, Entry, EntryId, EntryKind, LogIndex, Snapshot};
 
 use super::backup;
-use super::open::{Found, invalid, unusable};
-use super::store::Kept;
+use super::open::{ReplayedJournal, invalid, unusable};
+use super::store::StoredSnapshot;
 use crate::data::REJOIN;
 use crate::files::snapshots::{file_of, name_of};
 use crate::protocol::{CUT_SIZE, Hosted, Stored};
@@ -26,16 +26,16 @@ use crate::server::storage::index::Index;
 use crate::server::storage::saver::Saver;
 
 /// The state machine and the list of members while they are being rebuilt.
-pub(super) struct Rebuilt {
+pub(super) struct StateRebuilder {
     pub(super) app: Box<dyn App>,
     pub(super) format: Format,
     pub(super) storage: Storage,
     pub(super) roster: Roster,
     /// The snapshot file that the state is based on, if there is one.
-    pub(super) snapshot: Option<Kept>,
+    pub(super) snapshot: Option<StoredSnapshot>,
 }
 
-impl Rebuilt {
+impl StateRebuilder {
     /// Restores the newest snapshot that the journal names, and returns its last index.
     pub(super) fn load(&mut self, index: &Index) -> io::Result<LogIndex> {
         let files: Vec<_> = self
@@ -103,17 +103,21 @@ impl Rebuilt {
         name.size = size;
         let is_sendable = loaded.content == Content::Full;
         self.roster = loaded.roster;
-        self.snapshot = Some(Kept { name, is_sendable });
+        self.snapshot = Some(StoredSnapshot { name, is_sendable });
         Ok(loaded.tail)
     }
 
     /// Reads the entries between `applied` and the start of the log window from the journal, and
     /// applies them. The protocol delivers the later ones.
-    pub(super) fn replay(&mut self, found: &Found, mut applied: LogIndex) -> io::Result<()> {
-        let base = found.records().snapshot().last.index;
-        let mut fetcher = Fetcher::new(found.journal.clone(), found.engine);
+    pub(super) fn replay(
+        &mut self,
+        replayed: &ReplayedJournal,
+        mut applied: LogIndex,
+    ) -> io::Result<()> {
+        let base = replayed.records().snapshot().last.index;
+        let mut fetcher = Fetcher::new(replayed.journal.clone(), replayed.engine);
         while applied < base {
-            fetcher.read_entries(&found.index.plan(applied, base, 4 << 20))?;
+            fetcher.read_entries(&replayed.index.plan(applied, base, 4 << 20))?;
             let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
             self.apply(entries.inspect(|entry| applied = entry.id.index))?;
         }
@@ -199,7 +203,7 @@ impl Rebuilt {
         let mut saver = Saver::new(self.storage.clone(), self.format);
         let name = saver.save(export, &self.roster, last)?;
         let is_sendable = true;
-        self.snapshot = Some(Kept { name, is_sendable });
+        self.snapshot = Some(StoredSnapshot { name, is_sendable });
         Ok(name)
     }
 

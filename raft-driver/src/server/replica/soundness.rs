@@ -74,7 +74,7 @@ fn has_reached(env: &Env, raft: &Machine, node: NodeId, index: LogIndex) -> bool
         None if env.is_hosted() => false,
         // The member may run a release without summaries, so go by its match index.
         None => {
-            let required = index.max(env.caught_up()).max(LogIndex::new(1));
+            let required = index.max(env.caught_up_index()).max(LogIndex::new(1));
             raft.is_leader() && raft.matched(node) >= Some(required)
         }
     }

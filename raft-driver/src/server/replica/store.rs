@@ -28,7 +28,7 @@ use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::storage::Storage;
 use crate::server::storage::index::Index;
-use crate::server::storage::log::{Chores, Log};
+use crate::server::storage::log::{Log, Maintenance};
 use crate::server::storage::saver::{Saver, Task};
 use crate::server::{Error, Event, Stop};
 
@@ -40,7 +40,7 @@ const RETAINED_BYTES_UNSIZED: u64 = 1 << 30;
 
 /// A snapshot whose file exists.
 #[derive(Clone, Copy)]
-pub(super) struct Kept {
+pub(super) struct StoredSnapshot {
     pub(super) name: Snapshot,
     /// The file holds the state, and is not known to be damaged.
     pub(super) is_sendable: bool,
@@ -54,7 +54,7 @@ enum Saving {
     /// The save job is to write the frozen state.
     Writing(Content),
     /// The file is durable, and waits for the record of its cut.
-    Saved(Kept),
+    Saved(StoredSnapshot),
 }
 
 pub(super) struct Store {
@@ -63,14 +63,14 @@ pub(super) struct Store {
     /// When the running journal job was started.
     write_started: Instant,
     /// Maintenance for the next journal job.
-    chores: Chores,
+    maintenance: Maintenance,
     pub(super) index: Index,
     /// The clone through which all jobs but the journal's are cancelled.
     storage: Storage,
     /// `None` while the save job runs.
     saver: Option<Box<Saver>>,
     tasks: VecDeque<Task>,
-    pub(super) snapshot: Option<Kept>,
+    pub(super) snapshot: Option<StoredSnapshot>,
     saving: Saving,
     /// Delays the next snapshot after a failure, or after an export.
     backoff: Backoff,
@@ -83,9 +83,9 @@ pub(super) struct Store {
     log_bytes_min: u64,
     /// For a state on disk: its applied index when the node started. It cannot be frozen at an
     /// earlier entry. `None` for a state in memory.
-    contained: Option<LogIndex>,
+    applied_at_start: Option<LogIndex>,
     /// A member needs a snapshot, and none that exists will do.
-    pub(super) is_wanted: bool,
+    pub(super) is_snapshot_wanted: bool,
     /// Whether this group may make such a snapshot now. A host of many groups lets only a few of
     /// them do so at a time.
     pub(super) may_export: bool,
@@ -96,7 +96,7 @@ pub(super) struct Store {
     /// Callers that wait for a snapshot at or after an index.
     requests: Vec<(LogIndex, Reply)>,
     /// An entry has found no room in the window.
-    pub(super) is_cramped: bool,
+    pub(super) is_window_full: bool,
     /// A write has found the disk full, and no snapshot has made room since.
     is_disk_full: bool,
     /// The host's journal is too long, so the log is to be dropped even if a member needs it.
@@ -107,18 +107,18 @@ impl Store {
     pub(super) fn new(
         (log, index): (Log, Index),
         (storage, saver): (Storage, Saver),
-        snapshot: Option<Kept>,
+        snapshot: Option<StoredSnapshot>,
         log_bytes_min: u64,
-        contained: Option<LogIndex>,
+        applied_at_start: Option<LogIndex>,
         mut quota: Quota,
     ) -> Self {
-        if let Some(kept) = snapshot.filter(|kept| kept.is_sendable) {
-            quota.note_snapshot(kept.name.size, Instant::ZERO);
+        if let Some(stored) = snapshot.filter(|stored| stored.is_sendable) {
+            quota.note_snapshot(stored.name.size, Instant::ZERO);
         }
         Store {
             log: Some(Box::new(log)),
             write_started: Instant::ZERO,
-            chores: Chores::default(),
+            maintenance: Maintenance::default(),
             index,
             storage,
             saver: Some(Box::new(saver)),
@@ -130,13 +130,13 @@ impl Store {
             pruned: Vec::new(),
             quota,
             log_bytes_min,
-            contained,
-            is_wanted: false,
+            applied_at_start,
+            is_snapshot_wanted: false,
             may_export: true,
             is_sending: false,
             replaces_copies: false,
             requests: Vec::new(),
-            is_cramped: false,
+            is_window_full: false,
             is_disk_full: false,
             is_shedding: false,
         }
@@ -152,7 +152,7 @@ impl Store {
         let is_idle = matches!(self.saving, Saving::Idle)
             && self.saver.is_some()
             && self.planned.is_none()
-            && self.chores == Chores::default()
+            && self.maintenance == Maintenance::default()
             && !(self.is_exporting() || self.is_shedding);
         let idle = self.log.as_mut().filter(|_| is_idle);
         idle.map(|log| log.batch = Default::default()).is_some()
@@ -161,13 +161,15 @@ impl Store {
     /// Whether a snapshot holds a second copy of a state on disk, and is to be replaced.
     fn has_copy(&self) -> bool {
         self.replaces_copies
-            && self.contained.is_some()
-            && self.snapshot.is_some_and(|kept| kept.is_sendable)
+            && self.applied_at_start.is_some()
+            && self.snapshot.is_some_and(|stored| stored.is_sendable)
     }
 
     /// Whether a snapshot for a member is wanted, or still takes extra room.
     pub(super) fn is_exporting(&self) -> bool {
-        self.is_wanted || self.has_copy() || (self.is_sending && self.contained.is_some())
+        self.is_snapshot_wanted
+            || self.has_copy()
+            || (self.is_sending && self.applied_at_start.is_some())
     }
 
     pub(super) const fn is_writing(&self) -> bool {
@@ -191,13 +193,13 @@ impl Store {
 
     pub(super) fn snapshot_index(&self) -> LogIndex {
         self.snapshot
-            .map_or(LogIndex::ZERO, |kept| kept.name.last.index)
+            .map_or(LogIndex::ZERO, |stored| stored.name.last.index)
     }
 
     /// The current snapshot, if it can be sent and reaches at least `index`.
     pub(super) fn sendable(&self, index: LogIndex) -> Option<Snapshot> {
-        let kept = self.snapshot.filter(|kept| kept.is_sendable)?;
-        Some(kept.name).filter(|name| name.last.index >= index)
+        let stored = self.snapshot.filter(|stored| stored.is_sendable)?;
+        Some(stored.name).filter(|name| name.last.index >= index)
     }
 
     /// Tells the handles whether the state may be full, and returns that.
@@ -214,9 +216,10 @@ impl Store {
 
         if let Some(log) = &mut self.log {
             log.take(raft);
-            log.chores = mem::take(&mut self.chores);
+            log.maintenance = mem::take(&mut self.maintenance);
         }
-        let has_work = |log: &mut Box<Log>| log.append.is_some() || log.chores != Chores::default();
+        let has_work =
+            |log: &mut Box<Log>| log.append.is_some() || log.maintenance != Maintenance::default();
         if let Some(log) = self.log.take_if(has_work) {
             self.write_started = env.now;
             env.start(Work::Journal(log));
@@ -252,13 +255,16 @@ impl Store {
         let is_full_record = append.summary.full.is_some();
         if let Some(name) = append.summary.replaces() {
             // The record has replaced all earlier ones, so there is nothing left to drop.
-            self.chores.drop_before = None;
+            self.maintenance.drop_before = None;
             self.is_shedding = false;
-            if self.snapshot.is_none_or(|kept| kept.name.last != name.last) {
+            if self
+                .snapshot
+                .is_none_or(|stored| stored.name.last != name.last)
+            {
                 let is_sendable = true;
                 self.quota.note_snapshot(name.size, env.now);
                 // A snapshot without bytes is the initial state, and need not have a file.
-                self.snapshot = (name.size > 0).then_some(Kept { name, is_sendable });
+                self.snapshot = (name.size > 0).then_some(StoredSnapshot { name, is_sendable });
             }
         }
         self.index.push(position, 0, append.bytes, append.summary);
@@ -310,12 +316,12 @@ impl Store {
         match (saved, &self.saving) {
             (Some(Ok(name)), &Saving::Writing(content)) => {
                 let is_sendable = content == Content::Full;
-                self.saving = Saving::Saved(Kept { name, is_sendable });
+                self.saving = Saving::Saved(StoredSnapshot { name, is_sendable });
                 self.adopt(env);
             }
             (Some(Err(error)), _) => {
                 self.saving = Saving::Idle;
-                self.chores.release_space |= error.kind() == ErrorKind::StorageFull;
+                self.maintenance.release_space |= error.kind() == ErrorKind::StorageFull;
                 self.backoff.fail(env);
                 env.counters.snapshots_failed += 1;
                 env.report(Event::SnapshotFailed(error.to_string()));
@@ -329,10 +335,10 @@ impl Store {
 
     /// Makes a saved snapshot the current one, once the record of its cut is durable.
     fn adopt(&mut self, env: &mut Env) {
-        let Saving::Saved(kept) = self.saving else {
+        let Saving::Saved(stored) = self.saving else {
             return;
         };
-        let index = kept.name.last.index;
+        let index = stored.name.last.index;
         if self.index.cut(index).is_none() {
             // If a later cut is durable, this one was never written. Give the snapshot up, and make
             // the next review prune files again.
@@ -343,18 +349,18 @@ impl Store {
             return;
         }
 
-        self.snapshot = Some(kept);
+        self.snapshot = Some(stored);
         self.saving = Saving::Idle;
         self.backoff = Backoff::default();
-        if self.contained.is_some() && kept.is_sendable {
+        if self.applied_at_start.is_some() && stored.is_sendable {
             // The member that needs this export asks for it again with the next heartbeat. No
             // checkpoint may replace it before that.
             self.backoff.fail(env);
         }
-        if kept.is_sendable {
-            self.is_wanted = false;
+        if stored.is_sendable {
+            self.is_snapshot_wanted = false;
             let next = env.now.saturating_add(env.election_max);
-            self.quota.note_snapshot(kept.name.size, next);
+            self.quota.note_snapshot(stored.name.size, next);
         }
 
         // When space is short, drop the log even if a member needs it. The `|` clears both flags.
@@ -365,7 +371,7 @@ impl Store {
         env.counters.snapshots_saved += 1;
         env.report(Event::SnapshotSaved {
             index: index.value(),
-            bytes: kept.name.size,
+            bytes: stored.name.size,
         });
     }
 
@@ -378,24 +384,24 @@ impl Store {
     /// Drops the records before the first cut. A host's journal may still have records that were
     /// dropped before the start.
     pub(super) fn drop_unindexed(&mut self) {
-        self.chores.drop_before = self.index.cuts().next().map(|cut| cut.position);
+        self.maintenance.drop_before = self.index.cuts().next().map(|cut| cut.position);
     }
 
     /// Drops the log before the last cut at or before `index`. The next journal job frees its
     /// space.
     fn drop_until(&mut self, index: LogIndex) {
         if let Some(position) = self.index.drop_until(index) {
-            self.chores.drop_before = Some(position);
+            self.maintenance.drop_before = Some(position);
             // A state on disk is due for a checkpoint long before its log is that large.
-            let snapshot = self.snapshot.filter(|_| self.contained.is_none());
-            self.chores.cycle_bytes = snapshot.map_or(0, |kept| kept.name.size);
+            let snapshot = self.snapshot.filter(|_| self.applied_at_start.is_none());
+            self.maintenance.cycle_bytes = snapshot.map_or(0, |stored| stored.name.size);
         }
     }
 
     /// Drops the log and the snapshots that neither this node nor a member needs. Members need the
     /// log after `needed`, and the snapshots that are being `sent`.
     pub(super) fn review(&mut self, needed: LogIndex, sent: impl Iterator<Item = Snapshot>) {
-        let Some(Kept { name, .. }) = self.snapshot else {
+        let Some(StoredSnapshot { name, .. }) = self.snapshot else {
             return;
         };
 
@@ -416,7 +422,7 @@ impl Store {
 
         let sizes = kept.iter().map(|name| name.size);
         let retained_max = match self.quota.state_bytes() {
-            0 if self.contained.is_some() => RETAINED_BYTES_UNSIZED,
+            0 if self.applied_at_start.is_some() => RETAINED_BYTES_UNSIZED,
             // Beyond this a snapshot is much cheaper to send, and the log would only fill the disk.
             bytes => sizes
                 .fold(bytes, u64::max)

@@ -100,7 +100,7 @@ impl Verifier {
     /// may take longer than any deadline.
     pub(super) fn handle_frozen(&self, index: LogIndex, deadlines: &mut Deadlines) {
         let served = self.callers.iter().filter(|(at, ..)| *at <= index);
-        served.for_each(|(.., reply)| deadlines.lift(reply));
+        served.for_each(|(.., reply)| deadlines.remove_deadline(reply));
     }
 
     /// Records this node's digest. If it could not be computed, the calls that wait for it fail.

@@ -9,14 +9,14 @@ use quorum::NodeId;
 use raft_core::{ENTRY_HEADER_BYTES, Entries, EntryId, Fetch, Snapshot};
 
 use super::index::Plan;
-use super::stream::{Place, Records};
+use super::stream::{RecordAddress, Records};
 use crate::files::snapshots::file_of;
 use crate::protocol::Engine;
 use crate::server::prelude::*;
 
 pub(crate) enum Task {
     /// Reads the entries that a fetch asks for from the journal.
-    Loan(Fetch, Plan),
+    Entries(Fetch, Plan),
     /// Reads `len` bytes of a snapshot file.
     Chunks {
         to: NodeId,
@@ -30,7 +30,7 @@ impl Task {
     /// The member that the bytes are for.
     pub(crate) const fn to(&self) -> NodeId {
         match self {
-            Task::Loan(fetch, _) => fetch.to(),
+            Task::Entries(fetch, _) => fetch.to(),
             Task::Chunks { to, .. } => *to,
         }
     }
@@ -40,7 +40,7 @@ pub(crate) struct Fetcher {
     journal: Records,
     engine: Engine,
     /// The batch that was read last, since one may serve many fetches.
-    batch: Option<(Place, Batch)>,
+    batch: Option<(RecordAddress, Batch)>,
     /// The snapshot file that was read last, kept open for the next chunks.
     snapshot: Option<(Snapshot, Reader)>,
     /// The task to run. It stays here afterwards, until its result is sent.
@@ -74,7 +74,7 @@ impl Fetcher {
     pub(crate) fn run(&mut self) {
         let task = self.task.take();
         self.result = match &task {
-            Some(Task::Loan(_, plan)) => self.read_entries(plan),
+            Some(Task::Entries(_, plan)) => self.read_entries(plan),
             Some(Task::Chunks {
                 name, offset, len, ..
             }) => self.read_snapshot(name, *offset, *len).map(|()| name.last),

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use raft_core::{EntryId, LogIndex, Snapshot};
 
-use super::stream::Place;
+use super::stream::RecordAddress;
 use crate::protocol::{CUT_SIZE, Record};
 use crate::server::prelude::*;
 
@@ -49,7 +49,7 @@ impl Summary {
 /// The entries of one record that no later record has replaced.
 #[derive(Clone, Copy)]
 pub(crate) struct Span {
-    pub(crate) position: Place,
+    pub(crate) position: RecordAddress,
     /// The record's number within the batch at `position`.
     pub(crate) record: usize,
     pub(crate) last: LogIndex,
@@ -61,7 +61,7 @@ pub(crate) struct Span {
 pub(crate) struct Cut {
     pub(crate) name: Snapshot,
     pub(crate) configuration: Vec<u8>,
-    pub(crate) position: Place,
+    pub(crate) position: RecordAddress,
     /// [`Index::end`] after the cut's record. The record itself does not count as new log, because
     /// most of its entries were written before.
     offset: u64,
@@ -95,7 +95,13 @@ pub(crate) struct Index {
 
 impl Index {
     /// Adds a record that was written at `position`, and takes `bytes` on disk.
-    pub(crate) fn push(&mut self, position: Place, record: usize, bytes: u64, summary: Summary) {
+    pub(crate) fn push(
+        &mut self,
+        position: RecordAddress,
+        record: usize,
+        bytes: u64,
+        summary: Summary,
+    ) {
         if summary.replaces().is_some() {
             self.spans.clear();
             self.cuts.clear();
@@ -164,7 +170,7 @@ impl Index {
 
     /// Forgets everything before the last cut at or before `index`. Returns the position at which
     /// the journal then begins, or `None` if nothing was dropped.
-    pub(crate) fn drop_until(&mut self, index: LogIndex) -> Option<Place> {
+    pub(crate) fn drop_until(&mut self, index: LogIndex) -> Option<RecordAddress> {
         let kept = self.cut_until(index)?;
         let start = kept.name.last.index;
         let position = kept.position;

@@ -9,7 +9,7 @@ use raft_core::Ticket;
 
 use super::Storage;
 use super::index::Summary;
-use super::stream::Place;
+use super::stream::RecordAddress;
 use crate::server::Machine;
 
 /// The journal's stream for all records, as in [`Files`](crate::Files).
@@ -27,14 +27,14 @@ pub(crate) struct Append {
     pub(crate) summary: Summary,
     pub(crate) bytes: u64,
     /// Where the record was written, once it has been.
-    pub(crate) position: Option<Place>,
+    pub(crate) position: Option<RecordAddress>,
 }
 
 /// Maintenance of the journal, which no entry waits for.
 #[derive(Clone, Copy, PartialEq, Default)]
-pub(crate) struct Chores {
+pub(crate) struct Maintenance {
     /// Drop the records before this position.
-    pub(crate) drop_before: Option<Place>,
+    pub(crate) drop_before: Option<RecordAddress>,
     /// With `drop_before`: how many bytes of log are expected until the next snapshot.
     pub(crate) cycle_bytes: u64,
     /// Give up the journal's reserve and spare segments, because the disk is full.
@@ -46,7 +46,7 @@ pub(crate) struct Log {
     pub(crate) journal: Option<Journal<Storage>>,
     pub(crate) batch: Batch,
     pub(crate) append: Option<Append>,
-    pub(crate) chores: Chores,
+    pub(crate) maintenance: Maintenance,
     /// The last write found the disk full, and needed the journal's reserve.
     pub(crate) was_full: bool,
 }
@@ -57,7 +57,7 @@ impl Log {
             journal,
             batch: Batch::new(),
             append: None,
-            chores: Chores::default(),
+            maintenance: Maintenance::default(),
             was_full: false,
         }
     }
@@ -81,24 +81,24 @@ impl Log {
 
     /// Whether the next run is expected to take too long for the event loop's thread.
     pub(crate) fn is_long(&self) -> bool {
-        self.chores != Chores::default() || self.batch.len() > 256 << 10
+        self.maintenance != Maintenance::default() || self.batch.len() > 256 << 10
     }
 
     pub(crate) fn run(&mut self) -> Result<(), Error> {
         let shared = Error::Misuse("only the host writes a shared journal");
         let journal = self.journal.as_mut().ok_or(shared)?;
 
-        let chores = mem::take(&mut self.chores);
-        if let Some(Place::Batch(position)) = chores.drop_before {
+        let maintenance = mem::take(&mut self.maintenance);
+        if let Some(RecordAddress::Batch(position)) = maintenance.drop_before {
             // Keep dropped segments for reuse. The log grows back to this length in any case, and
             // new segments are written twice.
-            let spare_bytes = chores
+            let spare_bytes = maintenance
                 .cycle_bytes
                 .saturating_add(Options::new().spare_bytes);
             journal.set_spare_bytes(spare_bytes);
             journal.drop_before(position)?;
         }
-        if chores.release_space {
+        if maintenance.release_space {
             journal.release_space();
         }
 
@@ -117,7 +117,7 @@ impl Log {
             journal.release_space();
             written = write(journal, &mut self.batch);
         }
-        append.position = Some(Place::Batch(written?));
+        append.position = Some(RecordAddress::Batch(written?));
         Ok(())
     }
 }

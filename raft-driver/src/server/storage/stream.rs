@@ -23,7 +23,7 @@ pub(crate) const OVERHEAD_BYTES: u64 = 24;
 
 /// The address of a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum RecordAddress {
     /// In a replica's own journal: the position of the record's batch.
     Batch(Position),
     /// In a stream: the record's number.
@@ -40,15 +40,16 @@ pub(crate) enum Records {
 
 impl Records {
     /// Reads the batch at a position. For a stream, it returns a batch of only the numbered record.
-    pub(crate) fn read(&mut self, place: Place) -> Result<Batch, Error> {
-        match (self, place) {
-            (Records::Own(journal), Place::Batch(position)) => journal.read(position),
-            (Records::Stream(stream, _), Place::Number(number)) => {
+    pub(crate) fn read(&mut self, address: RecordAddress) -> Result<Batch, Error> {
+        match (self, address) {
+            (Records::Own(journal), RecordAddress::Batch(position)) => journal.read(position),
+            (Records::Stream(stream, _), RecordAddress::Number(number)) => {
                 let mut batch = Batch::new();
                 batch.push(0, &[&stream.read(number)?]);
                 Ok(batch)
             }
-            (Records::Own(_), Place::Number(_)) | (Records::Stream(..), Place::Batch(_)) => {
+            (Records::Own(_), RecordAddress::Number(_))
+            | (Records::Stream(..), RecordAddress::Batch(_)) => {
                 Err(Error::Misuse("the place is not one of this journal"))
             }
         }

@@ -12,7 +12,7 @@ use crate::protocol::Server;
 use crate::server::Machine;
 use crate::server::job::Job;
 use crate::server::prelude::*;
-use crate::server::replica::open::Begin;
+use crate::server::replica::open::StartMode;
 use crate::server::{Handle, Settings, StateMachine};
 use crate::testing::host::handle_of;
 use crate::testing::network::{Chaos, micros};
@@ -44,15 +44,15 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         assert!(!self.node(id).is_running(), "node {id} runs already");
         settings.check()?;
 
-        let begin = match (backup, lost) {
-            (Some(backup), _) => Begin::Restore(backup.to_owned()),
-            (None, Some(lost)) => Begin::Recover(lost),
-            (None, None) => Begin::Seeds,
+        let mode = match (backup, lost) {
+            (Some(backup), _) => StartMode::Restore(backup.to_owned()),
+            (None, Some(lost)) => StartMode::Recover(lost),
+            (None, None) => StartMode::Seeds,
         };
         let listed = members
             .iter()
             .map(|(id, address)| (NodeId::new(*id), address.clone()));
-        let shared = self.launch(id, settings, listed.collect(), begin, state)?;
+        let shared = self.launch(id, settings, listed.collect(), mode, state)?;
         Ok(handle_of(&shared, settings))
     }
 

@@ -1,6 +1,6 @@
 //! Assigns the slots of new groups to hosts, and moves members between hosts.
 
-use super::{Applied, Catalog, Duty, Group, Seat, unknown_host};
+use super::{Applied, Catalog, Group, HostState, ReplicaSlot, unknown_host};
 use crate::server::host::placement::Choice;
 use crate::server::prelude::*;
 
@@ -9,7 +9,7 @@ impl Catalog {
     pub(super) fn is_serving(&self, host: u64) -> bool {
         self.hosts
             .get(&host)
-            .is_some_and(|known| known.duty == Duty::Serving && known.disk.is_some())
+            .is_some_and(|known| known.duty == HostState::Serving && known.disk.is_some())
     }
 
     pub(super) fn check_serving(&self, host: u64) -> Result<(), String> {
@@ -27,7 +27,7 @@ impl Catalog {
         let groups = self
             .groups
             .iter()
-            .filter(|(_, group)| group.seat(host).is_some());
+            .filter(|(_, group)| group.slot_on(host).is_some());
         groups.map(|(id, _)| *id).collect()
     }
 
@@ -103,8 +103,8 @@ impl Catalog {
         let unknown = || format!("there is no group {name:?}");
         let (id, group) = self.find(name).ok_or_else(unknown)?;
         let is_sound =
-            |slot: &&Seat| slot.host != from && !slot.is_new && !down.contains(&slot.host);
-        let others_suffice = 2 * group.seats.iter().filter(is_sound).count() > group.seats.len();
+            |slot: &&ReplicaSlot| slot.host != from && !slot.is_new && !down.contains(&slot.host);
+        let others_suffice = 2 * group.slots.iter().filter(is_sound).count() > group.slots.len();
 
         match (group.stays(from), group.stays(to)) {
             (false, _) if !self.hosts.contains_key(&from) => Err(unknown_host(from)),
@@ -120,7 +120,7 @@ impl Catalog {
                  hosts are up, or move the member to another host"
             )),
             // The member is still being copied. A repeated call must not restart the copy.
-            (true, true) if group.seat(from).is_some_and(|slot| slot.is_new) => Ok(Vec::new()),
+            (true, true) if group.slot_on(from).is_some_and(|slot| slot.is_new) => Ok(Vec::new()),
             (true, true) => Ok(self.renew(id, from).into()),
             (true, false) => {
                 self.check_serving(to)?;
@@ -141,15 +141,15 @@ pub(in crate::server::host) fn describe(group: &Group) -> String {
 
 /// Refuses to move a founder that is restoring a backup, or to add a slot to a full group.
 pub(super) fn check_move(group: &Group, from: u64, to: u64) -> Result<(), String> {
-    let is_founder = group.founder == group.seat(from).map(|slot| slot.number);
+    let is_founder = group.founder == group.slot_on(from).map(|slot| slot.number);
     // The new founder's machine may have a different file at the backup's path.
     if is_founder && group.backup.is_some() {
         let group = describe(group);
         Err(format!(
             "host {from} is restoring {group} from its backup; wait for that, or destroy the group"
         ))
-    } else if group.is_full() && group.seat(to).is_none() {
-        let leaving = group.seats.iter().filter(|slot| slot.is_leaving);
+    } else if group.is_full() && group.slot_on(to).is_none() {
+        let leaving = group.slots.iter().filter(|slot| slot.is_leaving);
         let hosts: Vec<u64> = leaving.map(|slot| slot.host).collect();
         let group = describe(group);
         Err(format!(

@@ -13,7 +13,7 @@ use quorum::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::placing::check_move;
-use super::{Applied, CATALOG, Catalog, Command, Duty, Group};
+use super::{Applied, CATALOG, Catalog, Command, Group, HostState};
 use crate::server::host::placement::Choice;
 use crate::server::prelude::*;
 
@@ -21,7 +21,7 @@ use crate::server::prelude::*;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(in crate::server::host) struct Plan {
     /// For a drain: the host that is to keep no slot, and its new duty.
-    drained: Option<(u64, Duty)>,
+    drained: Option<(u64, HostState)>,
     /// For each group that changes: its id, the epoch that the plan is based on, and its hosts in
     /// order of preference for leadership. At most one host differs from those of that epoch.
     groups: Vec<(u32, u64, Vec<u64>)>,
@@ -156,7 +156,7 @@ impl Catalog {
             let mut group = self.take(new_id).ok_or_else(outdated)?;
             let rank = |host| hosts.iter().position(|planned| *planned == host);
             group
-                .seats
+                .slots
                 .sort_by_key(|slot| rank(slot.host).unwrap_or(usize::MAX));
             self.put(new_id, group);
             changed.extend([old_id, new_id]);

@@ -10,7 +10,7 @@
 //! fewest groups.
 
 use super::placing::{check_move, describe};
-use super::{Applied, CATALOG, Catalog, Duty, Group, MEMBERS_MAX, Seat, unknown_host};
+use super::{Applied, CATALOG, Catalog, Group, HostState, MEMBERS_MAX, ReplicaSlot, unknown_host};
 use crate::server::prelude::*;
 
 impl Catalog {
@@ -60,18 +60,18 @@ impl Catalog {
         let group = self
             .groups
             .get(&CATALOG)
-            .filter(|group| group.seats.len() < MEMBERS_MAX)?;
+            .filter(|group| group.slots.len() < MEMBERS_MAX)?;
         let mut hosts = self.hosts.keys().copied();
-        hosts.find(|host| self.is_serving(*host) && group.seat(*host).is_none())
+        hosts.find(|host| self.is_serving(*host) && group.slot_on(*host).is_none())
     }
 
     /// Moves all members off `host`. After an error the catalog may be partly changed, and must be
     /// discarded.
-    pub(super) fn drain(&mut self, host: u64, duty: Duty, down: &[u64]) -> Applied {
+    pub(super) fn drain(&mut self, host: u64, duty: HostState, down: &[u64]) -> Applied {
         match self.hosts.get_mut(&host) {
             Some(known) => known.duty = duty,
             // The host is already forgotten, so a repeated removal succeeds.
-            None if duty == Duty::Removed => return Ok(Vec::new()),
+            None if duty == HostState::Removed => return Ok(Vec::new()),
             None => return Err(unknown_host(host)),
         }
 
@@ -84,7 +84,7 @@ impl Catalog {
             // The least loaded host without a member. Prefer one that the group has room for, and
             // then one that is up.
             let free = self.by_load().into_iter().map(|(_, host)| host);
-            let lacks_room = |to: u64| group.is_full() && group.seat(to).is_none();
+            let lacks_room = |to: u64| group.is_full() && group.slot_on(to).is_none();
             let to = free
                 .filter(|to| !group.stays(*to))
                 .min_by_key(|to| (lacks_room(*to), down.contains(to)));
@@ -119,7 +119,7 @@ impl Catalog {
             let Some(group) = self.groups.get(id) else {
                 continue;
             };
-            let has_slot = |load: &&(u32, u64)| group.seat(load.1).is_some();
+            let has_slot = |load: &&(u32, u64)| group.slot_on(load.1).is_some();
             if let Some(&(most, from)) = hosts.iter().rfind(has_slot)
                 && let Some(&(least, to)) = hosts.iter().find(|load| !has_slot(load))
                 && most > least + 1
@@ -134,10 +134,11 @@ impl Catalog {
             let Some(mut group) = self.take(id) else {
                 continue;
             };
-            let load = |(_, slot): &(usize, &Seat)| (slot.is_leaving, self.leading(slot.host));
-            let least = group.seats.iter().enumerate().min_by_key(load);
+            let load =
+                |(_, slot): &(usize, &ReplicaSlot)| (slot.is_leaving, self.leading(slot.host));
+            let least = group.slots.iter().enumerate().min_by_key(load);
             if let Some((position @ 1.., _)) = least {
-                group.seats.swap(0, position);
+                group.slots.swap(0, position);
                 changed.push(id);
             }
             self.put(id, group);

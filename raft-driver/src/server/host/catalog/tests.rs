@@ -52,7 +52,7 @@ fn random_command(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
         },
         5 => Command::AddHost(host, "address".into()),
         6 => {
-            let duty = random.pick(&[Duty::Drained, Duty::Removed]);
+            let duty = random.pick(&[HostState::Drained, HostState::Removed]);
             Command::Drain { host, duty, down }
         }
         7 => Command::Register {
@@ -64,7 +64,7 @@ fn random_command(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
         9 => {
             let ids: Vec<u32> = catalog.groups.keys().copied().collect();
             let id = random.pick(&ids);
-            Command::Rejoin(id, catalog.groups[&id].seats[0].number)
+            Command::Rejoin(id, catalog.groups[&id].slots[0].number)
         }
         _ => {
             let report = |(id, group): (&u32, &Group)| {
@@ -150,7 +150,7 @@ fn a_plan_and_a_renewal_keep_their_bytes() {
     let genesis = (1..=2).map(|id| (id, (String::new(), id)));
     let drain = Command::Drain {
         host: 2,
-        duty: Duty::Drained,
+        duty: HostState::Drained,
         down: Vec::new(),
     };
     let plan = Catalog::new(7, genesis.collect()).plan_moves(&drain);

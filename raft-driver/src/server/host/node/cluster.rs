@@ -12,7 +12,7 @@ use super::Node;
 use crate::network::{Link, lock};
 use crate::server::Stop;
 use crate::server::call::{Reply, Slot};
-use crate::server::host::catalog::{CATALOG, Catalog, Command, Duty, Genesis};
+use crate::server::host::catalog::{CATALOG, Catalog, Command, Genesis, HostState};
 use crate::server::host::links::Message;
 use crate::server::host::view::Update;
 use crate::server::host::{Peer, Status};
@@ -76,7 +76,7 @@ impl Node {
                 let slots = heartbeat
                     .stopped
                     .iter()
-                    .filter_map(|id| self.table.seats.get(id));
+                    .filter_map(|id| self.table.slots.get(id));
                 self.waking.extend(slots.map(|slot| (*slot, None)));
 
                 // If the sender has a later catalog, ask for it, unless a request is in flight.
@@ -234,7 +234,7 @@ impl Node {
             .flat_map(|catalog| catalog.hosts.keys());
         hosts.extend(known.copied().map(NodeId::new));
         // Until this host has joined, it also needs the hosts that it was started with.
-        if self.view.own(self.setup.id.value()).is_none() {
+        if self.view.catalog_if_listed(self.setup.id.value()).is_none() {
             hosts.extend(self.setup.listed.keys());
         }
         hosts.remove(&self.setup.id);
@@ -327,7 +327,7 @@ impl Node {
         // Remember a removed replica as long as it has its slot. A slot that is leaving cannot
         // rejoin now, but its move may yet be undone.
         self.removed
-            .retain(|(id, slot)| self.table.seats.get(id) == Some(slot));
+            .retain(|(id, slot)| self.table.slots.get(id) == Some(slot));
         let rejoins = |(id, slot): &&(u32, u32)| catalog.may_rejoin(*id, *slot).is_some();
         if let Some(&(id, slot)) = self.removed.iter().find(rejoins) {
             return Some(Command::Rejoin(id, slot));
@@ -414,7 +414,7 @@ impl Node {
         let catalog_group = catalog.and_then(|catalog| catalog.groups.get(&CATALOG));
         let hosts = catalog.into_iter().flat_map(|catalog| &catalog.hosts);
         let hosts = hosts.map(|(&id, host)| {
-            let has_catalog = catalog_group.is_some_and(|group| group.seat(id).is_some());
+            let has_catalog = catalog_group.is_some_and(|group| group.slot_on(id).is_some());
             Peer {
                 id,
                 address: host.address.clone(),
@@ -424,27 +424,28 @@ impl Node {
                 } else {
                     self.peers.is_up(NodeId::new(id))
                 },
-                is_drained: host.duty != Duty::Serving,
+                is_drained: host.duty != HostState::Serving,
                 has_catalog,
-                replicas: (host.seats as usize).saturating_sub(has_catalog.into()),
+                replicas: (host.slots as usize).saturating_sub(has_catalog.into()),
             }
         });
 
         let counts = &self.table.counts;
         // A host whose directory the catalog does not list may lack replicas, so it cannot judge
         // their health.
-        let is_informed = self.view.own(me.value()).is_some() && self.board.life.stop().is_none();
-        let health = is_informed.then(|| counts.health(self.table.seats.len()));
+        let is_informed = self.view.catalog_if_listed(me.value()).is_some()
+            && self.board.lifecycle.stop().is_none();
+        let health = is_informed.then(|| counts.health(self.table.slots.len()));
         let replica = self.table.of_group(CATALOG);
         *lock(&self.board.status) = Status {
             id: me.value(),
             cluster: self.view.cluster().map(GroupId::new),
-            has_joined: self.view.own(me.value()).is_some(),
+            has_joined: self.view.catalog_if_listed(me.value()).is_some(),
             is_formed: catalog_group.is_some_and(|group| group.is_formed()),
             is_settled: catalog_group.is_some_and(|group| group.is_settled),
             version: self.view.version(),
             catalog: replica.map(|(_, entry)| entry.shared.status()),
-            stop: self.board.life.stop(),
+            stop: self.board.lifecycle.stop(),
             hosts: hosts.collect(),
             groups: catalog.map_or(0, |catalog| catalog.groups.len().saturating_sub(1)),
             unsettled: catalog.map_or(0, |catalog| catalog.unsettled as usize),

@@ -23,7 +23,7 @@ use crate::server::host::view::{self, State};
 use crate::server::job::Job;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Hosted;
-use crate::server::replica::open::{Begin, Parts};
+use crate::server::replica::open::{Parts, StartMode};
 use crate::server::runtime::Running;
 use crate::server::shared::{CATALOG_NAME, Hosting, Mail, Shared};
 use crate::server::typed::Typed;
@@ -63,7 +63,7 @@ impl Node {
     fn sweep(&mut self) {
         let streams = self.journal.iter().flat_map(|journal| journal.stream_ids());
         let mut left: BTreeSet<u32> = streams.chain(self.files.slots()).collect();
-        left.extend(self.setup.seats_with_directories());
+        left.extend(self.setup.slots_with_directories());
         left.retain(|slot| *slot != view::STREAM && !self.table.entries.contains_key(slot));
 
         for slot in left {
@@ -87,7 +87,7 @@ impl Node {
         // catalog may also give this one its old slots back, so nothing is opened or removed. A
         // host that is not listed at all has no slots, and removes its replicas.
         let is_unlisted = catalog.is_some_and(|catalog| !catalog.hosts.contains_key(&me));
-        let is_in_step = is_unlisted || self.view.own(me).is_some();
+        let is_in_step = is_unlisted || self.view.catalog_if_listed(me).is_some();
         let was_in_step = mem::replace(&mut self.is_in_step, is_in_step);
         match (was_in_step, is_in_step) {
             (_, false) => {}
@@ -126,9 +126,9 @@ impl Node {
         for id in changed {
             let catalog = self.view.catalog.as_ref();
             let group = catalog.and_then(|catalog| catalog.groups.get(&id)).cloned();
-            let slot = group.as_ref().and_then(|group| group.seat(me));
+            let slot = group.as_ref().and_then(|group| group.slot_on(me));
             let slot = slot.map(|slot| slot.number);
-            match (self.table.seats.get(&id).copied(), slot.zip(group.as_ref())) {
+            match (self.table.slots.get(&id).copied(), slot.zip(group.as_ref())) {
                 (Some(old), Some((new, _))) if old == new => {
                     // The replica keeps its slot. Steer it at once: the catalog may now show that
                     // it belongs to a second Raft group, and then it must not take another call.
@@ -240,10 +240,10 @@ impl Node {
         let seeds = group.hosts().filter(|host| (*host == me) == bootstraps);
         let listed = seeds.map(|host| (host, String::new())).collect();
         let backup = group.backup.as_deref().filter(|_| bootstraps).map(path_of);
-        let begin = match backup {
-            _ if self.setup.is_offline => Begin::Salvage,
-            Some(backup) => Begin::Restore(backup),
-            None => Begin::Seeds,
+        let mode = match backup {
+            _ if self.setup.is_offline => StartMode::Salvage,
+            Some(backup) => StartMode::Restore(backup),
+            None => StartMode::Seeds,
         };
 
         let state = self.state_of(id, slot, group);
@@ -261,7 +261,7 @@ impl Node {
                     settings,
                     listed,
                     frame_bytes,
-                    begin,
+                    mode,
                     app,
                     format,
                 };
@@ -289,7 +289,7 @@ impl Node {
     /// Stops a replica and deletes its data. That is safe because the durable catalog no longer has
     /// the slot, so no restart will look for the data.
     fn remove(&mut self, id: u32, slot: u32) {
-        self.table.seats.remove(&id);
+        self.table.slots.remove(&id);
         self.table.stop(slot, Stop::Gone);
         self.table
             .entries
@@ -316,20 +316,20 @@ impl Node {
                     self.table.schedule(slot);
                 }
             }
-            Some(entry) => entry.remains.push(Box::new(job)),
+            Some(entry) => entry.to_drop.push(Box::new(job)),
             None => {}
         }
     }
 
     /// Handles a finished task of a replica.
     pub(super) fn handle_done(&mut self, task: Task, link: &mut dyn Link) {
-        let Some(slot) = task.seat() else {
+        let Some(slot) = task.slot() else {
             return;
         };
         let Some(entry) = self.table.entries.get_mut(&slot) else {
             return;
         };
-        entry.away -= 1;
+        entry.tasks_in_flight -= 1;
         if let Task::Opened(..) = task {
             self.table.opening.remove(&slot);
         }
@@ -342,7 +342,7 @@ impl Node {
                 self.give_back(slot, job, link);
             }
             // The replica was stopped while it was being opened.
-            Task::Opened(_, Ok(replica)) if entry.stop.is_some() => entry.remains.push(replica),
+            Task::Opened(_, Ok(replica)) if entry.stop.is_some() => entry.to_drop.push(replica),
             Task::Opened(_, Ok(mut replica)) => {
                 replica.begin(self.now, self.table.pace.lag(), &mut self.table.budget);
                 entry.replica = Some(replica);
@@ -391,28 +391,28 @@ impl Node {
     /// Once all tasks of a stopped replica are back, starts a task that drops its state. If the
     /// catalog no longer has its slot, that task also removes its files.
     fn clean_up(&mut self, slot: u32) {
-        let is_due = |entry: &&mut Entry| entry.stop.is_some() && entry.away == 0;
+        let is_due = |entry: &&mut Entry| entry.stop.is_some() && entry.tasks_in_flight == 0;
         let Some(entry) = self.table.entries.get_mut(&slot).filter(is_due) else {
             return;
         };
         // The state has been dropped before, and the files have to stay.
-        if entry.remains.is_empty() && !entry.is_gone {
+        if entry.to_drop.is_empty() && !entry.is_gone {
             return;
         }
 
-        let remains = mem::take(&mut entry.remains);
+        let to_drop = mem::take(&mut entry.to_drop);
         let shared = Arc::clone(&entry.shared);
         let files = self.files.clone();
         let setup = Arc::clone(&self.setup);
         let is_gone = entry.is_gone;
-        entry.away += 1;
+        entry.tasks_in_flight += 1;
         if is_gone {
             self.table.entries.remove(&slot);
         }
 
         let close = move || {
             // Drop the state first, since it may have files open in its directory.
-            Task::discard(remains);
+            Task::discard(to_drop);
             if is_gone {
                 files.remove(slot);
                 setup.remove_directory(slot);

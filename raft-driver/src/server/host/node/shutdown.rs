@@ -17,7 +17,7 @@ impl Node {
     pub(super) fn advance_shutdown(&mut self) -> Result<(), Stop> {
         let real = self.table.pace.real();
         match self.closing {
-            None if self.board.life.is_closed() => {
+            None if self.board.lifecycle.is_closed() => {
                 for entry in self.table.entries.values() {
                     entry.shared.post(shared::Mail::Shutdown);
                 }
@@ -40,7 +40,7 @@ impl Node {
     /// Publishes why the host has stopped, ends all calls, and cancels long tasks. Do not call
     /// `serve` afterwards.
     pub(crate) fn halt(&mut self, stop: &Stop) {
-        self.board.life.close(stop);
+        self.board.lifecycle.close(stop);
         self.board.fail_calls();
         for (_, reply, _) in self.mail.calls.drain(..) {
             reply.fail(crate::server::Error::Stopped(stop.clone()));
@@ -70,7 +70,7 @@ impl Node {
         }
 
         if let (Some(mut journal), Some(Stop::Shutdown)) =
-            (self.journal.take(), self.board.life.stop())
+            (self.journal.take(), self.board.lifecycle.stop())
             && let Err(error) = journal.close()
         {
             tracing::warn!("the journal was not closed: {error}");
@@ -81,7 +81,7 @@ impl Node {
         let entries = mem::take(&mut self.table.entries);
         drop(self);
         for entry in entries.into_values() {
-            Task::discard(entry.remains);
+            Task::discard(entry.to_drop);
             entry.shared.finish();
         }
     }

@@ -65,7 +65,9 @@ impl Export {
 
         match *self {
             _ if !store.is_exporting() => self.end(all),
-            Export::None if store.is_wanted && (all.active < EXPORTS_MAX || is_catalog()) => {
+            Export::None
+                if store.is_snapshot_wanted && (all.active < EXPORTS_MAX || is_catalog()) =>
+            {
                 all.active += 1;
                 *self = Export::Active(progress, env.now);
             }

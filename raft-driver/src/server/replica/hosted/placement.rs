@@ -6,10 +6,10 @@
 //! others have caught up. The list ignores an earlier revision, so a leader whose host has an old
 //! catalog cannot bring back a member that has deleted its replica.
 //!
-//! Raft identifies a member by its incarnation, and the catalog by a number called its *seat*. A
-//! member may still be the incarnation of an earlier seat, which its host is about to delete. So
+//! Raft identifies a member by its incarnation, and the catalog by a number called its *slot*. A
+//! member may still be the incarnation of an earlier slot, which its host is about to delete. So
 //! until the group has settled, each follower sends its leader a *claim* that links the two: the
-//! byte 12, followed by its incarnation and its seat in postcard's encoding.
+//! byte 12, followed by its incarnation and its slot in postcard's encoding.
 
 use clocks::Instant;
 use postcard::from_bytes;
@@ -21,7 +21,7 @@ use crate::network::Link;
 use crate::server::Stop;
 use crate::server::call::{Reply, Slot};
 use crate::server::envelope;
-use crate::server::host::catalog::{Group, Seat};
+use crate::server::host::catalog::{Group, ReplicaSlot};
 use crate::server::prelude::*;
 use crate::server::replica::membership::is_settled;
 use crate::server::replica::soundness::Placement;
@@ -43,8 +43,8 @@ pub(crate) struct Progress {
 /// A replica's state in carrying out its group's placement.
 #[derive(Default)]
 pub(super) struct Steering {
-    /// This replica's seat.
-    seat: u32,
+    /// This replica's slot.
+    slot: u32,
     /// The call of the latest revision that this node has proposed.
     proposal: Option<Reply>,
     /// The list's revision, and an index at or after its entry. A voter counts only once its log
@@ -52,7 +52,7 @@ pub(super) struct Steering {
     revision: (u64, LogIndex),
     /// No leadership transfer begins before this instant.
     next_transfer: Instant,
-    /// The seats that the other members have claimed.
+    /// The slots that the other members have claimed.
     claims: Vec<(Identity, u32)>,
     next_claim: Instant,
     /// Whether the group has not settled, so that its progress may have to be reported again.
@@ -60,9 +60,9 @@ pub(super) struct Steering {
 }
 
 impl Steering {
-    pub(super) fn new(seat: u32) -> Self {
+    pub(super) fn new(slot: u32) -> Self {
         Steering {
-            seat,
+            slot,
             ..Self::default()
         }
     }
@@ -74,18 +74,18 @@ impl Hosted {
         let Some((&CLAIM, rest)) = frame.split_first() else {
             return false;
         };
-        if let (Some(raft), Ok((incarnation, seat))) = (self.replica.raft(), from_bytes(rest)) {
+        if let (Some(raft), Ok((incarnation, slot))) = (self.replica.raft(), from_bytes(rest)) {
             let is_member =
                 |identity: Identity| raft.members().any(|member| member.identity == identity);
             let claims = &mut self.steering.claims;
             let sender = Identity::new(from, Incarnation::new(incarnation));
             claims.retain(|(claimant, _)| *claimant != sender && is_member(*claimant));
-            claims.extend(is_member(sender).then_some((sender, seat)));
+            claims.extend(is_member(sender).then_some((sender, slot)));
         }
         true
     }
 
-    /// At a follower: tells the leader its seat, once in each heartbeat interval.
+    /// At a follower: tells the leader its slot, once in each heartbeat interval.
     fn claim(&mut self, link: &mut dyn Link) {
         let env = &mut self.replica.env;
         let steering = &mut self.steering;
@@ -93,14 +93,14 @@ impl Hosted {
             && let Some(leader) = raft.leader().filter(|_| env.now >= steering.next_claim)
         {
             steering.next_claim = env.now.saturating_add(env.heartbeat);
-            let claim = (CLAIM, raft.identity().incarnation.value(), steering.seat);
+            let claim = (CLAIM, raft.identity().incarnation.value(), steering.slot);
             // Cannot fail: postcard can encode all numbers.
             link.send(leader, &postcard::to_stdvec(&claim).unwrap_or_default());
         }
     }
 
     /// Tells the pending health probes which members the catalog has. Only a leader gets claims, so
-    /// a follower doubts every member that has a new seat.
+    /// a follower doubts every member that has a new slot.
     fn place_probes(&mut self, group: &Group) {
         let steering = &self.steering;
         let replica = &mut self.replica;
@@ -112,13 +112,13 @@ impl Hosted {
             return;
         };
 
-        let holds_seat = |member: Identity| match group.seat(member.node.value()) {
-            Some(seat) if member == raft.identity() => seat.number == steering.seat,
-            Some(seat) => !seat.is_new || steering.claims.contains(&(member, seat.number)),
+        let holds_slot = |member: Identity| match group.slot_on(member.node.value()) {
+            Some(slot) if member == raft.identity() => slot.number == steering.slot,
+            Some(slot) => !slot.is_new || steering.claims.contains(&(member, slot.number)),
             None => false,
         };
         let members = raft.members().map(|member| member.identity);
-        let doubtful = members.filter(|member| !holds_seat(*member));
+        let doubtful = members.filter(|member| !holds_slot(*member));
         let placement = Placement {
             voters: group.staying().collect(),
             doubtful: doubtful.map(|member| member.node).collect(),
@@ -145,15 +145,15 @@ impl Hosted {
         self.steering.is_busy = !group.is_settled;
         self.place_probes(group);
 
-        // An old directory can get its seat back after the group has replaced its incarnation. So a
-        // follower with a new seat asks for admission while its reads do not succeed.
+        // An old directory can get its slot back after the group has replaced its incarnation. So a
+        // follower with a new slot asks for admission while its reads do not succeed.
         let replica = &mut self.replica;
-        let own = self.steering.seat;
+        let own = self.steering.slot;
         replica.membership.is_in_doubt = !leads
             && group
-                .seats
+                .slots
                 .iter()
-                .any(|seat| seat.number == own && seat.is_new)
+                .any(|slot| slot.number == own && slot.is_new)
             && replica.reads.is_behind(&replica.env);
 
         // A bootstrap node whose directory was rolled back may have created a second group. Only
@@ -191,15 +191,15 @@ impl Hosted {
         let me = raft.identity().node;
         let (revision, index) = steering.revision;
 
-        // A seat counts if its host's member is a voter, has claimed this very seat, and has the
+        // A slot counts if its host's member is a voter, has claimed this very slot, and has the
         // current revision in its log.
-        let votes = |seat: &Seat| {
-            let node = NodeId::new(seat.host);
-            let holds_seat = |member: raft_core::Seat| {
+        let votes = |slot: &ReplicaSlot| {
+            let node = NodeId::new(slot.host);
+            let holds_slot = |member: raft_core::Seat| {
                 if node == me {
-                    steering.seat == seat.number
+                    steering.slot == slot.number
                 } else {
-                    steering.claims.contains(&(member.identity, seat.number))
+                    steering.claims.contains(&(member.identity, slot.number))
                         && raft.matched(node) >= Some(index)
                 }
             };
@@ -208,27 +208,27 @@ impl Hosted {
                 .filter(|member| member.standing.is_in_incoming());
             voters
                 .find(|member| member.identity.node == node)
-                .is_some_and(holds_seat)
+                .is_some_and(holds_slot)
         };
         let hosts: Vec<NodeId> = group.staying().collect();
-        let seats = |is_leaving| {
+        let slots = |is_leaving| {
             group
-                .seats
+                .slots
                 .iter()
-                .filter(move |seat| seat.is_leaving == is_leaving)
+                .filter(move |slot| slot.is_leaving == is_leaving)
         };
-        let absent = || seats(false).filter(|seat| !votes(seat));
-        let is_host_down = |seat: &Seat| is_down(NodeId::new(seat.host));
+        let absent = || slots(false).filter(|slot| !votes(slot));
+        let is_host_down = |slot: &ReplicaSlot| is_down(NodeId::new(slot.host));
 
-        // This is enough to go on: no change is in flight, a majority of the staying seats count,
+        // This is enough to go on: no change is in flight, a majority of the staying slots count,
         // and the hosts of the rest are down.
         let is_enough =
             is_settled(raft) && 2 * absent().count() < hosts.len() && absent().all(is_host_down);
         // A leaving member is not dropped in favour of a new one that is down, unless it is down
         // too and takes the room of a better one.
         let may_narrow = is_enough
-            && (absent().all(|seat| !seat.is_new)
-                || (group.is_full() && seats(true).all(is_host_down)));
+            && (absent().all(|slot| !slot.is_new)
+                || (group.is_full() && slots(true).all(is_host_down)));
 
         let wide = 2 * group.epoch;
         let narrow = wide + 1;

@@ -40,7 +40,7 @@ pub(crate) struct Budget {
     /// The groups that make or keep a [snapshot for a member](super::exports).
     pub(super) exports: Exports,
     bytes_max: usize,
-    /// The seat of the replica that may exceed the budget, and the index of the entry that it does
+    /// The slot of the replica that may exceed the budget, and the index of the entry that it does
     /// so for.
     borrower: Option<(u32, LogIndex)>,
 }
@@ -64,7 +64,7 @@ impl Budget {
 /// The size of one replica's log window, and the observations that decide it.
 pub(super) struct Window {
     /// The number that identifies the replica on its host.
-    pub(super) seat: u32,
+    pub(super) slot: u32,
     bytes: usize,
     bytes_max: usize,
     /// This replica's share of `Budget::queued_bytes`.
@@ -87,9 +87,9 @@ impl Window {
         (4 * records_bytes).next_power_of_two().max(BYTES_MIN)
     }
 
-    pub(super) fn new(seat: u32, bytes: usize, bytes_max: usize) -> Self {
+    pub(super) fn new(slot: u32, bytes: usize, bytes_max: usize) -> Self {
         Window {
-            seat,
+            slot,
             bytes,
             bytes_max,
             queued_bytes: 0,
@@ -108,7 +108,7 @@ impl Window {
     /// Gives back all that the replica has taken from the budget.
     pub(super) fn leave(&mut self, budget: &mut Budget) {
         budget.used_bytes -= self.bytes - BYTES_MIN;
-        budget.borrower.take_if(|(seat, _)| *seat == self.seat);
+        budget.borrower.take_if(|(slot, _)| *slot == self.slot);
         budget.queued_bytes -= mem::take(&mut self.queued_bytes);
         self.bytes = BYTES_MIN;
     }
@@ -205,8 +205,8 @@ impl Window {
         // ended before it was proposed. It does not wait for delivery, because a state that hangs
         // delivers nothing.
         let is_repaid = |index| raft.commit() >= index || (last < index && first_bytes == 0);
-        budget.borrower.take_if(|(seat, index)| {
-            *seat == self.seat && (is_repaid(*index) || !raft.is_leader())
+        budget.borrower.take_if(|(slot, index)| {
+            *slot == self.slot && (is_repaid(*index) || !raft.is_leader())
         });
 
         let all_bytes = all_bytes.min(self.bytes_max / 4).max(first_bytes);
@@ -223,7 +223,8 @@ impl Window {
             // Take only the room for the current entries and one command, and ask for a compaction
             // once all entries are delivered.
             let needed = self.size_for(BYTES_MIN, used, first_bytes);
-            replica.store.is_cramped |= needed > BYTES_MIN && delivered > base && delivered == last;
+            replica.store.is_window_full |=
+                needed > BYTES_MIN && delivered > base && delivered == last;
             bytes = needed.min(self.bytes);
             if needed > self.bytes && budget.has_room(needed - self.bytes) {
                 bytes = needed;
@@ -234,7 +235,7 @@ impl Window {
             {
                 // The window is empty, so no compaction can make room. Exceed the budget.
                 bytes = needed;
-                budget.borrower = Some((self.seat, last.next()));
+                budget.borrower = Some((self.slot, last.next()));
             }
         }
 

@@ -13,11 +13,11 @@ use crate::server::{Machine, Stop};
 impl Store {
     /// The kind of snapshot to begin at `delivered`, if one is due and can be made now.
     fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
-        let (last, size) = self.snapshot.map_or((LogIndex::ZERO, 0), |kept| {
+        let (last, size) = self.snapshot.map_or((LogIndex::ZERO, 0), |stored| {
             // The size of an export says nothing about the cost of the next checkpoint.
-            let counts = self.contained.is_none() || !kept.is_sendable;
-            let size = if counts { kept.name.size } else { 0 };
-            (kept.name.last.index, size)
+            let counts = self.applied_at_start.is_none() || !stored.is_sendable;
+            let size = if counts { stored.name.size } else { 0 };
+            (stored.name.last.index, size)
         });
 
         // Waiting until the log is as large as the last snapshot keeps the cost per command
@@ -28,8 +28,8 @@ impl Store {
             log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
         let is_long = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
 
-        let content = match self.contained {
-            _ if self.is_wanted && self.may_export => Content::Full,
+        let content = match self.applied_at_start {
+            _ if self.is_snapshot_wanted && self.may_export => Content::Full,
             _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
                 return None;
             }
@@ -38,9 +38,9 @@ impl Store {
         };
 
         // After a restart, a state on disk can be ahead of the delivered entries.
-        let has_reached_state = self.contained.unwrap_or_default() <= delivered;
+        let has_reached_state = self.applied_at_start.unwrap_or_default() <= delivered;
         // A caller's request skips the backoff, unless a member is waiting for a snapshot too.
-        let is_paused = !self.backoff.is_over(env) && (self.is_wanted || !is_requested);
+        let is_paused = !self.backoff.is_over(env) && (self.is_snapshot_wanted || !is_requested);
         let is_idle = matches!(self.saving, Saving::Idle) && !is_paused;
         (is_idle && has_reached_state && delivered > LogIndex::ZERO).then_some(content)
     }
@@ -69,7 +69,7 @@ impl Store {
                 let left = raft.deliverable().since(delivered);
                 left <= delivered.since(base.index)
             };
-            let is_filled = || self.is_cramped || raft.is_log_filled(50);
+            let is_filled = || self.is_window_full || raft.is_log_filled(50);
             // A snapshot always needs a cut at its index.
             if delivered > base.index && (due.is_some() || (is_filled() && is_worthwhile())) {
                 self.planned = Some((delivered, env.now.saturating_add(env.heartbeat)));
@@ -84,12 +84,12 @@ impl Store {
         let is_behind = |matched| (base.index..index).contains(&matched);
         let waits = Env::followers(raft)
             .any(|(node, progress)| is_behind(progress.matched) && env.is_heard(raft, node));
-        if waits && env.now < until && !self.is_cramped && !raft.is_log_filled(75) {
+        if waits && env.now < until && !self.is_window_full && !raft.is_log_filled(75) {
             return Ok(());
         }
 
         self.planned = None;
-        self.is_cramped = false;
+        self.is_window_full = false;
         match raft.compact(index, CUT_SIZE, 0) {
             Err(CompactError::Faulted(fault)) => Err(HandleError::Faulted(fault).into()),
             // The cut can fail because a leader's snapshot has replaced the log meanwhile.

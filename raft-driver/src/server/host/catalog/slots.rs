@@ -40,8 +40,8 @@ impl Catalog {
     /// The host of slot `number`, if that slot is not leaving and group `id` has another member
     /// from which the replica could be copied.
     pub(in crate::server::host) fn may_rejoin(&self, id: u32, number: u32) -> Option<u64> {
-        let group = self.groups.get(&id).filter(|group| group.seats.len() > 1)?;
-        let slot = group.seats.iter().find(|slot| slot.number == number)?;
+        let group = self.groups.get(&id).filter(|group| group.slots.len() > 1)?;
+        let slot = group.slots.iter().find(|slot| slot.number == number)?;
         (!slot.is_leaving).then_some(slot.host)
     }
 
@@ -81,11 +81,11 @@ impl Catalog {
         let mut group = self.take(id)?;
         group.founder = None;
         group.formed_as = Some(progress.group);
-        group.seats.retain(|slot| !slot.is_leaving);
+        group.slots.retain(|slot| !slot.is_leaving);
         group.is_settled = progress.is_settled;
         if progress.is_settled {
             // Every slot's replica votes now, so no earlier incarnation is a member any more.
-            for slot in &mut group.seats {
+            for slot in &mut group.slots {
                 slot.is_new = false;
                 slot.former = Vec::new();
             }
