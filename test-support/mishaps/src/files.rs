@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -20,9 +21,14 @@ impl Files {
                 let path = entry?.path();
                 if path.is_dir() {
                     folders.push(path);
-                } else {
-                    files.insert(path.strip_prefix(directory)?.to_owned(), fs::read(&path)?);
+                    continue;
                 }
+                let bytes = match fs::read(&path) {
+                    // A node that still runs may have removed the file since it was listed.
+                    Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                    bytes => bytes?,
+                };
+                files.insert(path.strip_prefix(directory)?.to_owned(), bytes);
             }
         }
         Ok(Self(files))

@@ -224,7 +224,8 @@ pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
         image(cell, rolled_back)?,
         cluster.history().acknowledged.clone(),
     );
-    cluster.write_many(sound, 40)?;
+    // The sound node's log stays the longer one. A snapshot beyond its end would hide the conflict.
+    cluster.write_many(sound, 60)?;
     cluster.verify([sound, rolled_back])?;
     cluster.history().acknowledged = kept;
 
