@@ -182,7 +182,7 @@ impl Scenario {
     /// Measures a phase in which the cluster does not change. If the hit rate takes longer to
     /// recover, as on a busy machine, that time gets rows of its own.
     async fn watch(&mut self, name: &'static str) -> anyhow::Result<()> {
-        self.load.direct(self.cluster.addresses(self.leaving));
+        self.load.set_nodes(self.cluster.addresses(self.leaving));
         for attempt in 1..=ATTEMPTS_MAX {
             let before = self.begin().await?;
             sleep(self.scale.watching).await;
@@ -223,7 +223,7 @@ impl Scenario {
         before: Before,
         up: usize,
     ) -> anyhow::Result<()> {
-        self.load.direct(self.cluster.addresses(self.leaving));
+        self.load.set_nodes(self.cluster.addresses(self.leaving));
         self.cluster.settle(up).await?;
 
         // The share of all copies that has to move according to the ring.

@@ -325,7 +325,7 @@ fn demonstration_clients_spread_to_a_node_that_joins() {
         let clients = async {
             let load = Load::start(2, KEYS, KEYS, vec![old]);
             load.fill().await;
-            load.direct(vec![old, new.local_addr().unwrap()]);
+            load.set_nodes(vec![old, new.local_addr().unwrap()]);
             let before = load.tally();
             while new.accept().is_err() {
                 assert!(load.tally().since(&before).requests < 100_000);

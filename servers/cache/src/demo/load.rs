@@ -107,7 +107,7 @@ impl Load {
     }
 
     /// Replaces the list of nodes. The clients spread evenly over the new list.
-    pub fn direct(&self, nodes: Vec<SocketAddr>) {
+    pub fn set_nodes(&self, nodes: Vec<SocketAddr>) {
         self.shared.nodes.replace(nodes);
     }
 

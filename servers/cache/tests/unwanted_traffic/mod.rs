@@ -57,7 +57,7 @@ fn a_cluster_that_had_a_member_at_our_address_is_refused_and_reported() {
 }
 
 #[test]
-fn a_member_with_the_same_cluster_name_was_refused_after_its_absence() {
+fn a_member_with_the_same_cluster_name_is_admitted_after_its_absence() {
     let mut first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
     let ours = address_of(&mut first);
     let mut second = serve(
