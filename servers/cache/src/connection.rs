@@ -91,16 +91,17 @@ pub async fn run(
     let mut arrived: Vec<u8> = Vec::with_capacity(BUFFER_BYTES);
     let mut sent = 0;
     loop {
-        let consumed = connection.start_requests(&mut decoder, &arrived);
-        arrived.drain(..consumed);
-        if arrived.is_empty() {
-            arrived.shrink_to(BUFFER_BYTES);
-        }
-
+        // This comes first, because it may make room for requests that are already buffered.
         if sent == connection.out.len() {
             connection.out.clear();
             connection.out.shrink_to(KEPT_BYTES_MAX);
             sent = 0;
+        }
+
+        let consumed = connection.start_requests(&mut decoder, &arrived);
+        arrived.drain(..consumed);
+        if arrived.is_empty() {
+            arrived.shrink_to(BUFFER_BYTES);
         }
 
         let has_written = connection.encode_ready_replies();
