@@ -6,7 +6,7 @@
 use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
 
 use resp::Protocol;
 use resp::encode::Encoder;
@@ -78,7 +78,7 @@ impl Answers {
         parts.all(|part| matches!(part, Answer::Now(_)))
     }
 
-    /// Polls all answers, and returns `Ready` when all have arrived.
+    /// Polls the answers, and returns `Ready` when all have arrived.
     pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let parts = match self {
             Self::One(answer) => core::slice::from_mut(answer),
@@ -86,14 +86,11 @@ impl Answers {
             Self::Encoded(_) => &mut [],
         };
 
-        // Do not stop at the first pending answer, so that the tasks make progress concurrently.
-        let mut all = Poll::Ready(());
+        // The tasks run by themselves, so the later ones lose nothing by not being polled.
         for part in parts {
-            if part.poll(context).is_pending() {
-                all = Poll::Pending;
-            }
+            ready!(part.poll(context));
         }
-        all
+        Poll::Ready(())
     }
 
     /// Appends the reply to `out`. Call it only after all answers have arrived.

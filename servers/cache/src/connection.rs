@@ -1,9 +1,10 @@
 //! One connection, of a client or of another node: requests in, replies out, in the same order.
 //!
-//! All requests that have arrived are started together, and replies are sent together. Reading
-//! pauses while [`WAITING_MAX`] requests are unanswered, or more than [`KEPT_BYTES_MAX`] of replies
-//! are unread.
+//! All requests that have arrived are started together, except that a client's commands on one key
+//! take turns, and replies are sent together. Reading pauses while [`WAITING_MAX`] requests are
+//! unanswered, or more than [`KEPT_BYTES_MAX`] of replies are unread.
 
+mod order;
 mod unproven;
 
 use core::future::poll_fn;
@@ -13,7 +14,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
 
-use hashring::Key;
 use resp::Protocol;
 use resp::decode::{Decoder, Limits};
 use resp::encode::Encoder;
@@ -23,12 +23,13 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::answer::{Answer, Answers};
-use crate::command::{self, Command, CommandError, Peer, Server, Session, Task, table};
+use crate::command::{self, Command, CommandError, Peer, Server, Session, table};
 use crate::info;
 use crate::members::Members;
 use crate::node::Node;
 use crate::operation::Outcome;
 
+use order::Order;
 pub use unproven::{Budget, Unproven};
 
 /// The most requests of one connection that may be unanswered.
@@ -54,8 +55,7 @@ struct Connection {
     protocol: Protocol,
     /// The started requests whose replies are not in `out` yet, oldest first.
     waiting: VecDeque<Waiting>,
-    /// The keys that the requests in `waiting` write to, in the same order.
-    writing: VecDeque<Key>,
+    order: Order,
     /// Encoded replies. The buffer is cleared only when all of it has been sent.
     out: Vec<u8>,
     /// No more requests are read, and the connection closes after the pending replies.
@@ -81,7 +81,7 @@ pub async fn run(
         has_met: false,
         protocol: Protocol::default(),
         waiting: VecDeque::new(),
-        writing: VecDeque::new(),
+        order: Order::default(),
         out: Vec::new(),
         is_closing: false,
     };
@@ -146,8 +146,8 @@ struct Waiting {
     /// The protocol version of the reply. A later `HELLO` must not change it.
     protocol: Protocol,
     answers: Answers,
-    /// The number of its entries in `Connection::writing`.
-    writes: usize,
+    /// Whether it concerns all keys, so that no later request may start before it is answered.
+    is_barrier: bool,
 }
 
 /// Waits until all answers to the oldest request have arrived.
@@ -160,7 +160,8 @@ async fn wait_for_answers(first: Option<&mut Waiting>) {
 impl Connection {
     /// Whether another request may be started.
     fn has_room(&self) -> bool {
-        self.waiting.len() < WAITING_MAX && self.out.len() < KEPT_BYTES_MAX
+        let is_barred = self.waiting.back().is_some_and(|last| last.is_barrier);
+        !is_barred && self.waiting.len() < WAITING_MAX && self.out.len() < KEPT_BYTES_MAX
     }
 
     /// Encodes the replies that are ready, in request order. Returns whether there were any.
@@ -170,8 +171,8 @@ impl Connection {
             && let Some(first) = self.waiting.pop_front_if(|first| first.answers.is_known())
         {
             first.answers.write(&mut self.out, first.protocol);
-            self.writing.drain(..first.writes);
         }
+        self.order.forget_finished();
         self.waiting.len() < before
     }
 
@@ -181,7 +182,7 @@ impl Connection {
         let mut consumed = 0;
         while self.has_room() && !self.is_closing {
             let rest = arrived.get(consumed..).unwrap_or_default();
-            let writes = self.writing.len();
+            let mut is_barrier = false;
             let answers = match decoder.decode(rest) {
                 Ok(None) => break,
                 Ok(Some(request)) if http::must_close(&request) => {
@@ -200,6 +201,10 @@ impl Connection {
                         self.is_closing = true;
                         break;
                     }
+                    is_barrier = matches!(
+                        command,
+                        Ok(Command::Server(Server::DbSize | Server::FlushAll))
+                    );
                     self.start(command)
                 }
                 Err(error) => {
@@ -211,7 +216,7 @@ impl Connection {
             self.waiting.push_back(Waiting {
                 protocol: self.protocol,
                 answers,
-                writes: self.writing.len() - writes,
+                is_barrier,
             });
         }
         consumed
@@ -246,9 +251,11 @@ impl Connection {
         }
         match command {
             Ok(Command::Meet(name, members)) => self.meet(name, &members),
-            Ok(Command::One(task)) => Answers::One(self.execute(&task)),
+            Ok(Command::One(task)) => Answers::One(self.order.execute(&self.node, &task)),
             Ok(Command::Many(gather, tasks)) => {
-                let answers = tasks.iter().map(|task| self.execute(task));
+                let answers = tasks
+                    .iter()
+                    .map(|task| self.order.execute(&self.node, task));
                 Answers::Many(gather, answers.collect())
             }
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
@@ -262,14 +269,12 @@ impl Connection {
         }
     }
 
-    /// Starts a task. The key of a write is recorded, so that a pipelined read of that key is not
-    /// answered with an older, leased value.
-    fn execute(&mut self, task: &Task<'_>) -> Answer {
-        let answer = self.node.execute(task, &self.writing);
-        if task.operation.is_write() {
-            self.writing.push_back(Key::of(task.key));
-        }
-        answer
+    /// Runs a command on all keys after the earlier requests: only the oldest one is polled.
+    fn after_earlier(&self, run: fn(&Rc<Node>) -> Answer) -> Answers {
+        let node = Rc::clone(&self.node);
+        Answers::One(Answer::Later(Box::pin(
+            async move { run(&node).wait().await },
+        )))
     }
 
     /// Encodes a reply that is known at once.
@@ -294,8 +299,10 @@ impl Connection {
         match command {
             Server::Info => self.encode(|encoder| encoder.text(&info::text(node))),
             Server::Nodes => self.encode(|encoder| encoder.text(&info::nodes(node))),
-            Server::DbSize => self.encode(|encoder| encoder.count(node.len())),
-            Server::FlushAll => Answers::One(node.flush()),
+            Server::DbSize => self.after_earlier(|node| {
+                Answer::Now(Outcome::Integer(node.len().try_into().unwrap_or(i64::MAX)))
+            }),
+            Server::FlushAll => self.after_earlier(Node::flush),
             Server::Join(address) => self.join(address.to_string()),
             Server::Leave(id) => {
                 if node.remove_member(id.unwrap_or(node.settings().id)) {

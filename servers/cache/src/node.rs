@@ -16,7 +16,7 @@ mod watch;
 
 use core::cell::{Cell, RefCell};
 use core::net::SocketAddr;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -179,9 +179,8 @@ impl Node {
         Rc::clone(&self.view.borrow())
     }
 
-    /// Executes or forwards a client's task. `writing` are the keys with pending writes of the same
-    /// client, for which a leased value may be stale.
-    pub fn execute(self: &Rc<Self>, task: &Task<'_>, writing: &VecDeque<Key>) -> Answer {
+    /// Executes or forwards a client's task. It may overtake tasks that are still unanswered.
+    pub fn execute(self: &Rc<Self>, task: &Task<'_>) -> Answer {
         count(&self.counters.asked);
         let key = Key::of(task.key);
         let view = self.view();
@@ -200,7 +199,7 @@ impl Node {
 
         let request = task.request();
         // A hot key is read under a lease, which takes load off its owner.
-        if is_read && !writing.contains(&key) {
+        if is_read {
             let leases = self.leases.borrow();
             if let Some(value) = leases.value(task.key, now()) {
                 count(&self.counters.lent);

@@ -134,11 +134,6 @@ impl Operation<'_> {
         *condition == Condition::Always && *expiry != Expiry::Keep
     }
 
-    /// Whether it can change the key's value or expiry.
-    pub fn is_write(&self) -> bool {
-        !matches!(self, Self::Get | Self::Exists | Self::Lifetime(_))
-    }
-
     /// Whether it is idempotent, including its reply.
     pub fn is_repeatable(&self) -> bool {
         match self {

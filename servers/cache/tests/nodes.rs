@@ -1,8 +1,9 @@
-//! End-to-end tests with real processes. They make no assertions on timing.
+//! End-to-end tests, most with real processes. They make no assertions on timing.
 
 #[macro_use]
 extern crate test_tiers;
 
+mod pipelines;
 mod unwanted_traffic;
 
 use core::net::SocketAddr;

@@ -42,6 +42,14 @@ impl Node {
         }))
     }
 
+    /// Executes or forwards an encoded task, which had to wait for an earlier one on its key.
+    pub(crate) async fn execute_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
+        match with_task(request, |task| self.execute(task)) {
+            Some(answer) => answer.wait().await,
+            None => Outcome::Null,
+        }
+    }
+
     /// Executes an encoded task locally, after the nodes that it was forwarded to did not answer.
     pub(super) async fn perform_request(self: &Rc<Self>, request: &[u8]) -> Outcome {
         let answer = with_task(request, |task| self.perform(task, Key::of(task.key)));

@@ -1,0 +1,60 @@
+//! The order of one connection's tasks on each key.
+//!
+//! Tasks take different paths: one waits for a fetch, a lease or a failover, while the next needs
+//! none and would overtake it. So a task starts only when the previous one on its key has finished.
+//! Tasks on different keys run concurrently.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use hashring::Key;
+use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::task::spawn_local;
+
+use crate::answer::Answer;
+use crate::command::Task;
+use crate::node::Node;
+use crate::operation::Outcome;
+
+/// For each busy key, a channel that closes when its latest task has finished.
+#[derive(Default)]
+pub(super) struct Order(HashMap<Key, oneshot::Receiver<()>>);
+
+impl Order {
+    /// Executes a task after the earlier ones on its key.
+    pub(super) fn execute(&mut self, node: &Rc<Node>, task: &Task<'_>) -> Answer {
+        let key = Key::of(task.key);
+        let answer = match self.0.remove(&key) {
+            None => node.execute(task),
+            Some(previous) => {
+                let (node, request) = (Rc::clone(node), task.request());
+                Answer::Later(Box::pin(async move {
+                    let _ = previous.await;
+                    node.execute_request(&request).await
+                }))
+            }
+        };
+        let Answer::Later(outcome) = answer else {
+            return answer;
+        };
+
+        let (unfinished, finished) = oneshot::channel();
+        self.0.insert(key, finished);
+        // The connection polls only its oldest request, and this one must not wait for other keys.
+        let running = spawn_local(async move {
+            let _unfinished = unfinished;
+            outcome.await
+        });
+        Answer::Later(Box::pin(async move {
+            let failed = |_| Outcome::Error("UNCERTAIN the command was aborted".into());
+            running.await.unwrap_or_else(failed)
+        }))
+    }
+
+    /// Forgets the keys whose tasks have all finished.
+    pub(super) fn forget_finished(&mut self) {
+        self.0
+            .retain(|_, finished| finished.try_recv() == Err(TryRecvError::Empty));
+        self.0.shrink_to(super::WAITING_MAX);
+    }
+}

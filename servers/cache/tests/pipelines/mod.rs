@@ -1,0 +1,186 @@
+//! Pipelined commands, at a node in this process. Tokio's clock stands still, so no link times out.
+//!
+//! Node 1 is tested, and its first range transfer never ends. Node 2 is a mock that answers from a
+//! cluster of its own, and grants no leases.
+
+use std::rc::Rc;
+
+use cache::command::{self, Command, Peer};
+use cache::connection::{self, Budget};
+use cache::members::Members;
+use cache::node::{Node, Settings};
+use cache::operation::Outcome;
+use cache::placement::View;
+use hashring::Key;
+use resp::Protocol;
+use resp::decode::{Decoder, Limits};
+use resp::encode::Encoder;
+use server_kit::port::Port;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::runtime::Builder;
+use tokio::sync::Mutex;
+use tokio::task::{LocalSet, spawn_blocking, spawn_local};
+
+struct Pair {
+    node: Rc<Node>,
+    address: core::net::SocketAddr,
+    /// A key that node 1 owns, and still has to read from node 2.
+    moving: String,
+    /// A key that node 2 owns.
+    remote: String,
+    /// Node 2 answers no `CACHE.READ` while this is locked.
+    reads: Rc<Mutex<()>>,
+}
+
+impl Pair {
+    async fn start() -> Self {
+        let open = || Port::open(([127, 0, 0, 1], 0).into(), "tests", 16, b"");
+        let (port, mock_port) = (open().await.unwrap(), open().await.unwrap());
+        let address = port.address().unwrap();
+        let settings = |id| Settings {
+            id,
+            memory: 4 << 20,
+            replicas: 1,
+            transfer_rate: 1,
+        };
+        let mut members = Members::default();
+        members.declare(2, mock_port.address().unwrap(), 4, true);
+        let mock = Node::new(settings(2), "", members.clone());
+        members.declare(1, address, 4, true);
+        let view = View::new(&members, |_| true, 1);
+        let node = Node::new(settings(1), "", members);
+
+        let key_of = |id| {
+            let mut names = (0..1000).map(|number| format!("k{number}"));
+            names.find(|name| view.owners(Key::of(name.as_bytes())).contains(id))
+        };
+        let pair = Self {
+            node: Rc::clone(&node),
+            address,
+            moving: key_of(1).unwrap(),
+            remote: key_of(2).unwrap(),
+            reads: Rc::default(),
+        };
+        let reads = Rc::clone(&pair.reads);
+        spawn_local(
+            mock_port.accept(move |stream, _, _| {
+                serve_mock(Rc::clone(&mock), Rc::clone(&reads), stream)
+            }),
+        );
+        spawn_local(port.accept(move |stream, _, ticket| {
+            let unproven = Budget::default().admit(ticket);
+            let serving = connection::run(Rc::clone(&node), stream, 1, unproven);
+            async { serving.await.unwrap() }
+        }));
+        pair
+    }
+
+    /// Sends the commands, which `;` separates, in one write. Returns the words of all replies,
+    /// without the lengths of values.
+    async fn ask(&self, commands: &str) -> String {
+        let mut stream = TcpStream::connect(self.address).await.unwrap();
+        let lines = format!("{commands};").replace(';', "\r\n");
+        stream.write_all(lines.as_bytes()).await.unwrap();
+        // A node that waits for more input then closes the connection, so a stall is no hang.
+        stream.shutdown().await.unwrap();
+        let mut replies = String::new();
+        stream.read_to_string(&mut replies).await.unwrap();
+        let replies = replies.replace("$-1", "nil");
+        Vec::from_iter(replies.lines().filter(|line| !line.starts_with('$'))).join(" ")
+    }
+}
+
+async fn serve_mock(node: Rc<Node>, reads: Rc<Mutex<()>>, mut stream: TcpStream) {
+    let mut decoder = Decoder::new(Limits::TRUSTED);
+    let mut arrived = Vec::new();
+    while stream.read_buf(&mut arrived).await.unwrap() > 0 {
+        let mut out = Vec::new();
+        while let Some(request) = decoder.decode(&arrived).unwrap() {
+            let consumed = request.consumed;
+            let outcome = match command::parse(request.args).unwrap() {
+                Command::Peer(request @ Peer::Read(_)) => {
+                    drop(reads.lock().await);
+                    node.serve(request).wait().await
+                }
+                Command::Peer(request @ (Peer::Do(_) | Peer::Put { .. })) => {
+                    node.serve(request).wait().await
+                }
+                _ => Outcome::Null,
+            };
+            cache::answer::write(&outcome, &mut Encoder::new(&mut out, Protocol::default()));
+            arrived.drain(..consumed);
+        }
+        stream.write_all(&out).await.unwrap();
+    }
+}
+
+fn run(test: impl AsyncFnOnce(&Pair)) {
+    let mut builder = Builder::new_current_thread();
+    let runtime = builder.enable_all().start_paused(true).build().unwrap();
+    LocalSet::new().block_on(&runtime, async {
+        // A paused clock does not skip ahead while a blocking task runs.
+        let (_running, ended) = std::sync::mpsc::channel::<()>();
+        spawn_blocking(move || ended.recv());
+        test(&Pair::start().await).await;
+    });
+}
+
+#[test]
+fn a_pipeline_goes_on_after_its_replies_have_filled_the_buffer() {
+    run(async |pair| {
+        let value = "x".repeat(connection::KEPT_BYTES_MAX / connection::WAITING_MAX);
+        let count = connection::WAITING_MAX + 1;
+        // Without a transfer all replies are known at once, so they fill the buffer together.
+        assert_eq!(pair.ask("CACHE.LEAVE 2").await, "+OK");
+        pair.node.refetch_all();
+        let k = &pair.moving;
+        assert_eq!(pair.ask(&format!("SET {k} {value}")).await, "+OK");
+        let replies = pair.ask(&format!("GET {k};").repeat(count)).await;
+        assert_eq!(replies.matches(&value).count(), count);
+    });
+}
+
+#[test]
+fn commands_on_a_key_take_effect_in_order_during_a_transfer() {
+    run(async |pair| {
+        let k = &pair.moving;
+        let replies = pair.ask(&format!("DEL {k}; SET {k} v; GET {k}")).await;
+        assert_eq!(replies, ":0 +OK v");
+    });
+}
+
+#[test]
+fn a_read_of_a_hot_key_does_not_see_the_write_that_follows_it() {
+    run(async |pair| {
+        let k = &pair.remote;
+        pair.ask(&format!("SET {k} old")).await;
+        pair.ask(&format!("GET {k};").repeat(300)).await;
+        let replies = pair.ask(&format!("GET {k}; SET {k} new; GET {k}")).await;
+        assert_eq!(replies, "old +OK new");
+    });
+}
+
+#[test]
+fn commands_on_all_keys_take_effect_between_their_neighbours() {
+    run(async |pair| {
+        let k = &pair.moving;
+        let commands =
+            format!("INCR {k}; INCR {k}; DBSIZE; FLUSHALL; DBSIZE; MSET {k} a {k} b; GET {k}");
+        assert_eq!(pair.ask(&commands).await, ":1 :2 :1 +OK :0 +OK b");
+    });
+}
+
+#[test]
+fn commands_on_other_keys_go_on_while_one_key_waits() {
+    run(async |pair| {
+        let (a, b) = (&pair.moving, &pair.remote);
+        let locked = pair.reads.lock().await;
+        let commands = format!("INCR {a}; INCR {a}; INCR {b}; INCR {b}");
+        let (replies, ()) = tokio::join!(pair.ask(&commands), async {
+            while pair.ask(&format!("GET {b}")).await != "2" {}
+            drop(locked);
+        });
+        assert_eq!(replies, ":1 :2 :1 :2");
+    });
+}
