@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use rustix::process::Signal;
 
 use super::directories::{image, recover};
 use crate::cause::Cause;
@@ -193,15 +194,32 @@ pub(super) fn each_file(cell: &Cell, harm: Harm, part: Part) -> Result<Outcome> 
     Ok(outcome)
 }
 
+/// The paths of the journal's segments.
+fn segments(files: &Files) -> impl Iterator<Item = &PathBuf> {
+    let paths = files.0.keys();
+    paths.filter(|path| path.to_string_lossy().contains("segment-"))
+}
+
 /// A node cannot tell this from a torn write, so here its peers run and may repair it.
 pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
     let cluster = Cluster::start(cell)?;
     let node = cluster.last_node();
     let members = cluster.members(node)?;
-    let before = image(cell, node)?;
-    cluster.verify([node])?;
-    // mesh acknowledges a write that one disk has, and nothing can repair the only copy.
-    cluster.await_copies()?;
+    let before = loop {
+        let before = image(cell, node)?;
+        cluster.verify([node])?;
+        // mesh acknowledges a write that one disk has, and nothing can repair the only copy.
+        cluster.await_copies()?;
+        node.signal(Signal::STOP)?;
+        cell.until_true("the node is suspended", || node.is_suspended())?;
+        // If the journal has changed segments, the comparison below cannot find its end.
+        if segments(&before).eq(segments(&Files::read(&node.directory)?)) {
+            break before;
+        }
+        node.signal(Signal::CONT)?;
+        // This shifts the next attempt against the segments' boundaries.
+        cluster.write(node)?;
+    };
     node.kill();
     let mut files = Files::read(&node.directory)?;
     // The end of the journal is in the largest file that has new contents.
