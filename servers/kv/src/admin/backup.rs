@@ -78,6 +78,10 @@ pub(super) async fn save_from(mut leader: Connection, path: &Path) -> anyhow::Re
     downloaded
         .inspect_err(|_| drop(fs::remove_file(part)))
         .with_context(|| format!("there is no backup in {shown}"))?;
+    // Without this, a power cut could undo the rename after the backup was reported.
+    File::open(path.with_file_name("."))
+        .and_then(|folder| folder.sync_all())
+        .with_context(|| format!("{shown} is written, but its folder cannot be synced"))?;
 
     let group = origin.group;
     let last = origin.snapshot.last;
