@@ -136,7 +136,7 @@ impl Writer {
         Stream(self, directory)
     }
 
-    /// Runs one operation of the writer. A failure of `work` is final, so that a snapshot with a
+    /// Runs one operation of the writer. A failure is final, so that a snapshot with a
     /// hole is never published.
     fn attempt(
         &mut self,
@@ -147,7 +147,8 @@ impl Writer {
             return Err(Error::Misuse("an earlier write of this snapshot failed"));
         }
         if self.salt.is_none() {
-            let salt = self.salt.insert(crate::random()?.to_le_bytes());
+            let random = crate::random().inspect_err(|_| self.has_failed = true)?;
+            let salt = self.salt.insert(random.to_le_bytes());
             self.buffer.extend_from_slice(salt);
         }
 
