@@ -5,7 +5,7 @@
 //! number and the line, so a value under the wrong key is detected.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 /// Longer lines are truncated to this many bytes.
@@ -47,13 +47,16 @@ impl Input {
     pub fn from_file(path: &Path) -> io::Result<Self> {
         let shown = path.display();
         let explain = |error: io::Error| io::Error::new(error.kind(), format!("{shown}: {error}"));
-        let metadata = fs::metadata(path).map_err(explain)?;
-        if metadata.len() > INPUT_LEN_MAX {
+        // A pipe or a device has no length to check beforehand.
+        let mut text = Vec::new();
+        fs::File::open(path)
+            .and_then(|file| file.take(INPUT_LEN_MAX + 1).read_to_end(&mut text))
+            .map_err(explain)?;
+        if text.len() as u64 > INPUT_LEN_MAX {
             let text = format!("{shown}: larger than {INPUT_LEN_MAX} bytes");
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
         }
 
-        let text = fs::read(path).map_err(explain)?;
         let name = path.file_name().unwrap_or(path.as_os_str());
         let mut input = Self::empty();
         input.add(name.to_string_lossy().into_owned(), &text);
@@ -182,6 +185,13 @@ mod tests {
             String::from_utf8(key).unwrap(),
             String::from_utf8(value).unwrap(),
         )
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn an_endless_input_is_refused() {
+        let error = Input::from_file(Path::new("/dev/zero")).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
     }
 
     #[test]
