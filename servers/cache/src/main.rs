@@ -4,16 +4,14 @@
 
 use core::net::{Ipv4Addr, SocketAddr};
 use std::io;
-use std::net::ToSocketAddrs;
 use std::process::ExitCode;
 
-use anyhow::Context;
 use cache::demo::{self, Scale};
-use cache::members::choose_address;
 use cache::node::Settings;
 use cache::server::{self, Options};
 use clap::{Args, Parser, Subcommand};
 use server_kit::completions::Completions;
+use server_kit::parse;
 use tracing_subscriber::EnvFilter;
 
 /// A distributed cache that speaks the Redis protocol.
@@ -78,18 +76,9 @@ struct Serve {
     exit_with_stdin: bool,
 }
 
-/// Parses a size such as `64MiB` into bytes.
+/// Parses a size, which needs a unit.
 fn size(text: &str) -> Result<usize, String> {
-    let digits = text.trim_end_matches(|letter: char| !letter.is_ascii_digit());
-    let unit: usize = match text.get(digits.len()..) {
-        Some("KiB") => 1 << 10,
-        Some("MiB") => 1 << 20,
-        Some("GiB") => 1 << 30,
-        _ => return Err("expected a size such as 64MiB".into()),
-    };
-    let size = digits.parse::<usize>().ok();
-    let size = size.and_then(|size| size.checked_mul(unit));
-    size.ok_or_else(|| "expected a size such as 64MiB".into())
+    usize::try_from(parse::size(text, None)?).map_err(|error| error.to_string())
 }
 
 /// Parses another node's id and address, such as `2=127.0.0.1:7002`.
@@ -101,20 +90,12 @@ fn node(text: &str) -> Result<(u16, String), String> {
 
 /// Checks that `text` has the form `HOST:PORT`. The host is resolved later.
 fn host(text: &str) -> Result<String, String> {
-    let port = text
-        .rsplit_once(':')
-        .and_then(|(_, port)| port.parse::<u16>().ok());
-    port.map(|_| text.to_owned())
-        .ok_or_else(|| "expected HOST:PORT".into())
+    parse::host_and_port(text)?;
+    Ok(text.to_owned())
 }
 
-/// Resolves `HOST:PORT`. Of several addresses, it prefers one with the IP version of `own`.
 fn resolve(host: &str, own: SocketAddr) -> anyhow::Result<SocketAddr> {
-    let found = host
-        .to_socket_addrs()
-        .ok()
-        .and_then(|found| choose_address(found, own));
-    found.with_context(|| format!("{host} has no address"))
+    parse::resolve(host, own).map_err(anyhow::Error::msg)
 }
 
 fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {

@@ -207,16 +207,6 @@ impl Members {
     }
 }
 
-/// Picks one of a host's addresses, preferring one with the same IP version as `own`.
-pub fn choose_address(
-    addresses: impl IntoIterator<Item = SocketAddr>,
-    own: SocketAddr,
-) -> Option<SocketAddr> {
-    addresses
-        .into_iter()
-        .min_by_key(|address| address.is_ipv4() != own.is_ipv4())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -117,9 +117,7 @@ impl Member {
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
 
         // The certificate must name the host, without the port and the brackets of an IPv6 address.
-        let host = self
-            .member
-            .rsplit_once(':')
+        let host = server_kit::parse::host_and_port(&self.member)
             .map_or("", |(host, _)| host.trim_matches(['[', ']']));
         let secured = timeout(
             5 * CONNECT_TIME_MAX,

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use node_io::NodeId;
 use node_io::peer::Security;
 use node_io::tls::{Files, Tls};
+use server_kit::parse;
 
 use crate::roster::Id;
 use crate::storage::PROGRAM;
@@ -21,10 +22,10 @@ pub struct Options {
     #[arg(long)]
     pub id: Id,
     /// Where to serve clients.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub listen: SocketAddr,
     /// Where to listen for other nodes.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub peer_listen: SocketAddr,
     /// Where other nodes reach this one, if not at --peer-listen.
     #[arg(long, value_name = "HOST:PORT")]
@@ -37,7 +38,7 @@ pub struct Options {
     pub join: Option<String>,
     /// How long requests wait for the writes that another node has acknowledged. With 0 they do not
     /// wait, and a client has to keep to one node to read its own writes.
-    #[arg(long, value_name = "MILLISECONDS", default_value_t = 1000)]
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = 1000, value_parser = milliseconds)]
     pub peer_wait: u32,
     /// A file whose first line is the password that clients have to give.
     #[arg(long, value_name = "FILE")]
@@ -70,6 +71,12 @@ pub struct Options {
     pub exit_with_stdin: bool,
 }
 
+/// Parses a time into milliseconds, which a bare number counts too.
+fn milliseconds(text: &str) -> Result<u32, String> {
+    let millis = parse::time(text, Some(1))?.as_millis();
+    u32::try_from(millis).map_err(|_| "it has to be at most 49 days".into())
+}
+
 impl Options {
     /// Makes sure that other nodes can reach this one, and that it exposes nothing by accident.
     ///
@@ -95,10 +102,8 @@ impl Options {
         );
 
         for address in self.peer_announce.iter().chain(&self.join) {
-            let port = address
-                .rsplit_once(':')
-                .map(|(_, port)| port.parse::<u16>());
-            ensure!(matches!(port, Some(Ok(_))), "{address} is not HOST:PORT");
+            let is_valid = parse::host_and_port(address).is_ok();
+            ensure!(is_valid, "{address} is not HOST:PORT");
         }
         Ok(())
     }

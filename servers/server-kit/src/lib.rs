@@ -2,9 +2,9 @@
 //!
 //! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
 //! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
-//! matches the patterns of `SCAN`. The feature `port` adds a bounded port, a password for it, and
-//! a guard against HTTP requests. The feature `completions` adds shell completions, and `health`
-//! the option of `ok-to-stop`.
+//! matches the patterns of `SCAN`, and [`parse`] reads sizes, times and addresses. The feature
+//! `port` adds a bounded port, a password for it, and a guard against HTTP requests. The feature
+//! `completions` adds shell completions, and `health` the option of `ok-to-stop`.
 
 #![forbid(unsafe_code)]
 
@@ -18,6 +18,7 @@ pub mod health;
 pub mod http;
 #[cfg(feature = "kv")]
 pub mod kv;
+pub mod parse;
 #[cfg(feature = "port")]
 pub mod password;
 #[cfg(feature = "port")]

@@ -14,6 +14,7 @@ use std::time::Instant;
 use anyhow::Context;
 use hashring::Key;
 use resp::encode;
+use server_kit::parse::choose_address;
 use tokio::net::lookup_host;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -21,7 +22,7 @@ use tracing::info;
 
 use super::{Node, OtherCluster, transfer};
 use crate::link::{self, Link};
-use crate::members::{MEMORY_MAX, Member, Members, choose_address};
+use crate::members::{MEMORY_MAX, Member, Members};
 use crate::now;
 use crate::operation::Outcome;
 use crate::placement::View;

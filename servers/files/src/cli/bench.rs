@@ -32,7 +32,7 @@ pub(super) struct Bench {
     #[arg(long, default_value = "object-")]
     prefix: String,
     /// The size of an object.
-    #[arg(long, default_value_t = 4096, value_parser = value_parser!(u32).range(..=1 << 30))]
+    #[arg(long, default_value_t = 4096, value_parser = object_size)]
     bytes: u32,
     /// The number of requests.
     #[arg(long, default_value_t = 1000, value_parser = value_parser!(u32).range(1..=10_000_000))]
@@ -40,6 +40,14 @@ pub(super) struct Bench {
     /// How many are in flight.
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u16).range(1..=1000))]
     clients: u16,
+}
+
+/// Parses the size of an object. A bare number counts bytes.
+fn object_size(text: &str) -> Result<u32, String> {
+    let bytes = u32::try_from(server_kit::parse::size(text, Some(1))?).ok();
+    bytes
+        .filter(|bytes| *bytes <= 1 << 30)
+        .ok_or_else(|| "it has to be at most 1GiB".into())
 }
 
 impl Bench {

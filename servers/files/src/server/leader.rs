@@ -258,7 +258,7 @@ async fn replan(
 
 /// Executes the queued steps concurrently, at no more than `--repair-rate`.
 async fn execute_steps(node: &Node, repairs: &Repairs) {
-    let rate = f64::from(node.options.repair_rate) * f64::from(1 << 20);
+    let rate = node.options.repair_rate as f64;
     let mut due = Instant::now();
     let mut running = FuturesUnordered::new();
     loop {

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use server_kit::parse::{self, Address, MIB, is_name};
+
 use super::directory::Peering;
 
 #[derive(clap::Args)]
@@ -12,7 +14,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) dir: PathBuf,
     /// Where S3 clients and the other commands are served.
-    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:9001")]
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9001", value_parser = parse::listen_address)]
     pub(crate) listen: SocketAddr,
     /// A name of this S3 service. BUCKET.NAME then means a bucket, and at NAME itself the bucket is
     /// in the path. It may be repeated.
@@ -36,7 +38,7 @@ pub(crate) struct Options {
     )]
     pub(crate) s3_key: Option<PathBuf>,
     /// Where /metrics, /livez, /readyz and /ok-to-stop are served.
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse::listen_address)]
     pub(crate) metrics: Option<SocketAddr>,
     /// A new address for chunks, if the server has moved.
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
@@ -57,8 +59,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = time)]
     pub(crate) repair_after: Duration,
     /// MiB per second that the cluster copies to repair and move chunks. The leader's value counts.
-    #[arg(long, value_name = "MIB", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) repair_rate: u32,
+    #[arg(long, value_name = "MIB", default_value = "100", value_parser = rate)]
+    pub(crate) repair_rate: u64,
     /// In how much time this server reads all its chunks once.
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = time)]
     pub(crate) scrub_time: Duration,
@@ -69,26 +71,25 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = time)]
     pub(crate) client_timeout: Duration,
     /// The least size of the log between two snapshots of the names.
-    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20)]
+    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = |text: &str| parse::size(text, Some(1)))]
     pub(crate) snapshot_log_bytes: u64,
     /// Exit when the standard input closes, so that a test leaves no process behind.
     #[arg(long, hide = true)]
     pub(crate) exit_with_stdin: bool,
 }
 
-/// Parses a positive duration with a unit, such as `30s` or `14d`.
-fn time(text: &str) -> Result<Duration, &'static str> {
-    let units = [('s', 1), ('m', 60), ('h', 3600), ('d', 86_400)];
-    let seconds = units.iter().find_map(|(unit, seconds)| {
-        text.strip_suffix(*unit)?
-            .parse::<u32>()
-            .ok()?
-            .checked_mul(*seconds)
-    });
-    let time = seconds
-        .filter(|seconds| *seconds > 0)
-        .map(|seconds| Duration::from_secs(seconds.into()));
-    time.ok_or("a time is at least a second, and is written as 30s, 10m, 2h or 14d")
+/// Parses a time, which needs a unit.
+fn time(text: &str) -> Result<Duration, String> {
+    Some(parse::time(text, None)?)
+        .filter(|time| (1..=u32::MAX.into()).contains(&time.as_secs()))
+        .ok_or_else(|| "a time is at least a second, and at most 136 years".into())
+}
+
+/// Parses a rate into bytes per second. A bare number counts MiB.
+fn rate(text: &str) -> Result<u64, String> {
+    Some(parse::size(text, Some(MIB))?)
+        .filter(|bytes| *bytes >= MIB)
+        .ok_or_else(|| "it has to be at least 1MiB".into())
 }
 
 /// Parses `ID=HOST:PORT`.
@@ -96,12 +97,6 @@ fn contact(text: &str) -> Result<(u64, String), &'static str> {
     let parts = text.split_once('=');
     let parts = parts.and_then(|(id, peer)| Some((id.parse().ok()?, address(peer).ok()?)));
     parts.ok_or("give the id and the --peer of a running server, as 3=10.0.0.7:9101")
-}
-
-/// Whether `host` has the length and the characters of a DNS name.
-fn is_name(host: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    (1..250).contains(&host.len()) && host.bytes().all(is_allowed)
 }
 
 fn domain(text: &str) -> Result<String, &'static str> {
@@ -113,11 +108,9 @@ fn domain(text: &str) -> Result<String, &'static str> {
 
 /// Accepts a `HOST:PORT` that other servers can dial, so neither `0.0.0.0` nor port 0.
 pub(crate) fn address(text: &str) -> Result<String, &'static str> {
-    let is_valid = match text.parse::<SocketAddr>() {
-        Ok(address) => !address.ip().is_unspecified() && address.port() > 0,
-        Err(_) => text.split_once(':').is_some_and(|(host, port)| {
-            is_name(host) && port.parse::<std::num::NonZeroU16>().is_ok()
-        }),
+    let is_valid = match parse::address(text)? {
+        Address::Ip(address) => !address.ip().is_unspecified() && address.port() > 0,
+        Address::Name { port } => port > 0,
     };
     is_valid
         .then(|| text.to_owned())
