@@ -22,6 +22,7 @@ use kv::io::access::Access;
 use kv::io::settings::{Settings, Timing};
 use server_kit::completions::Completions;
 use server_kit::health::Outage;
+use server_kit::parse::{self, MIB};
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -56,11 +57,10 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIRECTORY")]
         dir: PathBuf,
         /// Megabytes of log in memory. Older entries stay on disk until the next snapshot.
-        #[arg(long, value_name = "MEGABYTES", default_value_t = 64,
-              value_parser = clap::value_parser!(u16).range(4..=2048))]
-        window: u16,
+        #[arg(long, value_name = "MEGABYTES", default_value = "64", value_parser = window)]
+        window: usize,
         /// Where to serve `/metrics`, `/livez`, `/readyz` and `/ok-to-stop` over HTTP.
-        #[arg(long, value_name = "ADDRESS")]
+        #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
         metrics: Option<SocketAddr>,
         /// Serve reads from a leader lease, assuming that no member's clock drifts by more than this
         /// many parts per million. Use the same value on all nodes.
@@ -102,9 +102,8 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIRECTORY")]
         dir: PathBuf,
         /// Megabytes of log in memory, as for `serve`.
-        #[arg(long, value_name = "MEGABYTES", default_value_t = 64,
-              value_parser = clap::value_parser!(u16).range(4..=2048))]
-        window: u16,
+        #[arg(long, value_name = "MEGABYTES", default_value = "64", value_parser = window)]
+        window: usize,
         /// Recover the node, although acknowledged writes may be lost.
         #[arg(long)]
         accept_data_loss: bool,
@@ -232,12 +231,19 @@ fn master_name(name: &str) -> Result<String, &'static str> {
 
 /// Parses an election timeout. It has an upper bound, because an election or a transfer of
 /// leadership may take twice as long, and requests wait only ten seconds for those.
-fn election_timeout(text: &str) -> Result<Duration, &'static str> {
+fn election_timeout(text: &str) -> Result<Duration, String> {
     let range = Timing::DEFAULT.election_timeout..=Duration::from_millis(4000);
-    let timeout = text.parse().ok().map(Duration::from_millis);
-    timeout
+    Some(parse::time(text, Some(1))?.into())
         .filter(|timeout| range.contains(timeout))
-        .ok_or("it has to be from 500 to 4000 milliseconds, without a unit")
+        .ok_or_else(|| "it has to be from 500 to 4000 milliseconds".into())
+}
+
+/// Parses the size of the log in memory into bytes. A bare number counts megabytes.
+fn window(text: &str) -> Result<usize, String> {
+    let bytes = usize::try_from(parse::size(text, Some(MIB))?).ok();
+    bytes
+        .filter(|bytes| (4 << 20..=2048 << 20).contains(bytes))
+        .ok_or_else(|| "it has to be from 4 to 2048 MiB".into())
 }
 
 fn protocol(name: &str) -> Result<Protocol, String> {
@@ -254,10 +260,10 @@ pub(crate) struct NewNode {
     #[arg(long)]
     pub(crate) id: u64,
     /// Where to serve clients.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub(crate) listen: SocketAddr,
     /// Where to listen for the other nodes.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub(crate) peer_listen: SocketAddr,
     /// The address advertised to clients, if it differs from --listen. The host may be a name.
     #[arg(long, value_name = "HOST:PORT")]
@@ -273,10 +279,10 @@ pub(crate) struct NewNode {
 #[derive(Debug, Args)]
 pub(crate) struct NewAddresses {
     /// Listen for clients at this address from now on.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub(crate) listen: Option<SocketAddr>,
     /// Listen for peers at this address from now on.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", value_parser = parse::listen_address)]
     pub(crate) peer_listen: Option<SocketAddr>,
     /// Advertise this address to clients from now on.
     #[arg(long, value_name = "HOST:PORT")]

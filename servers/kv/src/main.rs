@@ -86,7 +86,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             exit_with_stdin,
         } => server::serve(&server::Options {
             directory: dir,
-            window_len: usize::from(window) * 1024 * 1024,
+            window_len: window,
             changes: Changes {
                 listen: new_addresses.listen,
                 peer_listen: new_addresses.peer_listen,
@@ -108,12 +108,11 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         })?,
         Command::Recover {
             dir,
-            window,
+            window: window_len,
             accept_data_loss,
             replace,
             to,
         } => {
-            let window_len = usize::from(window) * 1024 * 1024;
             if let Some(path) = to {
                 println!("{}", recover::salvage(&dir, window_len, &path)?);
                 return Ok(ExitCode::SUCCESS);

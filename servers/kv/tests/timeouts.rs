@@ -32,7 +32,7 @@ fn a_long_timeout_outlasts_a_pause_and_still_replaces_a_hung_leader(protocol: &s
 #[slow]
 #[test]
 fn a_timeout_out_of_range_is_refused() {
-    for timeout in ["499", "4001", "2s"] {
+    for timeout in ["499", "4001", "5s"] {
         let output = run(&["serve", "--dir", "none", "--election-timeout", timeout]);
         let said = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{said}");

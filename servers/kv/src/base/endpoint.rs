@@ -4,6 +4,7 @@ use core::fmt;
 use core::net::SocketAddr;
 use core::str::FromStr;
 
+use server_kit::parse::{self, ADDRESS_ADVICE, Address};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::base::tls::address_name;
@@ -70,25 +71,13 @@ impl FromStr for Endpoint {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if let Ok(address) = text.parse::<SocketAddr>() {
-            return Ok(address.into());
-        }
-        let is_name = |host: &str| {
-            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-            !host.is_empty() && text.len() <= BYTES_MAX && host.bytes().all(is_allowed)
-        };
-        match text.rsplit_once(':') {
-            Some((host, port))
-                if is_name(host) && port.parse::<u16>().is_ok_and(|port| port > 0) =>
-            {
-                Ok(Self {
-                    text: text.into(),
-                    address: None,
-                })
-            }
-            Some(_) | None => {
-                Err("it has to be HOST:PORT, as node-1.example:7001 or 10.0.0.1:7001".into())
-            }
+        match parse::address(text)? {
+            Address::Ip(address) => Ok(address.into()),
+            Address::Name { port } if port > 0 && text.len() <= BYTES_MAX => Ok(Self {
+                text: text.into(),
+                address: None,
+            }),
+            Address::Name { .. } => Err(ADDRESS_ADVICE.into()),
         }
     }
 }

@@ -4,28 +4,18 @@ use std::fs;
 use std::path::Path;
 
 use rlimit::Resource;
+use server_kit::parse::{self, MIB};
 
-const MEBIBYTE: usize = 1024 * 1024;
-
-/// Reads a size such as `512mb` or `2GiB`, in powers of 1,024. A bare number counts megabytes.
+/// Parses a limit such as `512mb` or `2Gi` into bytes. A bare number counts megabytes.
 ///
 /// # Errors
-/// The text is not a size, or the size overflows. The message shows the expected form.
-pub fn parse_size(text: &str) -> Result<usize, &'static str> {
-    const ADVICE: &str =
-        "write a whole number with a unit, such as 512mb or 2gb, or 0 for no limit";
-    let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
-    let number: usize = digits.parse().map_err(|_| ADVICE)?;
-    let unit = match unit.trim().to_ascii_lowercase().as_str() {
-        // A larger number was probably meant as bytes, and would silently be no limit.
-        "" if number < 1_000_000 => MEBIBYTE,
-        "b" => 1,
-        "k" | "kb" | "kib" => 1024,
-        "m" | "mb" | "mib" => MEBIBYTE,
-        "g" | "gb" | "gib" => 1024 * MEBIBYTE,
-        _ => return Err(ADVICE),
-    };
-    number.checked_mul(unit).ok_or(ADVICE)
+/// The text is not a size, is ambiguous, or overflows. The message says how to write it.
+pub fn parse_size(text: &str) -> Result<usize, String> {
+    // A larger number was probably meant as bytes, and would silently be no limit.
+    if let Ok(number @ 1_000_000..) = text.trim().parse::<u64>() {
+        return Err(format!("add a unit: {number}b for bytes, or {number}mb"));
+    }
+    usize::try_from(parse::size(text, Some(MIB))?).map_err(|error| error.to_string())
 }
 
 /// The size on the line that begins with `name`, in a file of `/proc`.
@@ -90,7 +80,7 @@ mod tests {
         for text in ["1024", "1gb", "1 GiB", "1024M", "1048576kB", "1073741824b"] {
             assert_eq!(parse_size(text), Ok(1 << 30), "{text}");
         }
-        for text in ["", "-1", "1.5gb", "gb", "1073741824", "99999999999999gb"] {
+        for text in ["", "-1", "gb", "1073741824", "99999999999999gb"] {
             assert!(parse_size(text).is_err(), "{text}");
         }
     }
