@@ -24,6 +24,8 @@ use server_kit::completions::Completions;
 use server_kit::health::Outage;
 use server_kit::parse::{self, MIB};
 
+pub(crate) use import::source::hide_urls;
+
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
 #[command(version)]

@@ -19,7 +19,7 @@ use kv::{chaos, replicate::setup, run::server, state::archive};
 
 fn main() -> ExitCode {
     proof_kit::pipe::end_with_reader();
-    let arguments = Arguments::parse();
+    let arguments = Arguments::try_parse().unwrap_or_else(|error| refuse(&error));
     if matches!(arguments.command, Command::Serve { .. }) {
         kv::base::allocator::pin_thresholds();
     }
@@ -44,6 +44,18 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Exits with one of clap's messages, but without any password in it.
+fn refuse(error: &clap::Error) -> ! {
+    let message = error.to_string();
+    let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let hidden = arguments::hide_urls(&message, words);
+    if hidden == message || !error.use_stderr() {
+        error.exit();
+    }
+    eprint!("{hidden}");
+    std::process::exit(error.exit_code())
 }
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {

@@ -22,6 +22,7 @@ mod marker;
 mod read;
 mod reply;
 mod stream;
+mod trust;
 mod workers;
 
 use core::time::Duration;
@@ -31,6 +32,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
+use crate::base::glob;
 use crate::state::store::slot_of;
 use changes::{Names, Tracker};
 use check::Findings;
@@ -40,6 +42,7 @@ pub use key::Rename;
 use key::{Key, examples, now};
 use marker::{MARKER, Marker};
 use read::ReadOptions;
+pub use trust::Pinned;
 pub use workers::Report;
 use workers::{Clients, Progress, Workers};
 
@@ -63,6 +66,8 @@ pub struct Options {
     pub mode: Mode,
     /// Prefixes to replace. The first that matches applies.
     pub renames: Vec<Rename>,
+    /// Patterns of the keys to leave behind, by their names at the source.
+    pub skips: Vec<String>,
     /// For how long to pause the source's writes at the cut-over.
     pub pause: Option<Duration>,
 }
@@ -71,6 +76,7 @@ pub struct Options {
 struct Import<'a> {
     workers: Workers<'a>,
     renames: &'a [Rename],
+    skips: &'a [String],
     /// The length of the longest string that the target accepts.
     string_bytes_max: usize,
     tracker: Tracker,
@@ -98,16 +104,20 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
         tracker: workers.retry(|_| Tracker::start(&workers.source))?,
         workers,
         renames: &options.renames,
+        skips: &options.skips,
         marker,
         backlog: Names::new(),
         streams: HashMap::new(),
         changed_at: Instant::now(),
     };
 
-    let keys = import.read_all()?;
+    let (keys, skipped) = import.read_all()?;
     import.check(&keys)?;
     if let Mode::Check = options.mode {
-        return Ok("nothing stands in the way".into());
+        return Ok(format!(
+            "nothing stands in the way{}",
+            import.skip_note(skipped)
+        ));
     }
 
     import
@@ -144,6 +154,19 @@ impl Import<'_> {
         (self.workers.report)(line);
     }
 
+    fn is_skipped(&self, name: &[u8]) -> bool {
+        let mut patterns = self.skips.iter();
+        patterns.any(|pattern| glob::matches(pattern.as_bytes(), name))
+    }
+
+    /// The part of the result line that counts the skipped keys. Empty without `--skip`.
+    fn skip_note(&self, count: usize) -> String {
+        match self.skips {
+            [] => String::new(),
+            _ => format!("; skipped {count} keys"),
+        }
+    }
+
     /// Lists the names of all keys at one end.
     fn scan(&self, end: End) -> Result<Vec<Box<[u8]>>> {
         let progress = Progress::new(self.workers.report);
@@ -154,10 +177,16 @@ impl Import<'_> {
     /// The options for reading one end, which skip `PTTL` if no key there has an expiry. A key that
     /// gets its first expiry after this call goes to the backlog anyway.
     fn read_options(&self, end: End) -> Result<ReadOptions> {
-        let (_, expiring) = self.workers.retry(|clients| clients.at(end).count())?;
+        // Redis and Valkey have different names for the number of hashes with expiring fields. It
+        // only tells whether to ask the hashes, because Redis does not lower it at once.
+        let names = ["expires", "subexpiry", "keys_with_volatile_items"];
+        let [expiring, in_redis, in_valkey] = self
+            .workers
+            .retry(|clients| clients.at(end).figures(names))?;
         Ok(ReadOptions {
             end,
             has_expiry: expiring > 0,
+            has_field_expiry: in_redis > 0 || in_valkey > 0,
             string_bytes_max: self.string_bytes_max,
         })
     }
@@ -193,11 +222,13 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Lists and reads all keys of the source.
-    fn read_all(&mut self) -> Result<Vec<Key>> {
-        let mut keys = Key::sorted(self.scan(End::Source)?, self.renames);
+    /// Lists and reads the keys of the source. Also returns the number of those that it skips.
+    fn read_all(&mut self) -> Result<(Vec<Key>, usize)> {
+        let mut names = self.scan(End::Source)?;
+        let skipped = Names::from_iter(names.extract_if(.., |name| self.is_skipped(name))).len();
+        let mut keys = Key::sorted(names, self.renames);
         self.read("checking", &mut keys, |_| None)?;
-        Ok(keys)
+        Ok((keys, skipped))
     }
 
     /// Reads keys at the target, and returns those that differ from the last read at the source.
@@ -359,13 +390,15 @@ impl Import<'_> {
             self.changed_at = Instant::now();
             self.backlog.clear();
             self.streams.clear();
-            let keys = self.read_all()?;
+            let (keys, _) = self.read_all()?;
 
             // A source that has lost more keys than it has left may have restarted without its
             // data. The target then holds the only copy, which must not be deleted.
             let deletions_max = keys.len();
             return self.reconcile(keys, deletions_max).map(|()| None);
         };
+
+        names.retain(|name| !self.is_skipped(name));
 
         // Consumer groups change without a notification, so compare their digests.
         let mut streams = Key::sorted(self.streams.keys().cloned(), self.renames);

@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::client::WebPkiServerVerifier;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, Error};
@@ -30,21 +32,32 @@ pub struct Files {
 /// # Errors
 /// The file cannot be read or is not valid. The message is one line.
 pub fn client(authority: &Path) -> anyhow::Result<TlsConnector> {
-    client_as(authority, None)
+    client_as(verifier(authority)?, None)
 }
 
-/// As [`client`], for a server that requires a client certificate. `identity` has the paths of that
-/// certificate and its key.
+/// The strict verifier: a certificate must name the server, and be signed by a CA in `authority`.
+///
+/// # Errors
+/// As for [`client`].
+pub fn verifier(authority: &Path) -> anyhow::Result<Arc<dyn ServerCertVerifier>> {
+    let roots = Arc::new(node_io::tls::authority(authority)?);
+    let provider = Arc::new(ring::default_provider());
+    Ok(WebPkiServerVerifier::builder_with_provider(roots, provider).build()?)
+}
+
+/// A connector with any verifier. `identity` has the paths of a client certificate and its key, for
+/// a server that requires one.
 ///
 /// # Errors
 /// A file cannot be read or is not valid. The message is one line, and says which.
 pub fn client_as(
-    authority: &Path,
+    verifier: Arc<dyn ServerCertVerifier>,
     identity: Option<(&Path, &Path)>,
 ) -> anyhow::Result<TlsConnector> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()?
-        .with_root_certificates(node_io::tls::authority(authority)?);
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
     let config = match identity {
         None => config.with_no_client_auth(),
         Some((certificate, key)) => {

@@ -32,6 +32,15 @@ impl Connection {
     /// # Errors
     /// As for [`Connection::open`], or the node's certificate is not valid for this address.
     pub async fn open_with(address: &Endpoint, tls: Option<&TlsConnector>) -> io::Result<Self> {
+        Self::open_explaining(address, tls, explain).await
+    }
+
+    /// As [`Connection::open_with`], with other words for a failed connection or handshake.
+    pub(crate) async fn open_explaining(
+        address: &Endpoint,
+        tls: Option<&TlsConnector>,
+        explain: fn(&io::Error) -> String,
+    ) -> io::Result<Self> {
         let secure = match tls {
             Some(connector) => Some((connector, address.server_name()?)),
             None => None,

@@ -47,6 +47,34 @@ fn a_source_that_restarts_empty_does_not_take_the_only_copy_with_it() {
 
 #[test]
 #[ignore = "cargo xtask clients"]
+fn skipped_keys_stay_behind_and_a_field_that_gets_an_expiry_stops_the_import() {
+    let root = tempfile::tempdir().unwrap();
+    let source = Valkey::start(root.path(), "");
+    let target = Node::alone(root.path(), "raft");
+    let start = |options| Import::start(root.path(), source.address, target.client, options);
+    let client = &mut source.connect();
+    play(
+        client,
+        "HSET kept a 1\nHSET late a 1\nHSETEX old:1 EX 3600 FIELDS 1 a 1",
+    );
+    start("--check").ends(1, &["1 hashes use: \"old:1\""]);
+    start("--check --skip old:*").ends(0, &["skipped 1 keys"]);
+
+    let mut import = start("--follow --skip old:*");
+    import.wait_for("following");
+    play(client, "HEXPIRE late 3600 FIELDS 1 a");
+    import.ends(1, &["1 hashes use: \"late\""]);
+
+    let mut import = start("--follow --skip old:* --skip late");
+    import.wait_for("following");
+    play(client, "SET old:2 1\nSET old:3 1 EX 3600");
+    import.cut();
+    import.ends(0, &["verified 1 keys; skipped 4 keys"]);
+    assert_eq!(target.connect().call(&["KEYS", "*"]), "kept");
+}
+
+#[test]
+#[ignore = "cargo xtask clients"]
 fn endless_flushes_of_another_database_do_not_keep_the_cut_over_going_forever() {
     let root = tempfile::tempdir().unwrap();
     let source = Valkey::start(root.path(), "");

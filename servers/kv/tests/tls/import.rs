@@ -51,6 +51,10 @@ fn each_end_has_its_own_authority_and_password() {
             "{said}"
         );
     }
+    let checking = options.replace("--pause 1000", "--check");
+    let pinned = |file| checking.replace("ca theirs/ca.pem", &format!("pin theirs/{file}"));
+    start(&pinned("client.pem")).ends(1, &["not in --from-tls-pin"]);
+    start(&pinned("valkey.pem")).ends(0, &[]);
     start(options).ends(0, &["imported and verified 2 keys"]);
     let len = call(target.client, &ours, &["STRLEN", "a"]);
     assert_eq!(len.unwrap(), ":1500000");

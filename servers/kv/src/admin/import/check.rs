@@ -8,14 +8,14 @@ use anyhow::{Result, ensure};
 use hashring::interop::redis::hash_tag;
 
 use super::client::{Client, End};
-use super::key::{Key, Misfit, Rename, examples};
+use super::key::{Key, Misfit, Rename, examples, listing};
 use super::reply::{field, figure, number};
 use super::workers::Clients;
 
-/// Commands of replication and administration. Applications do not miss them, so they get no
-/// warning.
-const IGNORED: &str = "acl bgrewriteaof bgsave commandlog debug failover lastsave latency memory \
-    module monitor psync replconf replicaof save shutdown slaveof slowlog sync";
+/// Commands of replication and administration, and `HPTTL`, which the check itself sends.
+/// Applications do not miss them, so they get no warning.
+const IGNORED: &str = "acl bgrewriteaof bgsave commandlog debug failover hpttl lastsave latency \
+    memory module monitor psync replconf replicaof save shutdown slaveof slowlog sync";
 /// Commands that can name several keys.
 const MULTI_KEY: &str = "blmove brpoplpush eval evalsha exec lmove mset rename rpoplpush smove \
     sunionstore zunionstore";
@@ -50,7 +50,7 @@ pub(super) fn string_bytes_max(target: &mut Client) -> Result<usize> {
 }
 
 impl Findings {
-    /// Adds an obstacle for each reason why keys cannot be imported, with examples.
+    /// Adds an obstacle for each reason why keys cannot be imported, with all their names.
     pub(super) fn keys(&mut self, keys: &[Key], rules: &[Rename], string_bytes_max: usize) {
         let mut misfits: BTreeMap<Misfit, Vec<&[u8]>> = BTreeMap::new();
         for key in keys {
@@ -68,29 +68,27 @@ impl Findings {
                 Misfit::String => &format!("strings may have {string_bytes_max} bytes, unlike"),
                 Misfit::Item => "an item and its key may have 1023 KiB together, unlike one in",
                 Misfit::Consumer => "a consumer's name may have 4096 bytes, unlike one in",
+                Misfit::FieldExpiry => &format!(
+                    "kv has no time to live for fields, which {} hashes use:",
+                    names.len()
+                ),
                 Misfit::Name => "the import's marker or a new prefix of --rename collides with",
                 Misfit::Flow => {
                     "--rename would break BullMQ's flows, whose jobs hold each other's keys; let \
                      them finish first. They are in"
                 }
             };
-            let names = examples(names.into_iter());
+            let names = listing(&names);
             self.obstacles.push(format!("{reason} {names}"));
         }
     }
 
-    /// Finds data that the import would leave behind: other databases, and the expiry of hash
-    /// fields.
+    /// Finds the other databases, which the import would leave behind.
     pub(super) fn keyspace(&mut self, source: &mut Client, db: Option<u32>) -> Result<()> {
         let infos = source.ask_all("INFO keyspace")?;
         let lines = infos.iter().flat_map(|info| info.lines());
         for (number, figures) in lines.filter_map(|line| line.strip_prefix("db")?.split_once(':')) {
             if number.parse() == Ok(db.unwrap_or(0)) {
-                // Redis and Valkey have different names for this figure.
-                let names = ["subexpiry", "keys_with_volatile_items"];
-                let count: u64 = names.iter().map(|name| figure(figures, name)).sum();
-                let line = format!("kv has no time to live for fields, which {count} hashes use");
-                self.obstacles.extend((count > 0).then_some(line));
                 continue;
             }
 

@@ -15,9 +15,10 @@ use resp::reply::Reply;
 use tokio::runtime::{Builder, Runtime};
 
 use super::reply::{bytes, field, figure, items, number};
+use super::trust;
 use crate::base::endpoint::Endpoint;
-use crate::base::lock;
 use crate::base::protection::Trust;
+use crate::base::{lock, tls};
 use crate::io::access::Access;
 use crate::io::client::{Connection, Lost};
 
@@ -107,13 +108,16 @@ impl Side {
         let reason = reason.to_string();
         let reason = reason.trim_start_matches(&format!("{node}: "));
         if self.is_reached.load(Relaxed) {
-            Lost(format!("the {name} at {node}: {reason}")).into()
-        } else {
-            anyhow!(
-                "cannot reach the {name} at {node}: {reason}; check the address, and whether it \
-                 needs {prefix}tls-ca"
-            )
+            return Lost(format!("the {name} at {node}: {reason}")).into();
         }
+        let advice = if self.server.access.tls.is_none() {
+            &format!("; check the address, and whether it needs {prefix}tls-ca")
+        } else if self.end == End::Source && reason.contains("fatal alert") {
+            "; it may want a client certificate from its CA, in --from-tls-cert"
+        } else {
+            ""
+        };
+        anyhow!("cannot reach the {name} at {node}: {reason}{advice}")
     }
 
     /// Turns an error reply into an error, unless it is [`PER_REQUEST`]. A [`TRANSIENT`] one
@@ -189,7 +193,11 @@ impl Side {
              --insecure if the network can be trusted"
         );
 
-        let opened = Connection::open_with(node, access.tls.as_ref()).await;
+        let explain = match self.end {
+            End::Source => trust::explain,
+            End::Target => tls::explain,
+        };
+        let opened = Connection::open_explaining(node, access.tls.as_ref(), explain).await;
         let mut connection = opened.map_err(|error| self.lost(node, error))?;
 
         if let Some(password) = &access.password {
@@ -204,9 +212,13 @@ impl Side {
                     break;
                 }
             }
+            let url = match self.end {
+                End::Source => " or in the URL",
+                End::Target => "",
+            };
             ensure!(
                 is_accepted,
-                "the {name} at {node} does not accept the password in {prefix}password-file"
+                "the {name} at {node} does not accept the password in {prefix}password-file{url}"
             );
         }
 
@@ -409,16 +421,20 @@ impl Client {
         Ok(())
     }
 
-    /// The number of keys without an expiry, and with one.
-    pub(super) fn count(&mut self) -> Result<(u64, u64)> {
+    /// Sums each of the named figures of `INFO keyspace` for this database over all masters.
+    pub(super) fn figures<const N: usize>(&mut self, names: [&str; N]) -> Result<[u64; N]> {
         let db = format!("db{}", self.side.server.db.unwrap_or(0));
         let infos = self.ask_all("INFO keyspace")?;
-        let sum = |name| -> u64 {
+        Ok(names.map(|name| {
             let fields = infos.iter().filter_map(|info| field(info, &db));
             fields.map(|field| figure(field, name)).sum()
-        };
-        let expiring = sum("expires");
-        Ok((sum("keys").saturating_sub(expiring), expiring))
+        }))
+    }
+
+    /// The number of keys without an expiry, and with one.
+    pub(super) fn count(&mut self) -> Result<(u64, u64)> {
+        let [keys, expiring] = self.figures(["keys", "expires"])?;
+        Ok((keys.saturating_sub(expiring), expiring))
     }
 
     /// The names of all keys, some perhaps twice. `progress` gets their number so far.

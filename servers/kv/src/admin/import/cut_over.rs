@@ -10,8 +10,10 @@ use std::thread::sleep;
 use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
+use resp::reply::Reply;
 
 use super::check::Findings;
+use super::client::{Client, End};
 use super::key::{Key, examples};
 use super::workers::{Clients, Progress};
 use super::{Import, Mode};
@@ -110,7 +112,7 @@ impl Import<'_> {
                 Vec::from_iter(parts.chain(refusals)).join("; ")
             } else {
                 match self.workers.retry(|clients| self.compare_counts(clients))? {
-                    Ok(count) => return self.finish(count, pause.map(|pause| start + pause)),
+                    Ok(line) => return self.finish(line, pause.map(|pause| start + pause)),
                     Err(problem) => problem,
                 }
             };
@@ -119,16 +121,32 @@ impl Import<'_> {
         }
     }
 
-    /// Compares the numbers of keys at both ends. Returns the target's number, or the reason why
-    /// the import cannot finish.
+    /// The number of the source's keys that are skipped, and of those among them without an expiry.
+    fn count_skipped(&self, source: &mut Client) -> Result<(usize, u64)> {
+        if self.skips.is_empty() {
+            return Ok((0, 0));
+        }
+        let names = source.scan(|_| ())?.into_iter();
+        let keys = Key::sorted(names.filter(|name| self.is_skipped(name)), &[]);
+        for key in &keys {
+            source.push(key.slot(End::Source), &[b"PTTL", key.name(End::Source)]);
+        }
+        let mut lasting = 0;
+        source.flush(|_, reply| lasting += u64::from(matches!(reply, Reply::Integer(-1))))?;
+        Ok((keys.len(), lasting))
+    }
+
+    /// Compares the numbers of keys at both ends. Returns the result line, or the reason why the
+    /// import cannot finish.
     ///
     /// All of the source's keys are verified, so equal numbers mean that the target has no others.
-    fn compare_counts(&self, clients: &mut Clients) -> Result<Result<u64, String>> {
+    fn compare_counts(&self, clients: &mut Clients) -> Result<Result<String, String>> {
         let mut findings = Findings::default();
         findings.keyspace(&mut clients.source, self.workers.source.server.db)?;
 
         // Keys with an expiry vanish at slightly different times, so only the others are compared.
-        let (source_lasting, _) = clients.source.count()?;
+        let (skipped, skipped_lasting) = self.count_skipped(&mut clients.source)?;
+        let source_lasting = clients.source.count()?.0.saturating_sub(skipped_lasting);
         let (target_lasting, target_expiring) = clients.target.count()?;
         clients.source.confirm()?;
         clients.target.confirm()?;
@@ -142,15 +160,17 @@ impl Import<'_> {
                 source_lasting
             ));
         }
-        Ok(findings
-            .obstacles
-            .pop()
-            .map_or(Ok(lasting + target_expiring), Err))
+        let count = lasting + target_expiring;
+        let line = format!(
+            "imported and verified {count} keys{}",
+            self.skip_note(skipped)
+        );
+        Ok(findings.obstacles.pop().map_or(Ok(line), Err))
     }
 
-    /// Removes the marker, and returns the result line. Fails if the pause has ended, because the
-    /// source may then have acknowledged writes that the target lacks.
-    fn finish(&self, count: u64, paused_until: Option<Instant>) -> Result<String> {
+    /// Removes the marker, and completes the result line. Fails if the pause has ended, because
+    /// the source may then have acknowledged writes that the target lacks.
+    fn finish(&self, mut line: String, paused_until: Option<Instant>) -> Result<String> {
         self.ensure_claimed()?;
         ensure!(
             paused_until.is_none_or(|until| Instant::now() < until),
@@ -159,7 +179,6 @@ impl Import<'_> {
         self.workers
             .retry(|clients| self.marker.remove(&mut clients.target))?;
 
-        let mut line = format!("imported and verified {count} keys");
         if let Some(until) = paused_until {
             // The removal may have waited for an election.
             let Some(left) = until.checked_duration_since(Instant::now()) else {

@@ -11,6 +11,9 @@ use crate::state::store::slot_of;
 /// By how many milliseconds two expiry times may differ. A time to live is copied as a duration, so
 /// the latency of the write extends it.
 const EXPIRY_SLACK: u64 = 2000;
+/// How many names a message quotes, and how many bytes of each.
+const EXAMPLES_MAX: usize = 3;
+const EXAMPLE_BYTES_MAX: usize = 80;
 
 /// Milliseconds on the import's own clock. The servers' clocks may differ, and are not used.
 pub(super) fn now() -> u64 {
@@ -60,6 +63,8 @@ pub(super) enum Misfit {
     Item,
     /// It is a stream with a consumer whose name is too long.
     Consumer,
+    /// It is a hash with a field that has a time to live.
+    FieldExpiry,
     /// Its name at the target is the marker's, or could also be another key's.
     Name,
     /// It would be renamed, but belongs to a BullMQ flow, whose jobs hold each other's keys.
@@ -187,17 +192,42 @@ impl Key {
 
 /// Quotes the first three names and counts the rest, for a message. Empty if there are none.
 pub(super) fn examples<'a>(mut names: impl Iterator<Item = &'a [u8]>) -> String {
-    let quote = |name: &[u8]| format!("\"{}\"", name[..name.len().min(80)].escape_ascii());
-    let first = Vec::from_iter(names.by_ref().take(3).map(quote)).join(", ");
+    let quote = |name: &[u8]| {
+        format!(
+            "\"{}\"",
+            name[..name.len().min(EXAMPLE_BYTES_MAX)].escape_ascii()
+        )
+    };
+    let first = Vec::from_iter(names.by_ref().take(EXAMPLES_MAX).map(quote)).join(", ");
     match names.count() {
         0 => first,
         more => format!("{first} and {more} more"),
     }
 }
 
+/// As [`examples`]. If those leave out a name or a part of one, each name follows on its own line.
+pub(super) fn listing(names: &[&[u8]]) -> String {
+    let mut text = examples(names.iter().copied());
+    if names.len() > EXAMPLES_MAX || names.iter().any(|name| name.len() > EXAMPLE_BYTES_MAX) {
+        text.extend(
+            names
+                .iter()
+                .map(|name| format!("\n  \"{}\"", name.escape_ascii())),
+        );
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_listing_has_every_name_in_full() {
+        assert_eq!(listing(&[b"a", b"b"]), r#""a", "b""#);
+        assert!(listing(&[b"a", b"b", b"c", b"d\n"]).ends_with("\n  \"d\\n\""));
+        assert!(listing(&[&[b'x'; 99]]).contains(&"x".repeat(99)));
+    }
 
     #[test]
     fn another_value_or_expiry_is_a_difference_unless_both_keys_are_about_to_expire() {

@@ -26,6 +26,8 @@ pub(super) struct ReadOptions {
     pub(super) end: End,
     /// Whether any key of that end has an expiry. If none has, `PTTL` is not sent.
     pub(super) has_expiry: bool,
+    /// Whether any hash may have a field with an expiry. If none may, `HPTTL` is not sent.
+    pub(super) has_field_expiry: bool,
     /// The length of the longest string that the target accepts.
     pub(super) string_bytes_max: usize,
 }
@@ -122,6 +124,8 @@ struct Pages {
     kind: Kind,
     /// The cursor of `HSCAN` or `SSCAN`.
     cursor: Vec<u8>,
+    /// The fields of a hash's last page, while their times to live have to be asked for.
+    fields: Vec<Vec<u8>>,
     /// How many items, or bytes of a string, have been read.
     position: usize,
     /// How many items to ask for. It adapts to the size of the items so far.
@@ -135,6 +139,7 @@ impl Pages {
             index,
             kind,
             cursor: text(0),
+            fields: Vec::new(),
             position: 0,
             // A large value may have large items, so start with few.
             count: if is_short(key) { 1024 } else { 8 },
@@ -151,6 +156,12 @@ impl Pages {
         match &self.kind {
             Kind::Unknown => push(&[b"TYPE", name]),
             Kind::String => push(&[b"GETRANGE", name, &first, &last(PAGE_BYTES)]),
+            Kind::Hash if !self.fields.is_empty() => {
+                let count = text(self.fields.len());
+                let mut words: Vec<&[u8]> = vec![b"HPTTL", name, b"FIELDS", &count];
+                words.extend(self.fields.iter().map(Vec::as_slice));
+                push(&words);
+            }
             Kind::Hash => push(&[b"HSCAN", name, &self.cursor, b"COUNT", &count]),
             Kind::Set => push(&[b"SSCAN", name, &self.cursor, b"COUNT", &count]),
             Kind::List => push(&[b"LRANGE", name, &first, &last(self.count)]),
@@ -177,6 +188,15 @@ impl Pages {
                     .handle_reply(reply, self.count, sink)
                     .map(|done| self.is_done = done);
             }
+            Kind::Hash if !self.fields.is_empty() => {
+                // `HPTTL` gives a negative number for a field without a time to live.
+                if items(reply)?.iter().any(|left| number(left).is_some()) {
+                    sink.summary.content = Content::Misfit(Misfit::FieldExpiry);
+                }
+                self.fields.clear();
+                self.is_done = self.cursor == b"0";
+                return Some(());
+            }
             Kind::Hash => (b"HSET", 2, items(reply)?.get(1)?),
             Kind::Set => (b"SADD", 1, items(reply)?.get(1)?),
             Kind::List => (b"RPUSH", 1, reply),
@@ -189,6 +209,10 @@ impl Pages {
         if let Kind::Hash | Kind::Set = self.kind {
             self.cursor = bytes(items(reply)?.first()?)?.to_vec();
             self.is_done = self.cursor == b"0";
+        }
+        if options.has_field_expiry && matches!(self.kind, Kind::Hash) {
+            self.fields = Vec::from_iter(words.iter().step_by(2).map(|field| field.to_vec()));
+            self.is_done &= self.fields.is_empty();
         }
 
         // The overheads in bytes are those of `state/store/footprint.rs` and of the value types.
