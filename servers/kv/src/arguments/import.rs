@@ -52,7 +52,7 @@ pub(crate) struct Import {
     #[arg(long, value_name = "PATTERN")]
     skip: Vec<String>,
     /// The source's ACL user.
-    #[arg(long, value_name = "NAME", requires = "from_password_file")]
+    #[arg(long, value_name = "NAME")]
     from_user: Option<String>,
     /// A file whose first line is the source's password.
     #[arg(long, value_name = "FILE")]
@@ -140,7 +140,7 @@ impl Import {
         let user = either(self.from.user, self.from_user, "--from-user")?;
         ensure!(
             user.is_none() || password.is_some(),
-            "the URL has a user but no password: give --from-password-file"
+            "the source has a user but no password: give --from-password-file"
         );
 
         let options = Options {

@@ -69,7 +69,12 @@ impl Import<'_> {
             // Copy what is left, and then look for writes that arrived meanwhile. Without a pause,
             // only a quiet period suggests that the writers have stopped.
             let mut changes = None;
+            let mut skipped = (0, 0);
             if self.catch_up()?.is_some() {
+                // This scan is slow, so it must come before the last look for writes.
+                skipped = self
+                    .workers
+                    .retry(|clients| self.count_skipped(&mut clients.source))?;
                 if pause.is_none() {
                     sleep(QUIET_TIME.saturating_sub(self.changed_at.elapsed()));
                 }
@@ -111,7 +116,8 @@ impl Import<'_> {
                 let parts = [format!("the target differs at {names}")].into_iter();
                 Vec::from_iter(parts.chain(refusals)).join("; ")
             } else {
-                match self.workers.retry(|clients| self.compare_counts(clients))? {
+                let compare = |clients: &mut Clients| self.compare_counts(clients, skipped);
+                match self.workers.retry(compare)? {
                     Ok(line) => return self.finish(line, pause.map(|pause| start + pause)),
                     Err(problem) => problem,
                 }
@@ -140,12 +146,15 @@ impl Import<'_> {
     /// import cannot finish.
     ///
     /// All of the source's keys are verified, so equal numbers mean that the target has no others.
-    fn compare_counts(&self, clients: &mut Clients) -> Result<Result<String, String>> {
+    fn compare_counts(
+        &self,
+        clients: &mut Clients,
+        (skipped, skipped_lasting): (usize, u64),
+    ) -> Result<Result<String, String>> {
         let mut findings = Findings::default();
         findings.keyspace(&mut clients.source, self.workers.source.server.db)?;
 
         // Keys with an expiry vanish at slightly different times, so only the others are compared.
-        let (skipped, skipped_lasting) = self.count_skipped(&mut clients.source)?;
         let source_lasting = clients.source.count()?.0.saturating_sub(skipped_lasting);
         let (target_lasting, target_expiring) = clients.target.count()?;
         clients.source.confirm()?;

@@ -210,6 +210,7 @@ impl Pages {
             self.cursor = bytes(items(reply)?.first()?)?.to_vec();
             self.is_done = self.cursor == b"0";
         }
+        let is_small = self.position == 0 && self.is_done && encoded_len(&words) <= 2048;
         if options.has_field_expiry && matches!(self.kind, Kind::Hash) {
             self.fields = Vec::from_iter(words.iter().step_by(2).map(|field| field.to_vec()));
             self.is_done &= self.fields.is_empty();
@@ -223,7 +224,6 @@ impl Pages {
                 64 + word.len()
             }
         };
-        let is_small = self.position == 0 && self.is_done && encoded_len(&words) <= 2048;
         for item in words.chunks_exact_mut(width) {
             // Only a list's digest depends on the positions of its items.
             let (position, memory) = match self.kind {

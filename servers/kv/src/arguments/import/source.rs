@@ -74,16 +74,18 @@ impl FromStr for Source {
 /// Replaces each argument that may hold a password in one of clap's messages, which quote values.
 /// That includes a URL that was given to another flag, or to none.
 pub(crate) fn hide_urls(message: &str, arguments: impl Iterator<Item = String>) -> String {
-    arguments.fold(message.to_owned(), |message, argument| {
-        let value = match argument.split_once('=') {
-            Some((flag, value)) if flag.starts_with("--") => value,
-            _ => &argument,
-        };
-        if value.contains("://") || value.contains('@') {
-            message.replace(value, "<hidden>")
-        } else {
-            message
-        }
+    let mut values: Vec<String> = arguments
+        .map(|argument| match argument.split_once('=') {
+            Some((flag, value)) if flag.starts_with("--") => value.to_owned(),
+            _ => argument,
+        })
+        .filter(|value| value.contains("://") || value.contains('@'))
+        .collect();
+
+    // A short value may be part of a longer one, which would then no longer be found.
+    values.sort_by_key(|value| core::cmp::Reverse(value.len()));
+    values.iter().fold(message.to_owned(), |message, value| {
+        message.replace(value, "<hidden>")
     })
 }
 
@@ -93,6 +95,15 @@ mod tests {
 
     use super::*;
     use crate::arguments::Arguments;
+
+    #[test]
+    fn a_url_is_hidden_whole_although_another_argument_is_part_of_it() {
+        let arguments = ["@", "redis://:secret@host"].map(String::from);
+        assert_eq!(
+            hide_urls(&arguments[1], arguments.iter().cloned()),
+            "<hidden>"
+        );
+    }
 
     #[test]
     fn a_url_gives_tls_user_password_and_database() {
