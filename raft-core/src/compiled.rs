@@ -13,16 +13,31 @@
 //! Three parts are default Cargo features. The others were unconditional in the first release, so
 //! they are left out by compiler flags such as `--cfg raft_core_no_events`. Only the final program
 //! can set those, not a dependency.
+//!
+//! Features only add, so the two switches that leave out several parts at once are variables of the
+//! compiler's environment. They override the features, and no dependency can set them either.
+
+/// The small build, which `raft-driver/small.toml` selects.
+const SMALL: bool = is_set(option_env!("QUORATE_SMALL"));
+/// Only the async runner uses this crate, so what it never calls is left out. The CMake build of
+/// raft-c sets this.
+const RUNNER_ONLY: bool = SMALL || is_set(option_env!("QUORATE_RUNNER_ONLY"));
+
+const fn is_set(variable: Option<&str>) -> bool {
+    matches!(variable, Some(value) if matches!(value.as_bytes(), b"1"))
+}
 
 /// ReadIndex and lease reads, for this node and on behalf of others.
 pub(crate) const READS: bool = cfg!(feature = "reads");
+/// Lease reads. Without them every read takes a round of ReadIndex.
+pub(crate) const LEASES: bool = READS && !RUNNER_ONLY;
 /// Quiescence of an idle group.
-pub(crate) const QUIESCENCE: bool = cfg!(feature = "quiet");
+pub(crate) const QUIESCENCE: bool = cfg!(feature = "quiet") && !SMALL;
 /// Being a witness, or having one in the group.
-pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses");
+pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses") && !RUNNER_ONLY;
 /// The fast path for steady-state replication (`node/fast_path.rs`). The compiler flag calls it
 /// "lanes".
-pub(crate) const FAST_PATH: bool = !cfg!(raft_core_no_lanes);
+pub(crate) const FAST_PATH: bool = !cfg!(raft_core_no_lanes) && !SMALL;
 /// Events. Without them `poll_event` returns `None`, so lost proposals are not reported.
 pub(crate) const EVENTS: bool = !cfg!(raft_core_no_events);
 /// Leadership transfer, as leader and as target. Without it a transfer fails at once.
@@ -31,3 +46,5 @@ pub(crate) const TRANSFER: bool = !cfg!(raft_core_no_transfer);
 /// delaying compaction while it catches up. Without them both settings are ignored, and a lagging
 /// member gets the snapshot.
 pub(crate) const CATCH_UP: bool = !cfg!(raft_core_no_lending);
+/// The first of those two aids.
+pub(crate) const LENDING: bool = CATCH_UP && !RUNNER_ONLY;

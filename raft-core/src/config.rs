@@ -422,7 +422,7 @@ pub enum ConfigError {
     QuietTooSoon,
     /// The idle time before quiescence is longer than 255 heartbeats.
     QuietTooLate,
-    /// Quiescence was requested, but this build lacks the feature `quiet`.
+    /// Quiescence was requested, but this build lacks the feature `quiet`, or is the small build.
     QuietLeftOut,
     /// The priority is above [`PRIORITY_MAX`].
     PriorityTooHigh,

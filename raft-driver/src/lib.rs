@@ -175,6 +175,10 @@ pub use {embedded_storage, flashlog};
 #[cfg(feature = "runner")]
 pub use {flashlog::embedded_storage_async, links};
 
+/// Whether raft-core can quiesce. The small build overrides the feature, as it does there.
+const QUIESCENCE: bool = cfg!(feature = "quiet")
+    && !matches!(option_env!("QUORATE_SMALL"), Some(value) if matches!(value.as_bytes(), b"1"));
+
 /// The examples of the README run as doctests.
 #[cfg(all(doctest, feature = "std"))]
 #[doc = include_str!("../README.md")]

@@ -45,7 +45,7 @@ use crate::wire::{APPEND_HEADER_BYTES, encode};
 impl Node {
     /// The request for the next follower that needs compacted entries.
     pub(crate) fn poll_fetch(&mut self) -> Option<Fetch> {
-        if !(compiled::CATCH_UP && self.config.lends) || self.fault.is_some() || !self.is_leader() {
+        if !(compiled::LENDING && self.config.lends) || self.fault.is_some() || !self.is_leader() {
             return None;
         }
         let (base, term) = (self.window.base().index, self.term());
@@ -147,7 +147,7 @@ impl Node {
         data: &[u8],
         buffer: &'f mut [u8],
     ) -> Option<&'f [u8]> {
-        let lends = compiled::CATCH_UP && self.config.lends;
+        let lends = compiled::LENDING && self.config.lends;
         if !lends || self.fault.is_some() || !self.storage.is_term_durable() {
             return None;
         }
@@ -208,7 +208,7 @@ impl Node {
         if !self.is_leader() || self.term() != fetch.term || !self.storage.is_term_durable() {
             return None;
         }
-        let member = find_identity(&self.slots, fetch.to).filter(|_| compiled::CATCH_UP)?;
+        let member = find_identity(&self.slots, fetch.to).filter(|_| compiled::LENDING)?;
         let progress = &self.slot(member)?.progress;
         let is_wanted =
             matches!(progress.flow, Flow::Fetch { .. }) && progress.next.previous() == fetch.after;

@@ -242,7 +242,7 @@ impl Node {
         let (is_witness, entry_bytes_max) = (slot.is_witness(), slot.capacity.entry_bytes_max);
         let progress = &mut slot.progress;
         if !is_witness {
-            progress.maybe_catch_up(base.index, compiled::CATCH_UP && self.config.lends);
+            progress.maybe_catch_up(base.index, compiled::LENDING && self.config.lends);
         }
         if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Fetch { .. }) {
             return self.build_catch_up(memory, member, frame_bytes, out);

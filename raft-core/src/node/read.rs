@@ -398,7 +398,7 @@ impl Node {
 
     /// When the lease expires, if leases are enabled and this leader holds one.
     fn lease_end(&self) -> Option<Instant> {
-        if !compiled::READS {
+        if !compiled::LEASES {
             return None;
         }
         let share = self.config.lease_share?;

@@ -183,7 +183,7 @@ where
     /// wakes it. A node that cannot campaign depends on a message that may be lost, and tries again
     /// with each command.
     fn wake(&mut self, now: Instant, out: &mut Out<'_, S, C>) {
-        if !cfg!(feature = "quiet") || self.raft().is_none_or(P::is_leader) {
+        if !crate::QUIESCENCE || self.raft().is_none_or(P::is_leader) {
             return;
         }
         self.enter_term(out);

@@ -77,7 +77,7 @@ pub(super) fn request_mark<S, const MEMBERS: usize>(
     if shared.old_key.get() == OldKey::Refused {
         shared.old_key.set(OldKey::Storing);
         raft.rewrite();
-        if cfg!(feature = "quiet") {
+        if crate::QUIESCENCE {
             let _ = raft.wake(now);
         }
     }

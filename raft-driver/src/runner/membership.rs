@@ -104,7 +104,7 @@ impl Request {
     ) {
         self.attempts = self.attempts.saturating_add(1);
         let Some(raft) = raft else { return };
-        if cfg!(feature = "quiet") && raft.is_quiet() {
+        if crate::QUIESCENCE && raft.is_quiet() {
             // The dead board may have been the leader, and a quiescent group would not elect
             // another.
             let _ = raft.wake(now);

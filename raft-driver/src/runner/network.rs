@@ -222,7 +222,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             .status
             .set(status.map_or(Maybe::None, Maybe::Some));
 
-        if cfg!(feature = "quiet") {
+        if crate::QUIESCENCE {
             self.remind_lagging(now);
         }
         Ok(())
