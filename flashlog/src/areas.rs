@@ -10,11 +10,22 @@
 use crate::Error;
 use crate::device::Device;
 use crate::format::{
-    AREA_HEADER_BYTES, AREAS, BLANK, Field, Label, Layout, Segment, UNGROUPED_BYTES_MIN, decode,
-    encode, is_part_of, saturate,
+    AREA_HEADER_BYTES, AREAS, BLANK, Field, Label, Layout, Segment, UNGROUPED_BYTES_MIN, Version,
+    decode, encode, is_part_of, saturate,
 };
 use crate::mode::both;
 use crate::wear::BadPages;
+
+/// Whether this build migrates. The small build only recognises an area, and refuses to open it.
+pub(crate) const MIGRATES: bool =
+    !matches!(option_env!("QUORATE_SMALL"), Some(value) if matches!(value.as_bytes(), b"1"));
+
+impl Segment {
+    /// Whether this active segment is an area. The constant lets the optimiser drop the migration.
+    pub(crate) fn is_area(&self) -> bool {
+        MIGRATES && self.version == Version::One
+    }
+}
 
 impl Layout {
     /// The number of pages in each area, or zero if version 1 did not support this flash.

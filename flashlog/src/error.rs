@@ -68,6 +68,9 @@ pub enum OpenError<E> {
         /// The number of its pages.
         pages: u32,
     },
+    /// The range seems to hold a journal of version 1, and the small build (`QUORATE_SMALL=1`) has
+    /// no migration. Nothing was written. Open it once with a full build.
+    NeedsMigration,
 }
 
 impl<E> From<Error<E>> for OpenError<E> {
@@ -81,7 +84,9 @@ impl<E> From<OpenError<E>> for Error<E> {
     fn from(error: OpenError<E>) -> Self {
         match error {
             OpenError::Journal(error) => error,
-            OpenError::Unsupported(_) | OpenError::Foreign => Self::Unfit,
+            OpenError::Unsupported(_) | OpenError::Foreign | OpenError::NeedsMigration => {
+                Self::Unfit
+            }
             OpenError::Geometry { .. } => Self::Damaged,
         }
     }
@@ -99,6 +104,10 @@ impl<E: fmt::Debug> fmt::Display for OpenError<E> {
             Self::Geometry { start, pages } => write!(
                 f,
                 "the range overlaps a journal of {pages} pages at address {start}: open that range"
+            ),
+            Self::NeedsMigration => f.write_str(
+                "the journal has version 1, which a small build cannot migrate: do not erase it, \
+                 but open it once with a full build",
             ),
         }
     }

@@ -5,9 +5,7 @@
 //! in a loop, so that it can repeat a failed attempt, without the bad page if there is one.
 
 use crate::device::Device;
-use crate::format::{
-    Layout, MARKER, REWRITE, Seal, Segment, Version, encode, encode_seal, payload_bytes,
-};
+use crate::format::{Layout, MARKER, REWRITE, Seal, Segment, encode, encode_seal, payload_bytes};
 use crate::mode::both;
 use crate::records::Item;
 use crate::survey::{Active, FIRST_NUMBER};
@@ -130,7 +128,7 @@ impl<F, Mode> Log<F, Mode> {
 
         // The number must differ from that of every abandoned attempt, whose labels may remain. It
         // also grows by the distance between the segments, so that it counts the erases.
-        if old.version == Version::Two {
+        if !old.is_area() {
             let distance = layout.wrap(new.first + layout.pages - old.first);
             let unused = new.number.max(self.highest.saturating_add(1));
             new.number = unused.max(old.number.saturating_add(distance));
@@ -228,7 +226,7 @@ both!(
             // Words at the end of the segment may be half programmed, so it is never extended. The
             // records move to freshly erased pages.
             let fits = self.live.live_bytes() <= self.device.layout.capacity(&BadPages::NONE);
-            if fits || self.live.version == Version::Two {
+            if fits || !self.live.is_area() {
                 wait!(self.replace(&active, Content::LiveIn(&active.segment)))?;
                 // All pages have just been labelled. A failed check erases the journal, so only an
                 // empty one is checked.
@@ -335,7 +333,7 @@ both!(
             let found = wait!(self.device.survey())?;
             // Finding a segment older than `live` means damage. The exception is an area that was
             // too full to be copied, whose number may have faded since.
-            let is_area = self.live.version == Version::One;
+            let is_area = self.live.is_area();
             let found = found.filter(|found| is_area || found.segment.number >= self.live.number);
             let mut active = found.ok_or(Error::Damaged)?;
 
@@ -377,19 +375,21 @@ both!(
                 return Err(Error::Full);
             }
 
-            match old.version {
-                Version::One => wait!(self.device.begin_migration(old))?,
+            if old.is_area() {
+                wait!(self.device.begin_migration(old))?;
+            } else {
                 // Labels let any range that overlaps the journal find its geometry.
-                Version::Two => wait!(self.device.label_pages(layout.other_pages(old), &new.bad))?,
+                wait!(self.device.label_pages(layout.other_pages(old), &new.bad))?;
             }
             wait!(self.create(&mut new, content))?;
 
             // The new segment is committed. Retire the old one, so that it cannot become active
             // again if the new one is lost.
-            let retired = match old.version {
+            let retired = if old.is_area() {
                 // The oldest area is erased first, so that the latest is never the one missing.
-                Version::One => wait!(self.device.erase_pages(layout.other_pages(&new))),
-                Version::Two => wait!(self.seal(old, Seal::Retired, new.number)),
+                wait!(self.device.erase_pages(layout.other_pages(&new)))
+            } else {
+                wait!(self.seal(old, Seal::Retired, new.number))
             };
             retired?;
 

@@ -4,10 +4,11 @@
 //! be replaced. The active segment is the latest committed one, unless an area of version 1 is at
 //! least as recent. If there is neither, it is the latest prepared one.
 
+use crate::areas::MIGRATES;
 use crate::device::Device;
 use crate::format::{
-    BLANK, Field, Layout, REWRITE, Seal, Segment, Version, decode, decode_seal, encode,
-    encode_seal, is_part_of, stray_zeros,
+    BLANK, Field, Layout, REWRITE, Seal, Segment, decode, decode_seal, encode, encode_seal,
+    is_part_of, stray_zeros,
 };
 use crate::geometry::PROBE;
 use crate::mode::both;
@@ -35,7 +36,7 @@ impl Active {
         Self {
             segment,
             next: segment.number.saturating_add(1),
-            has_area: segment.version == Version::One,
+            has_area: segment.is_area(),
         }
     }
 }
@@ -120,6 +121,9 @@ both!(
             if let Some(area) = headers.area.filter(|area| area.number >= headers.floor)
                 && committed.is_none_or(|sealed| sealed.number <= area.number)
             {
+                if !MIGRATES {
+                    return Err(OpenError::NeedsMigration);
+                }
                 // A label proves that an earlier attempt has checked the range.
                 if !headers.has_labels && !wait!(self.fits_range(&area)).map_err(Error::Flash)? {
                     return Err(OpenError::Foreign);
@@ -134,6 +138,9 @@ both!(
                 // The range is this journal's, but has no current segment. That is damage, unless a
                 // migration was interrupted and its source can be found.
                 let area = wait!(self.faded_area(headers.highest)).map_err(Error::Flash)?;
+                if !MIGRATES && area.is_some() {
+                    return Err(OpenError::NeedsMigration);
+                }
                 return Ok(Some(Active::latest(area.ok_or(Error::Damaged)?)));
             };
 

@@ -86,7 +86,9 @@ impl<E> From<OpenError<E>> for Error {
             OpenError::Journal(flashlog::Error::BufferTooShort(_)) => Self::Unreadable,
             OpenError::Journal(flashlog::Error::Full) => Self::Range,
             OpenError::Unsupported(_) => Self::Pages,
-            OpenError::Foreign | OpenError::Geometry { .. } => Self::Foreign,
+            OpenError::Foreign | OpenError::Geometry { .. } | OpenError::NeedsMigration => {
+                Self::Foreign
+            }
             _ => Self::Damaged,
         }
     }
