@@ -3,6 +3,7 @@
 #
 #   QUORATE_STATE_BYTES, ...   the sizes of include/quorate.h; Kconfig sets them where there is one
 #   QUORATE_KEY_ROTATION       ON links the code that rotates keys
+#   QUORATE_SMALL              ON selects the small build; Kconfig says what it gives up
 #   QUORATE_RUST_TARGET        such as thumbv7em-none-eabihf; it must match the C compiler's float ABI
 #   QUORATE_CARGO_DIR          cargo's build folder, which only one configuration may use at a time
 
@@ -68,8 +69,18 @@ endif()
 add_library(quorate INTERFACE)
 target_include_directories(quorate INTERFACE ${CMAKE_CURRENT_LIST_DIR}/include)
 
-set(environment CARGO_PROFILE_RELEASE_OPT_LEVEL=s CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
-                CARGO_PROFILE_RELEASE_PANIC=abort)
+set(environment CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 CARGO_PROFILE_RELEASE_PANIC=abort)
+if(QUORATE_SMALL OR CONFIG_QUORATE_SMALL)
+  # The settings of raft-driver/small.toml, which an unpacked package of this folder lacks.
+  list(APPEND environment QUORATE_SMALL=1 CARGO_PROFILE_RELEASE_OPT_LEVEL=z)
+  list(APPEND cargo --config "target.'cfg(target_os = \"none\")'.rustflags=['-Cllvm-args=-inline-threshold=25']")
+else()
+  list(APPEND environment QUORATE_SMALL=0 CARGO_PROFILE_RELEASE_OPT_LEVEL=s)
+endif()
+# C cannot call witnesses, leases or catch-up from storage. The tests keep them, to have full builds.
+if(NOT DEFINED ENV{QUORATE_RUNNER_ONLY})
+  list(APPEND environment QUORATE_RUNNER_ONLY=1)
+endif()
 # LTO makes one object of the library. Coverage counters do not link after it, so a build with
 # sanitizers takes cargo's whole archive.
 set(is_whole ON)

@@ -117,7 +117,7 @@ enum {
     QUORATE_LINK_CAN = 1,        /* Bits per second, 10,000 to 1,000,000. */
     QUORATE_LINK_IEEE802154 = 2, /* The rate is ignored. */
     QUORATE_LINK_LORA = 3,       /* The airtime of 64 bytes in microseconds, at least 1,000. */
-    QUORATE_ON_BATTERY = 256     /* Add this to any of them: an idle group then sends nothing. */
+    QUORATE_ON_BATTERY = 256     /* Add this to any of them: an idle group then sends nothing. Not with QUORATE_SMALL. */
 };
 
 enum { QUORATE_FOLLOWER = 0, QUORATE_CANDIDATE = 1, QUORATE_LEADER = 2 };
