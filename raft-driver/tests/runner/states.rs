@@ -105,3 +105,38 @@ impl StateMachine for Narrow {
         self.0.apply(command(id, text.len()))
     }
 }
+
+/// The state of `Old` after a new field, which only the command `NEW_COMMAND` changes.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Revertible {
+    pub(super) is_set: bool,
+    old: Old,
+}
+
+pub(super) const NEW_COMMAND: u32 = 1_000_000;
+
+impl StateMachine for Revertible {
+    type Command = Command;
+    type Answer = u32;
+    const VERSION: u8 = 1;
+
+    fn apply(&mut self, command: Command) -> u32 {
+        self.is_set |= command.0 == NEW_COMMAND;
+        self.old.apply(command)
+    }
+
+    fn upgrade(_: u8, bytes: &[u8]) -> Option<Self> {
+        let old = Self::decode(bytes)?;
+        Some(Self { is_set: false, old })
+    }
+
+    fn downgrade(&self) -> Option<(u8, impl Serialize)> {
+        Some((0, &self.old))
+    }
+}
+
+impl Ledger for Revertible {
+    fn count(&self) -> u32 {
+        self.old.count()
+    }
+}

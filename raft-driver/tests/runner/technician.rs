@@ -13,8 +13,7 @@ use raft_driver::{Duration, Failure};
 
 use super::hardware::id;
 use super::sim::{FIVE_SEEDS, PAGES, Sim, each_seed, until};
-use super::states::{HISTORY, Ledger, Old};
-use super::versions::Revertible;
+use super::states::{HISTORY, Ledger, Old, Revertible};
 
 /// Twelve election timeouts: the four that `is_current` promises, and four lost notices.
 const STALE_MICROS_MAX: u64 = 6_000_000;

@@ -4,47 +4,11 @@ use std::num::NonZeroU32;
 
 use raft_driver::links::Link as _;
 use raft_driver::links::sealed::{Sealed, Start};
-use raft_driver::runner::{self, AsyncFlash, Error, Handle, StateMachine};
-use serde::{Deserialize, Serialize};
+use raft_driver::runner::{self, AsyncFlash, Error, Handle};
 
 use super::hardware::id;
 use super::sim::{KEY, RANGE, Sim, Small, each_seed};
-use super::states::{Command, Ledger, Old, command};
-
-/// The state of `Old` after a new field, which only the command `NEW_COMMAND` changes.
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Revertible {
-    is_set: bool,
-    old: Old,
-}
-
-const NEW_COMMAND: u32 = 1_000_000;
-
-impl StateMachine for Revertible {
-    type Command = Command;
-    type Answer = u32;
-    const VERSION: u8 = 1;
-
-    fn apply(&mut self, command: Command) -> u32 {
-        self.is_set |= command.0 == NEW_COMMAND;
-        self.old.apply(command)
-    }
-
-    fn upgrade(_: u8, bytes: &[u8]) -> Option<Self> {
-        let old = Self::decode(bytes)?;
-        Some(Self { is_set: false, old })
-    }
-
-    fn downgrade(&self) -> Option<(u8, impl Serialize)> {
-        Some((0, &self.old))
-    }
-}
-
-impl Ledger for Revertible {
-    fn count(&self) -> u32 {
-        self.old.count()
-    }
-}
+use super::states::{NEW_COMMAND, Old, Revertible, command};
 
 type Node = Handle<'static, Revertible>;
 
