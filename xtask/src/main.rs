@@ -33,6 +33,7 @@ mod s3_clients;
 mod scripts;
 mod simulate;
 mod size_report;
+mod small_build;
 mod soak;
 mod source;
 mod steps;

@@ -198,7 +198,8 @@ pub(crate) fn without_features(context: &Context) -> Result<()> {
     cargo.args(OPTIMISED).arg(Tiers::QuickAndSlow.flag());
     // The compile-fail tests do not depend on features.
     context.stream(cargo.args(["--", "--skip", "promises_cannot_be_forged"]))?;
-    without_parts(context)
+    without_parts(context)?;
+    crate::small_build::test(context)
 }
 
 /// Tests `raft-core` with the parts left out that compiler flags can disable.

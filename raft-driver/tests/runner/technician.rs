@@ -17,6 +17,9 @@ use super::states::{HISTORY, Ledger, Old, Revertible};
 
 /// Twelve election timeouts: the four that `is_current` promises, and four lost notices.
 const STALE_MICROS_MAX: u64 = 6_000_000;
+/// `small.rs` runs this file too, on a build without quiescence. That build is not optimised, so it
+/// gets only a few seeds, which need not reach every case.
+const IS_SMALL: bool = option_env!("QUORATE_SMALL").is_some();
 
 /// What a running board shows.
 #[derive(Default)]
@@ -176,12 +179,12 @@ impl Site<32, 1024> for Group {
 fn service_technician_loses_no_command_and_stops_no_healthy_board() {
     let mut reached = Reached::new();
     let mut left_behind = 0;
-    each_seed(24, |seed| {
+    each_seed(if IS_SMALL { 4 } else { 24 }, |seed| {
         let mut sim = Sim::new(seed);
         if seed % 2 == 1 {
             sim.seeds = &FIVE_SEEDS;
         }
-        sim.quiet_after = (seed % 4 >= 2).then_some(Duration::from_secs(2));
+        sim.quiet_after = (seed % 4 >= 2 && !IS_SMALL).then_some(Duration::from_secs(2));
         sim.ether.loss_percent.set(sim.ether.random(3) * 4);
         let boards = sim.seeds.len();
         let mut group = Group {
@@ -193,7 +196,7 @@ fn service_technician_loses_no_command_and_stops_no_healthy_board() {
         service(&mut group, boards, &mut reached);
         left_behind += group.left_behind;
     });
-    if std::env::var("SEED").is_err() {
+    if std::env::var("SEED").is_err() && !IS_SMALL {
         assert_thorough(&reached);
         assert!(left_behind > 0);
     }
