@@ -126,6 +126,13 @@ static void every_preset_elects_a_leader(void) {
     }
 }
 
+#ifdef SMALL
+static void small_build_refuses_the_preset_for_batteries(void) {
+    CHECK(quorate_preset(&first->config.timers, QUORATE_LINK_ETHERNET + QUORATE_ON_BATTERY, 0, 3) == 0);
+    restart(first), run(1000);
+    CHECK(first->error == QUORATE_ERR_CONFIG);
+}
+#else
 static void group_on_a_battery_sets_no_timer(void) {
     for (board *it = boards; it < boards + BOARDS; it++) {
         CHECK(quorate_preset(&it->config.timers, QUORATE_LINK_ETHERNET + QUORATE_ON_BATTERY, 0, 3) == 0);
@@ -136,6 +143,7 @@ static void group_on_a_battery_sets_no_timer(void) {
     for (board *it = boards; it < boards + BOARDS; it++) CHECK(it->wake_us == UINT64_MAX);
     check_convergence();
 }
+#endif
 
 static void leadership_moves_and_a_member_is_removed(void) {
     check_convergence();
@@ -330,7 +338,11 @@ void cases(void) {
     CASE(wrong_arguments_are_refused);
     CASE(cancelled_calls_free_their_slots);
     CASE(every_preset_elects_a_leader);
+#ifdef SMALL
+    CASE(small_build_refuses_the_preset_for_batteries);
+#else
     CASE(group_on_a_battery_sets_no_timer);
+#endif
     CASE(leadership_moves_and_a_member_is_removed);
     CASE(later_events_do_not_displace_the_removal);
     CASE(erased_board_rejoins_and_an_old_image_stops_until_it_forgets);

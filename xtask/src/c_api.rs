@@ -25,6 +25,7 @@ const FUZZ_RUNS: u32 = 100;
 const HISTORIES: u32 = 20;
 /// The firmware after an update: it has a new version of the state, and rotates keys.
 const NEXT_FIRMWARE: &str = "-DNEXT_FIRMWARE=ON";
+const SMALL: &str = "-DQUORATE_SMALL=ON";
 
 pub(crate) fn step(context: &Context) -> Result<()> {
     tools::program("c++", "g++")?;
@@ -42,6 +43,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         // A stable compiler has sanitizers only with this.
         ("RUSTC_BOOTSTRAP", Path::new("1")),
         ("CARGO_DIR", &cargo),
+        // Full builds, like the default ones of Rust. QEMU runs the default of CMake.
+        ("QUORATE_RUNNER_ONLY", Path::new("0")),
     ];
     let fuzzer = format!("-DFUZZER_DIR={}", FUZZER.0);
     let next = build(context, "next", &cargo, &[NEXT_FIRMWARE], &variables)?;
@@ -49,16 +52,20 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let old = build(context, "old", &cargo, &[&fuzzer], &variables)?;
 
     let plain = cargo_folder(context, "plain");
-    check_symbols(&build(context, "plain", &plain, &[NEXT_FIRMWARE], &[])?)?;
+    let small = build(context, "small", &plain, &[NEXT_FIRMWARE, SMALL], &[])?;
+    check_symbols(&small)?;
 
     let (seed, factor) = seeds()?;
     let count = HISTORIES * factor / 2;
-    for (folder, first) in [(&old, seed), (&next, seed + count)] {
+    for (folder, first) in [(&old, seed), (&next, seed + count), (&small, seed)] {
         let arguments = [first, count].map(|it| it.to_string());
         context.run(Command::new(folder.join("cases")).args(arguments))?;
     }
-    let firmwares = [&old, &next].map(|folder| folder.join("libfirmware.so"));
-    context.run(Command::new(next.join("updates")).args(firmwares))?;
+    // During the second update, small and full builds are in one group.
+    for update in [&next, &small] {
+        let firmwares = [&old, update].map(|folder| folder.join("libfirmware.so"));
+        context.run(Command::new(next.join("updates")).args(firmwares))?;
+    }
     let options = format!(
         "-runs={} -seed={seed} -max_len=400 -len_control=0",
         FUZZ_RUNS * factor
