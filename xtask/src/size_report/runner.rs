@@ -11,6 +11,7 @@ use anyhow::{Result, anyhow, ensure};
 use super::mirror::Mirror;
 use super::page::{Table, figure};
 use super::program::{Functions, Size};
+use crate::small_build;
 use crate::sysroot::{CORTEX_M4, Sysroot};
 use crate::tools::Context;
 
@@ -21,19 +22,16 @@ chain of calls, where a pointer may lead to any callback that is not in the chai
 node and seals the link. The executor, the drivers and the link's constructor are not counted. No program links a panic, except
 the compiler's own for polling a finished future. `cargo xtask size-report --runner` measures only this table.
 
-The last row is the second one without the feature `witnesses`, and with `--cfg raft_core_no_lanes`;
-[Sizing](sizing.md#code) says what that gives up.";
+The last two rows are the [small build](sizing.md#the-small-build). In the other rows of `raft-c`, CMake would also leave out what C cannot call.";
 
 const MANIFEST: &str = r#"[package]
 name = "runners"
 edition = "2024"
 [dependencies]
-raft-driver = { path = "../raft-driver", default-features = false, features = ["quiet", "reads", "runner"] }
+raft-driver = { path = "../raft-driver", features = ["runner"] }
 links = { path = "../links", features = ["can"] }
-raft-c = { path = "../raft-c", optional = true }
+raft-c = { path = "../raft-c" }
 serde.workspace = true
-[features]
-default = ["raft-driver/default", "dep:raft-c"]
 "#;
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
@@ -106,15 +104,15 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         let path = format!("runners/src/bin/runner-{}.rs", C_FIRST + index);
         mirror.0.write(&path, &program)?;
     }
-    let build = |words: &[&str], more_flags: &str| {
+    let build = |words: &[&str]| {
         let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "runners"]);
-        let flags = format!("'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'{more_flags}");
+        let flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'";
         cargo.args(words).args(["--target", CORTEX_M4, "--config"]);
         cargo.arg(format!("target.'cfg(not(unix))'.rustflags=[{flags}]"));
         cargo.envs([("QUORATE_STATE_BYTES", "1"), ("QUORATE_COMMAND_BYTES", "1")]);
         context.run(cargo.env("RUSTC_BOOTSTRAP", "1"))
     };
-    build(&[], "")?;
+    build(&[])?;
 
     let directory = context.target.join("bare-metal").join(CORTEX_M4);
     let path = |index: usize| directory.join(format!("release/runner-{index}"));
@@ -166,15 +164,28 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         added <= C_BUDGET_BYTES,
         "raft-c adds {added} bytes of flash to the runner, and its budget is {C_BUDGET_BYTES}"
     );
-    let smallest = ["--no-default-features", "--bin", "runner-1"];
-    build(&smallest, ", '--cfg=raft_core_no_lanes'")?;
-    let (name, panic) = (
-        "the same radio, without witnesses and the fast path",
-        read(1)?.2,
-    );
-    ensure!(panic.is_none(), "{name} can panic: {panic:#?}");
-    let flash = figure(Size::of(&path(1))?.flash);
-    rows.push([name, &flash, "-", "-", "-"].map(str::to_owned).to_vec());
+
+    let switch = context.root.join(small_build::SWITCH);
+    let last = C_FIRST + C_PROGRAMS.len() - 1;
+    let only = format!("--bin=runner-{last}");
+    build(&[
+        "--config",
+        &switch.to_string_lossy(),
+        "--bin=runner-1",
+        &only,
+    ])?;
+    for (name, index) in [
+        ("small build: the runner with the radio", 1),
+        ("small build: `raft-c` with all its functions", last),
+    ] {
+        let (functions, entries) = Functions::read(&path(index), "FUNCTIONS")?;
+        for entry in entries {
+            let panic = functions.chain(entry, PANIC_HANDLER, FINISHED_FUTURE);
+            ensure!(panic.is_none(), "{name} can panic: {panic:#?}");
+        }
+        let flash = figure(Size::of(&path(index))?.flash);
+        rows.push([name, &flash, "-", "-", "-"].map(str::to_owned).to_vec());
+    }
     println!("   the runner links no panic but that of a finished future; the control does");
     Ok(Table {
         heading: "The async runner",
