@@ -77,7 +77,7 @@ if(QUORATE_SMALL OR CONFIG_QUORATE_SMALL)
 else()
   list(APPEND environment QUORATE_SMALL=0 CARGO_PROFILE_RELEASE_OPT_LEVEL=s)
 endif()
-# C cannot call witnesses, leases or catch-up from storage. The tests keep them, to have full builds.
+# C cannot call leases or catch-up from storage. The tests keep them, to have full builds.
 if(NOT DEFINED ENV{QUORATE_RUNNER_ONLY})
   list(APPEND environment QUORATE_RUNNER_ONLY=1)
 endif()

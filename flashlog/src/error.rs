@@ -69,7 +69,7 @@ pub enum OpenError<E> {
         pages: u32,
     },
     /// The range seems to hold a journal of version 1, and the small build (`QUORATE_SMALL=1`) has
-    /// no migration. Nothing was written. Open it once with a full build.
+    /// no migration. Nothing was written. Use a full build until that has rewritten it.
     NeedsMigration,
 }
 
@@ -107,7 +107,7 @@ impl<E: fmt::Debug> fmt::Display for OpenError<E> {
             ),
             Self::NeedsMigration => f.write_str(
                 "the journal has version 1, which a small build cannot migrate: do not erase it, \
-                 but open it once with a full build",
+                 but use a full build until that has rewritten it",
             ),
         }
     }

@@ -33,8 +33,9 @@ pub(crate) const READS: bool = cfg!(feature = "reads");
 pub(crate) const LEASES: bool = READS && !RUNNER_ONLY;
 /// Quiescence of an idle group.
 pub(crate) const QUIESCENCE: bool = cfg!(feature = "quiet") && !SMALL;
-/// Being a witness, or having one in the group.
-pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses") && !RUNNER_ONLY;
+/// Being a witness, or having one in the group. The runner needs the second if it has taken over
+/// the group of a `Node`.
+pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses") && !SMALL;
 /// The fast path for steady-state replication (`node/fast_path.rs`). The compiler flag calls it
 /// "lanes".
 pub(crate) const FAST_PATH: bool = !cfg!(raft_core_no_lanes) && !SMALL;
