@@ -13,6 +13,7 @@ fn open(chip: &Memory) -> Result<usize, OpenError<impl std::fmt::Debug>> {
 }
 
 #[test]
+#[ignore = "needs the small build: cargo xtask features"]
 fn journal_of_version_1_is_refused_and_left_as_it_is() {
     let images: [&[u8]; 3] = [
         include_bytes!("specimens/journal.bin"),

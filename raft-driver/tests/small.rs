@@ -20,6 +20,7 @@ use raft_driver::{Config, Duration, NodeId};
 
 /// This also shows that the other tests have run on the small build.
 #[test]
+#[ignore = "needs the small build: cargo xtask features"]
 fn quiescence_is_refused_although_its_feature_is_on() {
     let config = Config::builder(NodeId::new(1)).quiet_after(Duration::from_secs(60));
     assert_eq!(config.build().err(), Some(ConfigError::QuietLeftOut));

@@ -44,6 +44,7 @@ pub(crate) fn test(context: &Context) -> Result<()> {
     scratch.lock(context)?;
     let mut cargo = context.cargo(&["test", "--config"]);
     cargo.arg(context.root.join(SWITCH));
+    cargo.args(["--", "--include-ignored"]);
     cargo.env("CARGO_TARGET_DIR", context.target.join("small-build"));
     context.stream(cargo.current_dir(scratch.path()))
 }

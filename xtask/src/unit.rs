@@ -19,6 +19,8 @@ const WRAPPER: &str = "--config=build.rustc-workspace-wrapper='.cargo/ci-rustc'"
 pub(crate) const OPTIMISED: [&str; 2] = [PROFILES, WRAPPER];
 /// The test program that runs raft-driver's tests on paxos-driver.
 const ON_PAXOS: &str = "on_paxos";
+/// The test programs that are for the small build.
+const SMALL: &str = "small";
 /// The test program of the file store.
 pub(crate) const FILES: &str = "store";
 
@@ -96,7 +98,7 @@ pub(crate) fn integration(context: &Context) -> Result<()> {
 fn test_program_flags(context: &Context) -> Result<Vec<String>> {
     let packages = workspace::tested(context)?;
     let names = packages.iter().flat_map(|package| &package.test_programs);
-    let names = names.filter(|name| ![ON_PAXOS, FILES].contains(&name.as_str()));
+    let names = names.filter(|name| ![ON_PAXOS, FILES, SMALL].contains(&name.as_str()));
     let names: BTreeSet<_> = names.collect();
     Ok(names.iter().map(|name| format!("--test={name}")).collect())
 }
