@@ -218,13 +218,14 @@ pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
     let mut cluster = Cluster::start(cell)?;
     let (sound, rolled_back, absent) = (&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]);
     let members = cluster.members(sound)?;
-    absent.kill();
+    // An orderly stop hands over each leadership before the copy is made. After a later election,
+    // the sound node could have the higher term, and the other two would rightly stop instead.
+    cluster.shut_down(absent)?;
     cluster.write(sound)?;
     let (copy, kept) = (
         image(cell, rolled_back)?,
         cluster.history().acknowledged.clone(),
     );
-    // The sound node's log stays the longer one. A snapshot beyond its end would hide the conflict.
     cluster.write_many(sound, 60)?;
     cluster.verify([sound, rolled_back])?;
     cluster.history().acknowledged = kept;
@@ -234,7 +235,12 @@ pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
     copy.write(&rolled_back.directory)?;
     cluster.program.start(rolled_back)?;
     cluster.program.start(absent)?;
-    cluster.write_many(absent, 40)?;
+    // The new log stays the shorter one, which keeps clear of two limits in docs/disasters.md: a
+    // snapshot beyond the sound node's log hides the conflict, and kv on Paxos may catch up and
+    // serve before it compares. paxos-driver needs the longer one, or the sound node would show
+    // the rolled-back node that it has lost entries, and that node would stop first.
+    let is_longer = cell.column.name == "paxos-driver";
+    cluster.write_many(absent, if is_longer { 70 } else { 40 })?;
     sound.signal(Signal::CONT)?;
     let watch = Watch {
         node: sound,
