@@ -90,7 +90,7 @@ pub enum Command<'a> {
 }
 
 impl Command<'_> {
-    /// The [budget](crate::base::budget) steps for answering the command from local state, besides
+    /// The [budget] steps for answering the command from local state, besides
     /// the bytes of the reply. Reads, writes and scripts are charged separately.
     pub const fn steps(&self) -> usize {
         match self {
