@@ -36,7 +36,7 @@
 //! gives a weaker guarantee: it reflects that timestamp only if the thread learnt of it through a
 //! synchronising operation, such as a channel.
 
-#[cfg(any(all(test, not(loom)), not(target_has_atomic = "32")))]
+#[cfg(any(all(test, not(quorate_loom)), not(target_has_atomic = "32")))]
 mod guarded;
 mod hybrid;
 mod lamport;
@@ -54,7 +54,7 @@ pub use word64::Word64;
 #[cfg(target_has_atomic = "32")]
 pub use words32::{CONTEXTS_MAX, Words32};
 
-#[cfg(any(all(test, not(loom)), not(target_has_atomic = "32")))]
+#[cfg(any(all(test, not(quorate_loom)), not(target_has_atomic = "32")))]
 pub use guarded::Guarded;
 
 /// The best storage for the target.

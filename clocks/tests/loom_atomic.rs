@@ -1,11 +1,11 @@
 //! Model checking of the atomic clocks with loom, over interleavings and weak memory orderings.
 //!
-//! `RUSTFLAGS="--cfg loom" cargo test --release -p clocks --features atomic --test loom_atomic`
+//! `cargo xtask loom` runs it.
 //!
 //! The physical clock is part of the model. Threads advance and read it with relaxed ordering, so
 //! `now` differs between them, is stale, and goes back. The upper half of the timestamps changes at
 //! its second microsecond, so a torn read gives a timestamp that is off by a second.
-#![cfg(loom)]
+#![cfg(quorate_loom)]
 
 use clocks::atomic::{AtomicHlc, AtomicLamport, Storage, Word64, Words32};
 use clocks::hybrid::{Limits, Time};

@@ -17,10 +17,10 @@
 //! loads. Only fences and 32-bit loads and stores are used, no compare-and-swap. The counter wraps,
 //! so a reader that stalls for an exact multiple of 2^32 writes could see a torn value.
 
-#[cfg(loom)]
+#[cfg(quorate_loom)]
 use loom::sync::atomic::{AtomicU32, Ordering, fence};
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 use core::sync::atomic::{AtomicU32, Ordering, fence};
 
 use quorum::NodeId;
@@ -29,10 +29,10 @@ use crate::raft::Status;
 use crate::types::{LogIndex, RoleName, Term};
 
 /// The maximum number of attempts per read.
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 pub const ATTEMPTS: usize = 16;
 /// The maximum number of attempts per read. Low, because each one multiplies loom's interleavings.
-#[cfg(loom)]
+#[cfg(quorate_loom)]
 pub const ATTEMPTS: usize = 2;
 
 const WORDS: usize = 6;
@@ -80,7 +80,7 @@ pub struct StatusCell {
 
 impl StatusCell {
     /// A cell that holds [`Status::default`].
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     pub const fn new() -> Self {
         StatusCell {
             published: AtomicU32::new(0),
@@ -89,7 +89,7 @@ impl StatusCell {
     }
 
     /// A cell that holds [`Status::default`].
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     pub fn new() -> Self {
         let copy = || core::array::from_fn(|_| AtomicU32::new(0));
         StatusCell {
@@ -257,7 +257,7 @@ impl defmt::Format for StatusCell {
     }
 }
 
-#[cfg(all(test, not(loom)))]
+#[cfg(all(test, not(quorate_loom)))]
 mod tests {
     use super::*;
 

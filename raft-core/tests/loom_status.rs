@@ -1,7 +1,7 @@
 //! Checks `StatusCell` under all interleavings and memory orderings, with loom.
 //!
-//! `RUSTFLAGS="--cfg loom" cargo test --release -p raft-core --features status --test loom_status`
-#![cfg(loom)]
+//! `cargo xtask loom` runs it.
+#![cfg(quorate_loom)]
 
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicU32, Ordering, fence};

@@ -111,14 +111,14 @@ fn replace<S: Storage, E>(
 
 impl<S: Storage> AtomicBucket<S> {
     /// Creates a full bucket.
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     #[must_use]
     pub const fn new() -> Self {
         Self(S::ZERO)
     }
 
     /// Creates a full bucket.
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     pub fn new() -> Self {
         Self(S::zero())
     }
@@ -150,14 +150,14 @@ impl<S: Storage> AtomicBucket<S> {
 
 impl<S: Storage> AtomicBreaker<S> {
     /// Creates a closed breaker.
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     #[must_use]
     pub const fn new() -> Self {
         Self(S::ZERO)
     }
 
     /// Creates a closed breaker.
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     pub fn new() -> Self {
         Self(S::zero())
     }
@@ -207,7 +207,7 @@ impl<S: Storage> AtomicBreaker<S> {
 
 impl<S: Storage> AtomicSteadyClock<S> {
     /// Starts at [`Instant::ZERO`].
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -218,7 +218,7 @@ impl<S: Storage> AtomicSteadyClock<S> {
     }
 
     /// Starts at [`Instant::ZERO`].
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     pub fn new() -> Self {
         Self {
             now: S::zero(),
@@ -269,21 +269,21 @@ impl<S: Storage> AtomicSteadyClock<S> {
     }
 }
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 impl<S: Storage> Default for AtomicSteadyClock<S> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 impl<S: Storage> Default for AtomicBucket<S> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 impl<S: Storage> Default for AtomicBreaker<S> {
     fn default() -> Self {
         Self::new()

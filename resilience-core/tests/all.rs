@@ -1,5 +1,5 @@
 //! All integration tests of this crate, in one program.
-#![cfg(not(loom))]
+#![cfg(not(quorate_loom))]
 
 #[macro_use]
 extern crate test_tiers;

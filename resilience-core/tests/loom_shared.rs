@@ -1,13 +1,12 @@
 //! The atomic bucket and breaker under every interleaving and every ordering that the memory model
 //! allows.
 //!
-//! `RUSTFLAGS="--cfg loom" cargo test --release -p resilience-core --features atomic --test
-//! loom_shared`
+//! `cargo xtask loom` runs it.
 //!
 //! The clock is part of the model: a word that threads advance and read with relaxed ordering, so
 //! `now` is sometimes stale or goes back. A limiter that trusts such a clock grants far too much,
 //! which a model with a fixed clock would never show.
-#![cfg(loom)]
+#![cfg(quorate_loom)]
 
 use clocks::atomic::{Storage, Word64, Words32};
 use loom::sync::Arc;

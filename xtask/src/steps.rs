@@ -310,7 +310,8 @@ const OTHER_WORKSPACES: [&str; 4] = [
 
 /// What threads and interrupt handlers share, in every interleaving.
 const LOOM: &str = "-p raft-core -p clocks -p resilience-core -p transports \
-                    --features raft-core/status,clocks/atomic,resilience-core/atomic --test loom_*";
+                    --features raft-core/status,clocks/atomic,resilience-core/atomic \
+                    --features _loom --test loom_*";
 
 fn fmt(context: &Context) -> Result<()> {
     context.run(&mut context.cargo(&["fmt", "--all", "--check"]))?;
@@ -422,7 +423,7 @@ fn ntp(context: &Context) -> Result<()> {
 fn loom(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test"]);
     cargo.args(unit::OPTIMISED);
-    cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg loom");
+    cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg quorate_loom");
     context.stream(cargo.env("CARGO_TARGET_DIR", context.target.join("loom")))
 }
 

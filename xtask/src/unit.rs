@@ -234,8 +234,8 @@ pub(crate) fn build_programs(context: &Context, names: &[&str]) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// `defmt` links only with a firmware's logger, and `_quorate` turns nothing on.
-    const LEFT_OUT: [&str; 3] = ["default", "defmt", "_quorate"];
+    /// `defmt` links only with a firmware's logger, and the last two change no ordinary build.
+    const LEFT_OUT: [&str; 4] = ["default", "defmt", "_loom", "_quorate"];
 
     /// Otherwise CI builds the default members a third time.
     #[test]

@@ -36,7 +36,7 @@ pub struct AtomicHlc<const LOGICAL: u32 = 12, S = Native> {
 
 impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     /// Creates a clock that has issued no timestamp.
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     }
 
     /// Creates a clock that has issued no timestamp.
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     pub fn new(limits: Limits) -> Self {
         Self {
             last: S::zero(),

@@ -25,7 +25,7 @@ pub struct AtomicLamport<S = Native> {
 impl<S: Storage> AtomicLamport<S> {
     /// Creates a clock at zero that accepts remote counters up to `accept_ahead` above its own; see
     /// [`lamport::Clock::new`](crate::lamport::Clock::new).
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     #[must_use]
     pub const fn new(accept_ahead: u64) -> Self {
         let last = S::ZERO;
@@ -33,7 +33,7 @@ impl<S: Storage> AtomicLamport<S> {
     }
 
     /// Creates a clock at zero.
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     pub fn new(accept_ahead: u64) -> Self {
         let last = S::zero();
         Self { last, accept_ahead }

@@ -11,11 +11,11 @@ pub trait Storage: Number {}
 /// may change.
 pub trait Number: Sized {
     /// Holds 0.
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     const ZERO: Self;
 
     /// Holds 0. Loom registers its atomics when they are created, so they cannot be constants.
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     fn zero() -> Self;
 
     /// Atomically replaces the value with `next(value)` and returns the new value. If `next` fails,

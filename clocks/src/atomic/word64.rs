@@ -1,9 +1,9 @@
 //! An atomic `u64`, for targets with 64-bit compare-and-swap.
 
-#[cfg(loom)]
+#[cfg(quorate_loom)]
 use loom::sync::atomic::{AtomicU64, Ordering};
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 use core::sync::atomic::{AtomicU64, Ordering};
 
 use super::storage::{Number, Refused, Storage};
@@ -15,10 +15,10 @@ pub struct Word64(AtomicU64);
 impl Storage for Word64 {}
 
 impl Number for Word64 {
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     const ZERO: Self = Self(AtomicU64::new(0));
 
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     fn zero() -> Self {
         Self(AtomicU64::new(0))
     }

@@ -33,10 +33,10 @@
 //! and two stores. At most [`CONTEXTS_MAX`] calls can be in progress, and further ones fail with
 //! [`Crowded`](super::Crowded).
 
-#[cfg(loom)]
+#[cfg(quorate_loom)]
 use loom::sync::atomic::{AtomicU32, Ordering};
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 use core::sync::atomic::{AtomicU32, Ordering};
 
 use super::storage::{Number, Refused, Storage};
@@ -68,14 +68,14 @@ struct Slot {
 }
 
 impl Slot {
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     const fn new() -> Self {
         let high = AtomicU32::new(0);
         let low = AtomicU32::new(0);
         Self { high, low }
     }
 
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     fn new() -> Self {
         let high = AtomicU32::new(0);
         let low = AtomicU32::new(0);
@@ -216,13 +216,13 @@ impl Words32 {
 impl Storage for Words32 {}
 
 impl Number for Words32 {
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     const ZERO: Self = Self {
         states: AtomicU32::new(SlotStates::NEW.0),
         slots: [const { Slot::new() }; SLOTS],
     };
 
-    #[cfg(loom)]
+    #[cfg(quorate_loom)]
     fn zero() -> Self {
         Self {
             states: AtomicU32::new(SlotStates::NEW.0),
@@ -264,7 +264,7 @@ impl defmt::Format for Words32 {
     }
 }
 
-#[cfg(all(test, not(loom)))]
+#[cfg(all(test, not(quorate_loom)))]
 mod tests {
     use core::cell::Cell;
     use core::convert::Infallible;

@@ -9,10 +9,10 @@
 //! handler may set it in between. That signal is lost, but the fences guarantee that its data is
 //! visible. `tests/loom_signal.rs` checks every interleaving.
 
-#[cfg(loom)]
+#[cfg(quorate_loom)]
 use loom::sync::atomic::{AtomicBool, Ordering, fence};
 
-#[cfg(not(loom))]
+#[cfg(not(quorate_loom))]
 use core::sync::atomic::{AtomicBool, Ordering, fence};
 
 /// A flag with one producer, which sets it, and one consumer, which takes it.
@@ -21,7 +21,7 @@ pub struct Signal(AtomicBool);
 
 impl Signal {
     /// Not set.
-    #[cfg(not(loom))]
+    #[cfg(not(quorate_loom))]
     #[must_use]
     pub const fn new() -> Self {
         Signal(AtomicBool::new(false))

@@ -1,7 +1,7 @@
 //! Checks the handoff from an interrupt handler to the main loop in every interleaving.
 //!
-//! `RUSTFLAGS="--cfg loom" cargo test --release -p transports --test loom_signal`
-#![cfg(loom)]
+//! `cargo xtask loom` runs it.
+#![cfg(quorate_loom)]
 
 use loom::cell::UnsafeCell;
 use loom::sync::Arc;
