@@ -7,7 +7,7 @@
 //! up, and there is no election.
 //!
 //! ```sh
-//! cargo add --path "$QUORATE/paxos-core" --features egalitarian
+//! cargo add --path "$QUORATE/paxos-core" --features egalitarian,_quorate
 //! ```
 //!
 //! Each node holds the replicated state itself, and takes care of snapshots, compaction and
@@ -139,7 +139,9 @@
 //!
 //! A member whose own requests take more than two timeouts doubles its wait before a recovery, up
 //! to 64 times the usual one, and halves it when they are quick again. So a group whose links or
-//! disks become slow goes on, though it may drop some commands while it adapts.
+//! disks become slow goes on, though it may drop some commands while it adapts. After 128 timeouts
+//! without a slow instance, the commands of other members halve the wait too, and a member that has
+//! fallen silent gets the usual one.
 //!
 //! # What is proved, and what is only tested
 //!

@@ -34,7 +34,7 @@ pub(super) struct Peers<const N: usize> {
     silent_this_period: MemberSet,
     /// The peers that sent no frame in the whole previous period, and none since. The fast path
     /// does not wait for them.
-    silent: MemberSet,
+    pub(super) silent: MemberSet,
     /// What this member had executed at the last timeout.
     executed: Vector<N>,
     /// The owners for which `executed` did not advance between the last two timeouts.
@@ -59,6 +59,11 @@ impl<const N: usize> Peers<N> {
         self.executed = *executed;
         (self.silent, self.silent_this_period) = (self.silent_this_period, others::<N>(me));
         self.needs_status = others::<N>(me);
+    }
+
+    /// Whether anything was executed between the last two timeouts.
+    pub(super) const fn has_progressed(&self) -> bool {
+        self.stalled.len() < N
     }
 
     /// Whether the members that are not silent, this one included, are a majority.

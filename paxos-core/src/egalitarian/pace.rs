@@ -43,16 +43,26 @@ impl Hash for Wait {
 
 /// How often this member has doubled the time after which it recovers an instance.
 ///
-/// Only its own requests count. A member that reaches a majority quickly therefore still takes over
-/// from a slow or dead one quickly. An *age* is the number of timeouts that a request has waited.
+/// Only its own requests double it. A member that reaches a majority quickly therefore still takes
+/// over from a slow or dead one quickly. An *age* is the number of timeouts that an instance has
+/// waited.
+///
+/// A member without clients sends no requests, so it watches the instances of all owners. Once none
+/// has needed the backoff for a while, it is *stale*: it halves as commands are executed, and does
+/// not apply to a silent coordinator. Time alone does not end it, because a group that is slow and
+/// mostly idle would then drop every command.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Backoff {
     pub(super) doublings: u8,
+    /// The number of timeouts until the backoff is stale.
+    fresh_for: u8,
 }
 
 impl Backoff {
     const DOUBLINGS_MAX: u8 = 6;
+    /// The longest round trip that the doublings are meant for, in timeouts.
+    const FRESH_FOR_MAX: u8 = 2 << Self::DOUBLINGS_MAX;
 
     /// A request has ended, answered or not. Doubles if it took more than half of the shortest wait
     /// for a recovery, which is four timeouts before any doubling.
@@ -69,5 +79,32 @@ impl Backoff {
         if self.doublings > 0 && age <= 1 << (self.doublings - 1) {
             self.doublings -= 1;
         }
+    }
+
+    /// An instance of any owner is still uncommitted. It needs the backoff if it has taken more
+    /// than a quarter of the shortest wait.
+    #[inline]
+    pub(super) const fn on_waiting(&mut self, age: u16) {
+        if age > 1 << self.doublings {
+            self.fresh_for = Self::FRESH_FOR_MAX;
+        }
+    }
+
+    #[inline]
+    pub(super) const fn on_timeout(&mut self) {
+        self.fresh_for = self.fresh_for.saturating_sub(1);
+    }
+
+    /// Commands were executed between the last two timeouts.
+    #[inline]
+    pub(super) const fn on_progress(&mut self) {
+        if self.is_stale() {
+            self.doublings = self.doublings.saturating_sub(1);
+        }
+    }
+
+    #[inline]
+    pub(super) const fn is_stale(self) -> bool {
+        self.fresh_for == 0
     }
 }

@@ -69,6 +69,10 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     fn on_timeout(&mut self) {
         self.deadline = self.clock.now().checked_add(self.timeout);
         self.peers.on_timeout(self.me, &self.state.executed);
+        self.backoff.on_timeout();
+        if self.peers.has_progressed() {
+            self.backoff.on_progress();
+        }
         let highest_known = self.window.highest_known();
         for owner in members(N) {
             for number in self.state.executed.at(owner) + 1..highest_known.at(owner) + 1 {
@@ -92,7 +96,15 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             && let Some(slot) = self.window.get_or_create(instance)
         {
             slot.age = slot.age.saturating_add(1);
-            if slot.age >= recovery_age::<N>(self.me, instance.owner, slot.promised, self.backoff) {
+            let coordinator = Member::new(slot.promised.coordinator(instance.owner));
+            let is_silent = coordinator.is_some_and(|member| self.peers.silent.contains(member));
+            let backoff = if is_silent && self.backoff.is_stale() {
+                Backoff::default()
+            } else {
+                self.backoff.on_waiting(slot.age);
+                self.backoff
+            };
+            if slot.age >= recovery_age::<N>(self.me, instance.owner, slot.promised, backoff) {
                 // A member that is cut off learns nothing about round trips. If it backed off, it
                 // would recover late after the partition.
                 if slot.role.is_coordinator() && self.peers.hears_majority() {

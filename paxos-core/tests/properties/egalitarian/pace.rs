@@ -165,28 +165,64 @@ fn round_trips_of_many_timeouts_slow_the_group_but_do_not_stop_it() {
     }
 }
 
-/// Member 2 dies while it proposes. The others must recover its instance without a backoff.
-fn assert_takes_over_promptly(group: &mut Group) {
-    let x = group.write(2, 0);
-    group.tell(2, x, &[0]);
-    group.hosts[2].is_down = true;
+/// A group that has adapted to round trips of twenty timeouts.
+fn backed_off() -> Timed {
+    let mut timed = Timed::new(&[timeouts(10); 3], &[0, 1, 2]);
+    timed.run(timeouts(200));
+    timed
+}
+
+/// Member 0 fails while it proposes. Member 1 must recover its instance without a backoff.
+fn assert_takes_over_promptly(mut timed: Timed, fail: fn(&mut Group)) {
+    timed.keys.clear();
+    timed.run(timeouts(2));
+    let group = &mut timed.group;
+    let x = group.write(0, 0);
+    group.tell(0, x, &[1]);
+    fail(group);
     group.network.clear();
     for _ in 0..4 {
-        group.tick(&[0, 1]);
+        group.tick(&group.up());
         group.flush();
     }
-    assert!(group.hosts[0].machine.decision(x).is_some());
+    assert!(group.hosts[1].machine.decision(x).is_some());
 }
 
 #[test]
 fn the_backoff_ends_when_round_trips_are_quick_again() {
-    let mut timed = Timed::new(&[timeouts(10); 3], &[0, 1, 2]);
-    timed.run(timeouts(200));
+    let mut timed = backed_off();
     timed.delays.fill(TIMEOUT.saturating_div(4));
     timed.run(timeouts(30));
+    assert_takes_over_promptly(timed, |group| group.hosts[0].is_disk_slow = true);
+}
+
+#[test]
+fn the_backoff_ends_on_a_member_without_clients() {
+    let mut timed = backed_off();
+    timed.keys.truncate(1);
+    timed.delays.fill(TIMEOUT.saturating_div(4));
+    timed.run(timeouts(160));
+    assert_takes_over_promptly(timed, |group| group.hosts[0].is_disk_slow = true);
+}
+
+#[test]
+fn a_group_that_has_been_idle_takes_over_from_a_dead_member_without_a_backoff() {
+    let mut timed = backed_off();
     timed.keys.clear();
-    timed.run(timeouts(2));
-    assert_takes_over_promptly(&mut timed.group);
+    timed.delays.fill(NEAR);
+    timed.run(timeouts(160));
+    assert_takes_over_promptly(timed, |group| group.hosts[0].is_down = true);
+}
+
+#[test]
+fn a_group_that_stays_slow_keeps_its_backoff_while_it_is_idle() {
+    let mut timed = backed_off();
+    timed.keys.clear();
+    timed.run(timeouts(1_000));
+    let recoveries = timed.count(|it| it.recoveries);
+    timed.keys.push(0);
+    assert!(timed.run(timeouts(200)) >= 9);
+    assert_eq!(timed.count(|it| it.recoveries), recoveries);
 }
 
 #[test]
