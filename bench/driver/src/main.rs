@@ -60,8 +60,8 @@ fn main() -> Result<()> {
         }
         [child::FLAG, "node", driver, ref rest @ ..] => node::run(driver, rest),
         [child::FLAG, "host", ref rest @ ..] => groups::child::run(rest),
-        [child::FLAG, "resp", directory, id, client, ref seeds @ ..] => {
-            resp_server::run(directory, id.parse()?, client, seeds)
+        [child::FLAG, "resp", reads, path, id, client, ref seeds @ ..] => {
+            resp_server::run(reads, path, id.parse()?, client, seeds)
         }
         [child::FLAG, "decode", path] => large::decode(path.as_ref()),
         [child::FLAG, "client", address] => latency::run_client(address),

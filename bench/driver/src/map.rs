@@ -40,6 +40,10 @@ impl Map {
         hasher.finish()
     }
 
+    pub(crate) fn value(&self, key: u64) -> Option<&String> {
+        self.parts.get(&(key / KEYS_PER_PART))?.get(&key)
+    }
+
     pub(crate) fn keys(&self) -> u64 {
         self.parts.values().map(|part| part.len() as u64).sum()
     }

@@ -1,20 +1,41 @@
-//! A node that takes `SET` from the Redis protocol, so that `kv-bench` loads it as it loads kv.
+//! A node that takes `SET` and `GET` from the Redis protocol, so that `kv-bench` loads it as it
+//! loads kv.
 
 use std::io;
 use std::thread;
 
 use anyhow::{Context as _, Result, bail};
-use raft_driver::server::{Builder, Handle};
+use raft_driver::server::{Builder, Call, Handle, Settings};
+use resp::Protocol;
 use resp::decode::{Decoder, Limits};
+use resp::encode::Encoder;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::map::Store;
 
+const DRIFT_PPM: u32 = 10_000;
+
+enum Pending {
+    Set(Call<()>),
+    Get(Call<Option<String>>),
+}
+
 /// Serves clients on one thread until the standard input ends.
-pub(crate) fn run(directory: &str, id: u64, client: &str, seeds: &[&str]) -> Result<()> {
+pub(crate) fn run(
+    reads: &str,
+    directory: &str,
+    id: u64,
+    client: &str,
+    seeds: &[&str],
+) -> Result<()> {
     let members: Vec<_> = (1..).zip(seeds).collect();
-    let node = Builder::new("bench", id, directory).bootstrap(&members, Store::default())?;
+    let settings = match reads {
+        "leases" => Settings::new().lease_reads(DRIFT_PPM),
+        _ => Settings::new(),
+    };
+    let builder = Builder::new("bench", id, directory).settings(settings);
+    let node = builder.bootstrap(&members, Store::default())?;
     thread::spawn(|| {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         std::process::exit(0)
@@ -39,23 +60,37 @@ async fn serve(node: Handle<Store>, mut stream: TcpStream) -> Result<()> {
             used += request.consumed;
             match [0, 1, 2].map(|index| request.args.at(index)) {
                 [Some(b"SET"), Some(key), Some(value)] => {
-                    let key = key.strip_prefix(b"key:").context("the key is no number")?;
-                    let put = (str::from_utf8(key)?.parse()?, str::from_utf8(value)?.into());
-                    calls.push(node.execute(&put));
+                    let put = (number_of(key)?, str::from_utf8(value)?.into());
+                    calls.push(Pending::Set(node.execute(&put)));
+                }
+                [Some(b"GET"), Some(key), None] => {
+                    let key = number_of(key)?;
+                    let call = node.read(move |store| store.map.value(key).cloned());
+                    calls.push(Pending::Get(call));
                 }
                 [Some(b"GET"), ..] => return tell_status(&node, stream).await,
                 _ => bail!("the command is unknown"),
             }
         }
         arrived.drain(..used);
+        let mut encoder = Encoder::new(&mut answers, Protocol::Resp2);
         for call in calls.drain(..) {
-            call.await?;
-            answers.extend_from_slice(b"+OK\r\n");
+            match call {
+                Pending::Set(call) => call.await.map(|()| encoder.ok())?,
+                Pending::Get(call) => {
+                    encoder.bulk_or_null(call.await?.as_deref().map(str::as_bytes));
+                }
+            }
         }
         stream.write_all(&answers).await?;
         answers.clear();
     }
     Ok(())
+}
+
+fn number_of(key: &[u8]) -> Result<u64> {
+    let digits = key.strip_prefix(b"key:").context("the key is no number")?;
+    Ok(str::from_utf8(digits)?.parse()?)
 }
 
 /// Answers once the node has caught up.

@@ -1,4 +1,4 @@
-//! One closed-loop client for kv's commands and etcd's `Put`.
+//! One closed-loop client for kv's commands and etcd's `Put` and `Range`.
 //!
 //! It shares the cores with the servers, so it writes the few frames of gRPC itself, and costs both
 //! systems about the same.
@@ -29,13 +29,25 @@ const WINDOW_UPDATE: u8 = 8;
 const END_OR_ACK: u8 = 1;
 const END_HEADERS: u8 = 4;
 /// The first request enters its headers into the table of HPACK, and later ones refer to them.
-const FIRST_HEADERS: &[u8] =
-    b"\x83\x86\x44\x14/etcdserverpb.KV/Put\x41\x01x\x5f\x10application/grpc\x40\x02te\x08trailers";
+const PUT_HEADERS: &[u8] = b"\x83\x86\x44\x14/etcdserverpb.KV/Put";
+const RANGE_HEADERS: &[u8] = b"\x83\x86\x44\x16/etcdserverpb.KV/Range";
+const COMMON_HEADERS: &[u8] = b"\x41\x01x\x5f\x10application/grpc\x40\x02te\x08trailers";
 const LATER_HEADERS: &[u8] = b"\x83\x86\xc1\xc0\xbf\xbe";
 
 fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
     let len = (body.len() as u64).to_be_bytes();
     [&len[5..], &[kind, flags], &stream.to_be_bytes(), body].concat()
+}
+
+/// Appends a call of gRPC on the next stream. All calls of a connection have the same method.
+fn push_call(stream: &mut u32, method: &[u8], message: &[u8], out: &mut Vec<u8>) {
+    let headers = match *stream {
+        1 => &[method, COMMON_HEADERS].concat(),
+        _ => LATER_HEADERS,
+    };
+    out.extend(frame(HEADERS, END_HEADERS, *stream, headers));
+    out.extend(frame(DATA, END_OR_ACK, *stream, message));
+    *stream += 2;
 }
 
 pub(crate) struct Client {
@@ -46,6 +58,9 @@ pub(crate) struct Client {
     results: usize,
     /// What it sends in place of `SET`; see [`crate::types`].
     template: Option<&'static str>,
+    /// Whether it reads in place of writing, one key at a time.
+    reads: bool,
+    /// The value of the latest key, which begins with the key's number.
     value: String,
     arrived: Vec<u8>,
     sent_at: Instant,
@@ -71,39 +86,48 @@ impl Client {
             call,
             results: 0,
             template: None,
+            reads: false,
             value: "v".repeat(value_bytes),
             arrived: Vec::new(),
             sent_at: Instant::now(),
         })
     }
 
-    /// Sends a write for each key, and says how many.
+    /// A client that reads linearizably, and checks each value.
+    pub(crate) fn reading(mut self) -> Self {
+        self.reads = true;
+        self
+    }
+
+    /// Sends a request for each key, and says how many.
     pub(crate) fn send(&mut self, keys: impl Iterator<Item = u64>) -> Result<usize> {
         let (mut out, mut count) = (Vec::with_capacity(4096), 0);
-        let (value, len) = (&self.value, u8::try_from(self.value.len())?);
+        let len = u8::try_from(self.value.len())?;
+        let value = &mut self.value;
         for key in keys {
             count += 1;
             if let Some(template) = self.template {
                 fill(template, key, value, &mut out)?;
                 continue;
             }
-            let Some(call) = &mut self.call else {
-                write!(
+            let number = format!("{key:012}");
+            value.replace_range(..number.len(), &number);
+            match (&mut self.call, self.reads) {
+                (None, false) => write!(
                     out,
-                    "*3\r\n$3\r\nSET\r\n$16\r\nkey:{key:012}\r\n${len}\r\n{value}\r\n"
-                )?;
-                continue;
-            };
-            let mut put = vec![0, 0, 0, 0, 20 + len];
-            write!(put, "\x0a\x10key:{key:012}\x12{}{value}", char::from(len))?;
-            let headers = if *call == 1 {
-                FIRST_HEADERS
-            } else {
-                LATER_HEADERS
-            };
-            out.extend(frame(HEADERS, END_HEADERS, *call, headers));
-            out.extend(frame(DATA, END_OR_ACK, *call, &put));
-            *call += 2;
+                    "*3\r\n$3\r\nSET\r\n$16\r\nkey:{number}\r\n${len}\r\n{value}\r\n"
+                )?,
+                (None, true) => write!(out, "*2\r\n$3\r\nGET\r\n$16\r\nkey:{number}\r\n")?,
+                (Some(call), false) => {
+                    let mut put = vec![0, 0, 0, 0, 20 + len];
+                    write!(put, "\x0a\x10key:{number}\x12{}{value}", char::from(len))?;
+                    push_call(call, PUT_HEADERS, &put, &mut out);
+                }
+                (Some(call), true) => {
+                    let range = format!("\0\0\0\0\x12\x0a\x10key:{number}");
+                    push_call(call, RANGE_HEADERS, range.as_bytes(), &mut out);
+                }
+            }
         }
         if count > 0 {
             self.sent_at = Instant::now();
@@ -112,7 +136,7 @@ impl Client {
         Ok(count)
     }
 
-    /// Reads once, and says how many writes that has acknowledged. A refused one is an error.
+    /// Reads once, and says how many requests that has answered. A refused one is an error.
     pub(crate) fn receive(&mut self) -> Result<usize> {
         let mut bytes = [0; 4096];
         let len = self.stream.read(&mut bytes)?;
@@ -121,7 +145,7 @@ impl Client {
         if self.call.is_some() {
             return self.take_frames();
         }
-        if self.template.is_some() {
+        if self.template.is_some() || self.reads {
             return self.take_replies();
         }
         let (answers, _) = self.arrived.as_chunks();
@@ -139,7 +163,8 @@ impl Client {
         let (mut used, mut count) = (0, 0);
         while let Some((reply, len)) = reply::parse(&self.arrived[used..])? {
             ensure!(
-                !matches!(reply, Reply::Error(_) | Reply::Null),
+                !matches!(reply, Reply::Error(_) | Reply::Null)
+                    && (!self.reads || reply == Reply::Bulk(self.value.as_bytes())),
                 "the server has answered {reply}"
             );
             (used, count) = (used + len, count + 1);
@@ -157,11 +182,21 @@ impl Client {
             match (kind, flags & END_OR_ACK != 0) {
                 (SETTINGS, false) => self.stream.write_all(&frame(kind, END_OR_ACK, 0, &[]))?,
                 (PING, false) => self.stream.write_all(&frame(kind, END_OR_ACK, 0, body))?,
-                (DATA, _) => self.results += 1,
+                (DATA, _) => {
+                    // The answer to `Range` ends with the value, and a count of one.
+                    let pair = body.strip_suffix(b"\x20\x01");
+                    let has_value = pair.is_some_and(|pair| pair.ends_with(self.value.as_bytes()));
+                    ensure!(
+                        !self.reads || has_value,
+                        "etcd has answered {}",
+                        body.escape_ascii()
+                    );
+                    self.results += 1;
+                }
                 (HEADERS, true) if self.results > 0 => {
                     (self.results, count) = (self.results - 1, count + 1)
                 }
-                (HEADERS, true) | (RESET | GO_AWAY, _) => bail!("etcd has refused a write"),
+                (HEADERS, true) | (RESET | GO_AWAY, _) => bail!("etcd has refused a request"),
                 _ => {}
             }
             rest = tail;
@@ -201,7 +236,7 @@ pub(crate) struct Run {
     pub(crate) rate: f64,
     /// The longest time without any answer.
     pub(crate) pause: Duration,
-    /// The latency of each write, if a connection has one in flight.
+    /// The latency of each request, if a connection has one in flight.
     pub(crate) micros: Vec<f64>,
 }
 

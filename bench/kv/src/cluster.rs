@@ -20,6 +20,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) enum System {
     Floor,
     Driver,
+    DriverWithLeases,
     Kv,
     Etcd,
     Redis,
@@ -54,14 +55,15 @@ impl Node {
         self.process = Process::spawn(&mut self.command)?;
         self.wait_until(|node| match system {
             System::Etcd => node.has("etcd_server_has_leader"),
-            System::Floor | System::Driver | System::Kv | System::Redis => node.is_ready(),
+            System::Driver | System::DriverWithLeases => node.is_ready(),
+            System::Floor | System::Kv | System::Redis => node.is_ready(),
         })
     }
 
     pub(crate) fn leads(&self, system: System) -> bool {
         match system {
             System::Floor | System::Redis => true,
-            System::Driver => self.has("leads"),
+            System::Driver | System::DriverWithLeases => self.has("leads"),
             System::Kv => self.has("raft_role{role=\"leader\"}"),
             System::Etcd => self.has("etcd_server_is_leader"),
         }
@@ -163,15 +165,20 @@ impl Cluster {
 
     /// `raft_driver::server` with a map, behind the Redis protocol.
     pub(crate) fn driver(options: &Options, nodes: usize) -> Result<Self> {
+        Self::resp_servers(System::Driver, "read-index", options, nodes)
+    }
+
+    pub(crate) fn driver_with_leases(options: &Options, nodes: usize) -> Result<Self> {
+        Self::resp_servers(System::DriverWithLeases, "leases", options, nodes)
+    }
+
+    fn resp_servers(system: System, reads: &str, options: &Options, nodes: usize) -> Result<Self> {
         let program = std::env::current_exe()?.with_file_name("driver-bench");
-        let (mut cluster, at) = (
-            Self::new(System::Driver, options)?,
-            free_addresses(2 * nodes)?,
-        );
+        let (mut cluster, at) = (Self::new(system, options)?, free_addresses(2 * nodes)?);
         let (clients, seeds) = at.split_at(nodes);
         for (id, client) in (1..).map(|id| id.to_string()).zip(clients) {
             let mut serve = Command::new(&program);
-            serve.args(["--child", "resp"]);
+            serve.args(["--child", "resp", reads]);
             serve.arg(cluster.directory.path().join(&id));
             serve.args([&id, client]).args(seeds);
             let node = Node::start(serve, client, client);

@@ -2,6 +2,7 @@
 //! pauses. All get the same client.
 
 use std::collections::VecDeque;
+use std::convert::identity;
 use std::io::{Seek as _, Write as _};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -24,10 +25,11 @@ fn start_all(options: &Options) -> Result<[Cluster; 3]> {
     Ok([driver, kv, Cluster::etcd(options)?])
 }
 
-/// Writes random keys for one turn, one at a time on each connection. Returns their microseconds.
-fn write_for_a_turn(cluster: &Cluster, connections: usize) -> Result<Vec<f64>> {
+/// Sends the leader requests for random keys for one turn, one at a time on each connection.
+/// Returns their microseconds.
+fn run_turn(cluster: &Cluster, connections: usize, kind: fn(Client) -> Client) -> Result<Vec<f64>> {
     let leader = cluster.leader();
-    let connect = || Client::connect_to(cluster.system, leader, VALUE_BYTES);
+    let connect = || Client::connect_to(cluster.system, leader, VALUE_BYTES).map(kind);
     let end = Instant::now() + TURN;
     let keys = random_keys(SMALL_KEYS).take_while(|_| Instant::now() < end);
     Ok(drive(connect, connections, 1, keys)?.micros)
@@ -48,7 +50,7 @@ pub(crate) fn compare_failover(options: &Options) -> Result<()> {
 
 /// Kills the leader and restarts it. Returns the milliseconds until a survivor acknowledged a write.
 fn fail_over(cluster: &mut Cluster) -> Result<f64> {
-    write_for_a_turn(cluster, 1)?;
+    run_turn(cluster, 1, identity)?;
     let (system, mut attempts) = (cluster.system, VecDeque::new());
     let leader = cluster.nodes.iter().position(|node| node.leads(system));
     let mut leader = cluster.nodes.remove(leader.context("no node leads")?);
@@ -82,23 +84,33 @@ fn fail_over(cluster: &mut Cluster) -> Result<f64> {
     Ok(took.as_secs_f64() * 1e3)
 }
 
+/// For each cluster, the microseconds of all its requests, and the CPU time of all its nodes.
+fn take_turns(
+    clusters: &[Cluster; 3],
+    connections: usize,
+    kind: fn(Client) -> Client,
+) -> Result<[(Vec<f64>, Duration); 3]> {
+    let mut results: [(Vec<f64>, Duration); 3] = Default::default();
+    for _ in 0..TURNS {
+        for (cluster, (micros, used)) in clusters.iter().zip(&mut results) {
+            let cpu_time = || cluster.nodes.iter().map(Node::cpu_time).sum();
+            let before: Result<Duration> = cpu_time();
+            micros.extend(run_turn(cluster, connections, kind)?);
+            // The followers finish their work.
+            sleep(Duration::from_millis(20));
+            *used += cpu_time()? - before?;
+        }
+    }
+    Ok(results)
+}
+
 pub(crate) fn compare_costs(options: &Options) -> Result<()> {
     let clusters = start_all(options)?;
     println!("| | connections | writes | median µs | p99.9 µs | CPU µs a write |");
     println!("|---|--:|--:|--:|--:|--:|");
     // The load comes first, so that the lone client finds journals that reuse their segments.
     for connections in [CONNECTIONS, 1] {
-        let mut results: [(Vec<f64>, Duration); 3] = Default::default();
-        for _ in 0..TURNS {
-            for (cluster, (micros, used)) in clusters.iter().zip(&mut results) {
-                let cpu_time = || cluster.nodes.iter().map(Node::cpu_time).sum();
-                let before: Result<Duration> = cpu_time();
-                micros.extend(write_for_a_turn(cluster, connections)?);
-                // The followers finish their work.
-                sleep(Duration::from_millis(20));
-                *used += cpu_time()? - before?;
-            }
-        }
+        let results = take_turns(&clusters, connections, identity)?;
         for (cluster, (mut micros, used)) in clusters.iter().zip(results) {
             let [median, tail] = [50.0, 99.9].map(|percent| percentile(&mut micros, percent));
             let (name, writes) = (cluster.system, micros.len());
@@ -107,6 +119,27 @@ pub(crate) fn compare_costs(options: &Options) -> Result<()> {
                 "| {name:?} | {connections} | {writes} | {median:.0} | {tail:.0} | {cpu:.0} |"
             );
         }
+    }
+    Ok(())
+}
+
+pub(crate) fn compare_reads(options: &Options) -> Result<()> {
+    let clusters = [
+        Cluster::driver(options, 3)?,
+        Cluster::driver_with_leases(options, 3)?,
+        Cluster::etcd(options)?,
+    ];
+    for cluster in &clusters {
+        load(cluster, PIPELINED, VALUE_BYTES, 0..SMALL_KEYS)?;
+    }
+    println!("| | reads | median µs | reads a CPU second |\n|---|--:|--:|--:|");
+    let results = take_turns(&clusters, CONNECTIONS, Client::reading)?;
+    for (cluster, (mut micros, used)) in clusters.iter().zip(results) {
+        let name = cluster.system;
+        let reads = micros.len();
+        let median = percentile(&mut micros, 50.0);
+        let rate = reads as f64 / used.as_secs_f64();
+        println!("| {name:?} | {reads} | {median:.0} | {rate:.0} |");
     }
     Ok(())
 }

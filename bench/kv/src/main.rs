@@ -20,10 +20,10 @@ use latency::{ANSWER, REQUEST_BYTES};
 
 const USAGE: &str = "usage: kv-bench DIRECTORY [--kv PROGRAM] [--etcd PROGRAM] [--protocol raft|paxos] \
     [--keys N] [--nodes N] [PART...]\n\
-    Measures on the disk of DIRECTORY. Parts, by default the first three: rate latency growth types scaling memory failover cost gaps\n\
+    Measures on the disk of DIRECTORY. Parts, by default the first three: rate latency growth types scaling memory failover cost reads gaps\n\
     `growth` and `gaps` have 10000000 keys on 1 node unless told. kv and driver-bench are looked for beside this program.";
-const PARTS: [&str; 9] = [
-    "rate", "latency", "growth", "types", "scaling", "memory", "failover", "cost", "gaps",
+const PARTS: [&str; 10] = [
+    "rate", "latency", "growth", "types", "scaling", "memory", "failover", "cost", "reads", "gaps",
 ];
 /// The keys of a small map.
 const SMALL_KEYS: u64 = 100_000;
@@ -89,6 +89,7 @@ fn run(directory: &str, mut rest: &[&str]) -> Result<()> {
         memory,
         failover,
         cost,
+        reads,
         gaps,
     ] = PARTS.map(|part| parts.contains(&part));
     if rate || latency {
@@ -118,6 +119,9 @@ fn run(directory: &str, mut rest: &[&str]) -> Result<()> {
     }
     if cost {
         headlines::compare_costs(&options)?;
+    }
+    if reads {
+        headlines::compare_reads(&options)?;
     }
     if gaps {
         headlines::compare_gaps(&options)?;
