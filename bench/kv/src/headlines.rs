@@ -124,13 +124,17 @@ pub(crate) fn compare_costs(options: &Options) -> Result<()> {
 }
 
 pub(crate) fn compare_reads(options: &Options) -> Result<()> {
-    let clusters = [
+    let mut clusters = [
         Cluster::driver(options, 3)?,
         Cluster::driver_with_leases(options, 3)?,
         Cluster::etcd(options)?,
     ];
-    for cluster in &clusters {
+    for cluster in &mut clusters {
         load(cluster, PIPELINED, VALUE_BYTES, 0..SMALL_KEYS)?;
+        // A burst of writes enlarges a buffer of etcd 3.4, which every later read copies.
+        for node in &mut cluster.nodes {
+            node.restart(cluster.system)?;
+        }
     }
     println!("| | reads | median µs | reads a CPU second |\n|---|--:|--:|--:|");
     let results = take_turns(&clusters, CONNECTIONS, Client::reading)?;
