@@ -65,7 +65,7 @@ pub use crate::durable::log::{Recovered, Write};
 pub use crate::entry::{Entry, Slot};
 pub use chain::{Chain, ChainError, Link};
 pub use error::{ProposeError, RestoreError};
-pub use frame::{FrameError, Refused, may_overtake};
+pub use frame::{FrameError, Refused, is_read_query, may_overtake};
 pub use node::{Chosen, Multi, Role};
 pub use poll::Frame;
 pub use read::{ReadState, ReadTicket};

@@ -101,6 +101,12 @@ pub fn may_overtake(frame: &[u8]) -> bool {
     )
 }
 
+/// Whether a frame asks its receiver to take part in a [quorum read](super::Survey).
+#[must_use]
+pub fn is_read_query(frame: &[u8]) -> bool {
+    frame.first() == Some(&READ_QUERY)
+}
+
 /// The maximum length of a header: the tag, the ballot and three slots.
 pub(super) const HEADER_BYTES_MAX: usize = 1 + 8 + 3 * 8;
 

@@ -428,9 +428,9 @@ impl Node {
         (contact > self.reads.lease_after && self.now < end).then_some(end)
     }
 
-    /// Invalidates the lease, because the clock went back.
+    /// Invalidates the lease, because the clock went back or stood still.
     #[cold]
-    pub(super) fn invalidate_lease(&mut self) {
+    pub(crate) fn invalidate_lease(&mut self) {
         if self.config.lease_share.is_some() {
             self.reads.lease_after = self.now;
         }

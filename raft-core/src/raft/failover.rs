@@ -17,6 +17,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         Node::waive_lease(&mut self.node);
     }
 
+    /// Gives up the current lease. Call it when the clock may have stood still, for example while
+    /// the machine was suspended. Reads use ReadIndex until a quorum has answered a later heartbeat.
+    pub fn revoke_lease(&mut self) {
+        Node::invalidate_lease(&mut self.node);
+    }
+
     /// Reports evidence that the process of `peer` has ended: its connections have closed, and a new
     /// one was refused. Call it after the peer's last frames, and again after each refusal.
     ///
