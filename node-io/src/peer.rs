@@ -70,6 +70,8 @@ mod legacy;
 mod lineage;
 mod peers;
 mod probe;
+#[doc(hidden)]
+pub mod sessions;
 mod settings;
 #[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
 mod socket;

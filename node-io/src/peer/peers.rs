@@ -111,7 +111,8 @@ impl Peers {
         }
 
         // The first start number is stored here, so that the first handshake can announce it.
-        let mut prober = Some(shared.without_directory());
+        let probes_over_tcp = shared.settings.probes_over_tcp;
+        let mut prober = probes_over_tcp.then(|| shared.without_directory());
         let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
         let mut renewed = is_stored.then(Instant::now);
 

@@ -68,6 +68,9 @@ pub struct Settings {
     /// then refuses nodes with another backup or none, and stops if a running cluster that has not
     /// begun with this backup knows its address.
     pub backup: Option<u64>,
+    /// Whether a node from [`Peers::open`](super::Peers::open) makes its
+    /// [probes](super::Connection::probe) by itself, over TCP. That is the default.
+    pub probes_over_tcp: bool,
 }
 
 impl Settings {
@@ -80,6 +83,7 @@ impl Settings {
             frame_bytes_max: 1 << 20,
             legacy: None,
             backup: None,
+            probes_over_tcp: true,
         }
     }
 

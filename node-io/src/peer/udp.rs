@@ -11,8 +11,6 @@
 //! reordered. There is no TLS. If the settings have a [legacy](super::Legacy) handshake, its
 //! methods are not used: a node that does not answer the hello is sent legacy datagrams.
 
-mod sessions;
-
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::sync::{Arc, Mutex};
@@ -21,8 +19,41 @@ use std::time::Instant;
 
 use quorum::NodeId;
 
-use super::{Handler, Peers, Security, frames, lock};
-use sessions::{Arrived, Sessions};
+use super::sessions::{self, Arrived};
+use super::{Greeting, Handler, Peers, Security, frames, lock};
+use crate::file::take;
+
+/// Follows the sender's id in each datagram of a session. Earlier releases take it for a frame of
+/// an unknown version, and drop it.
+const MARKER: &[u8] = b"\xffnio";
+
+type Sessions = sessions::Sessions<Port>;
+
+/// The sending side of the socket, which puts this node's id before each datagram.
+#[derive(Debug)]
+struct Port {
+    socket: Arc<UdpSocket>,
+    own: NodeId,
+}
+
+impl sessions::Port for Port {
+    type Remote = SocketAddr;
+
+    fn shown(remote: &SocketAddr) -> SocketAddr {
+        *remote
+    }
+
+    fn send_in_session(&mut self, remote: &SocketAddr, kind: u8, number: u64, bytes: &[u8]) {
+        let message = [MARKER, &[kind], &number.to_le_bytes(), bytes].concat();
+        self.send_legacy(remote, &message);
+    }
+
+    fn send_legacy(&mut self, remote: &SocketAddr, frame: &[u8]) {
+        let datagram = [&self.own.value().to_le_bytes(), frame].concat();
+        // A failed send counts as packet loss.
+        let _ = self.socket.send_to(&datagram, remote);
+    }
+}
 
 /// A running transport. Dropping it joins its thread and closes its socket.
 #[derive(Debug)]
@@ -61,7 +92,11 @@ impl Transport {
         // The thread runs the timers between two reads, so a read must not block for long.
         socket.set_read_timeout(Some(peers.settings().tick() / 4))?;
         let socket = Arc::new(socket);
-        let sessions = Sessions::new(peers, Arc::clone(&socket), crate::random()?);
+        let port = Port {
+            socket: Arc::clone(&socket),
+            own: peers.identity().node,
+        };
+        let sessions = Sessions::new(peers, port, crate::random()?);
         let sender = Sender(Arc::new(Mutex::new(Some(sessions))));
 
         let mut handler = handler(sender.clone());
@@ -80,8 +115,9 @@ impl Transport {
 
 impl Drop for Transport {
     fn drop(&mut self) {
-        if let Some(sessions) = lock(&self.sender.0).take() {
+        if let Some(mut sessions) = lock(&self.sender.0).take() {
             sessions.close();
+            wake(&sessions.port.socket);
         }
         if let Some(thread) = self.thread.take() {
             // If the thread has panicked, that was reported where it happened.
@@ -93,7 +129,12 @@ impl Drop for Transport {
 impl Sender {
     /// Sends a frame, which has to fit into a datagram. Up to 16 frames wait for a handshake.
     pub fn send(&self, to: NodeId, frame: &[u8]) {
-        self.with(|sessions| sessions.send(Instant::now(), to, frame));
+        self.with(|sessions| {
+            // Only the transport's thread can ask the handler for the address of a new node.
+            if sessions.send(Instant::now(), to, frame) {
+                wake(&sessions.port.socket);
+            }
+        });
     }
 
     /// Calls `act` with the sessions locked. Returns `None` once the transport is dropped.
@@ -127,6 +168,7 @@ fn run(
 ) -> Option<()> {
     let mut buffer = vec![0; 1 << 16];
     let mut arrived = Vec::new();
+    let program = peers.identity().program;
     let is_ipv4 = socket.local_addr().ok()?.is_ipv4();
     loop {
         for node in shared.with(|sessions| sessions.handle_timeout(Instant::now()))? {
@@ -152,9 +194,31 @@ fn run(
             continue;
         };
         let now = Instant::now();
-        let datagram = &buffer[..len];
+        let mut rest = &buffer[..len];
+        let Some(from) = take(&mut rest).map(u64::from_le_bytes).map(NodeId::new) else {
+            continue;
+        };
+
+        let Some(mut rest) = rest.strip_prefix(MARKER) else {
+            // A legacy peer has no handshake, so each datagram is admitted by itself.
+            let mut peer = Greeting::new(&program, None, from, 0);
+            peer.address = remote.to_string();
+            if shared.with(|sessions| sessions.accepts_legacy(now, from, remote))?
+                && peers.state().check_greeting(&peer).is_ok()
+                && handler.handle_hello(&peer, remote).is_ok()
+            {
+                handler.handle_frame(from, rest);
+            }
+            continue;
+        };
+        let Some([kind, number @ ..]) = take::<9>(&mut rest) else {
+            continue;
+        };
+
+        let header = (kind, u64::from_le_bytes(number));
+        arrived.clear();
         match shared
-            .with(|sessions| sessions.handle_datagram(now, remote, datagram, &mut arrived))?
+            .with(|sessions| sessions.handle_message(now, remote, header, rest, &mut arrived))?
         {
             Arrived::Nothing => {}
             Arrived::Hello(session, peer) => {
@@ -163,12 +227,6 @@ fn run(
             }
             Arrived::Frames(from) => {
                 frames(&arrived).for_each(|frame| handler.handle_frame(from, frame))
-            }
-            Arrived::Legacy(peer, frame) => {
-                // A legacy peer has no handshake, so the program admits each datagram by itself.
-                if handler.handle_hello(&peer, remote).is_ok() {
-                    handler.handle_frame(peer.node(), frame);
-                }
             }
         }
     }

@@ -1,23 +1,21 @@
-//! The connections that share one UDP socket.
+//! Connections over a carrier of single messages, which may lose, duplicate and reorder them: UDP,
+//! or a transport of the application. It is no stable API.
 //!
-//! A *session* stands in for a TCP connection. The dialer picks its number, and each datagram
+//! A *session* stands in for a TCP connection. The dialer picks its number, and each message
 //! carries it. Only the hello and its answer are repeated when they are lost.
+
+mod apart;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::time::Instant;
 
 use quorum::NodeId;
 
-use crate::file::take;
-use crate::peer::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
-use crate::peer::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
+use super::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
+use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
 
-/// Follows the sender's id in each datagram of a session. Earlier releases take it for a frame of
-/// an unknown version, and drop it.
-const MARKER: &[u8] = b"\xffnio";
 /// The limit on frames that wait for the handshake with one node.
 const WAITING_FRAMES_MAX: usize = 16;
 
@@ -30,75 +28,84 @@ const ANSWER: u8 = 3;
 const PINGS: u8 = 4;
 const UNKNOWN: u8 = 5;
 
-/// What a received datagram means for the program.
-pub(super) enum Arrived<'a> {
+/// What a received message means for the program.
+#[derive(Debug)]
+pub enum Arrived {
+    /// The program has nothing to do.
     Nothing,
-    /// The dialer of this session waits for the program to accept or refuse it.
+    /// The dialer of this session waits for the program's [answer](Sessions::answer).
     Hello(u64, Box<Greeting>),
     /// Any frames from this node are in the caller's buffer.
     Frames(NodeId),
-    /// One frame from a node of an earlier release, with a greeting that was made up for it.
-    Legacy(Box<Greeting>, &'a [u8]),
 }
 
-/// The sending side of the socket, which puts this node's id before each datagram.
-#[derive(Debug)]
-struct Port {
-    socket: Arc<UdpSocket>,
-    own: NodeId,
-}
+/// The sending side of a carrier. It chooses the format of the messages.
+pub trait Port {
+    /// The destination of a message.
+    type Remote: Clone + PartialEq;
+    /// Whether frames travel outside the connection's bytes, through
+    /// [`send_apart`](Self::send_apart).
+    const SENDS_APART: bool = false;
 
-impl Port {
-    fn send_datagram(&self, remote: SocketAddr, parts: &[&[u8]]) {
-        let datagram = [&self.own.value().to_le_bytes()[..], &parts.concat()].concat();
-        // A failed send counts as packet loss.
-        let _ = self.socket.send_to(&datagram, remote);
-    }
-
-    fn send_in_session(&self, remote: SocketAddr, kind: u8, number: u64, bytes: &[u8]) {
-        self.send_datagram(remote, &[MARKER, &[kind], &number.to_le_bytes(), bytes]);
-    }
+    /// The address under which a destination appears in the log.
+    fn shown(remote: &Self::Remote) -> SocketAddr;
+    /// Sends a message of a session.
+    fn send_in_session(&mut self, remote: &Self::Remote, kind: u8, number: u64, bytes: &[u8]);
+    /// Sends a frame to a node of an earlier release, which has no sessions.
+    fn send_legacy(&mut self, remote: &Self::Remote, frame: &[u8]);
+    /// Sends a frame with a mark of its session, for [`Sessions::accepts_apart`].
+    fn send_apart(&mut self, _remote: &Self::Remote, _number: u64, _frame: &[u8]) {}
 }
 
 /// One end of one session.
 #[derive(Debug)]
-struct Session {
+struct Session<Remote> {
     number: u64,
+    remote: Remote,
     connection: Connection,
     /// The hello or the answer, which may have to be repeated.
     greeting: Vec<u8>,
 }
 
-impl Session {
+impl<Remote> Session<Remote> {
+    const fn new(number: u64, remote: Remote, connection: Connection) -> Self {
+        Session {
+            number,
+            remote,
+            connection,
+            greeting: Vec::new(),
+        }
+    }
+
     /// Sends the hello or the answer. The first call takes it from the connection, and later calls
     /// repeat it.
-    fn send_greeting(&mut self, port: &Port, kind: u8) {
+    fn send_greeting(&mut self, port: &mut impl Port<Remote = Remote>, kind: u8) {
         if self.greeting.is_empty() {
             self.greeting = self.connection.poll_output().to_vec();
             self.connection.handle_sent(self.greeting.len());
         }
         if !self.greeting.is_empty() {
-            port.send_in_session(self.connection.remote(), kind, self.number, &self.greeting);
+            port.send_in_session(&self.remote, kind, self.number, &self.greeting);
         }
     }
 
-    /// Sends the connection's output as one datagram.
-    fn flush(&mut self, port: &Port, kind: u8) {
+    /// Sends the connection's output as one message.
+    fn flush(&mut self, port: &mut impl Port<Remote = Remote>, kind: u8) {
         let output = self.connection.poll_output();
         if !output.is_empty() {
-            port.send_in_session(self.connection.remote(), kind, self.number, output);
+            port.send_in_session(&self.remote, kind, self.number, output);
             self.connection.handle_sent(output.len());
         }
     }
 
-    /// Passes a datagram's bytes to the connection, and appends the resulting frames to `frames`.
+    /// Passes a message's bytes to the connection, and appends the resulting frames to `frames`.
     fn receive(&mut self, now: Instant, bytes: &[u8], frames: &mut Vec<u8>) {
         self.connection.handle_input(now, bytes);
         while let Some(arrived) = self.connection.poll_frames(now) {
             frames.extend_from_slice(arrived);
         }
 
-        // A datagram holds whole messages. After one that does not, the connection cannot go on.
+        // The bytes end with a whole frame or ping. Otherwise the connection cannot go on.
         if self.connection.has_partial_input() {
             self.connection.handle_lost(now, ErrorKind::InvalidData);
         }
@@ -107,25 +114,28 @@ impl Session {
 
 /// The state for sending to one node, across its successive sessions.
 #[derive(Debug)]
-struct Outgoing {
+struct Outgoing<Remote> {
     dialer: Dialer,
-    session: Option<Session>,
+    session: Option<Session<Remote>>,
     next_dial: Instant,
     /// Selects the address of the next dial, among those that the node's name resolves to.
     attempts: usize,
     /// The frames that wait for the handshake.
     waiting: Vec<Vec<u8>>,
-    /// The address for legacy datagrams. It is set when a hello is not answered within a tick.
-    legacy: Option<SocketAddr>,
+    /// The address for legacy frames. It is set when a hello is not answered within a tick.
+    legacy: Option<Remote>,
     /// When a frame was last sent to the node, or it was last seen among the members.
     used: Instant,
 }
 
-impl Outgoing {
-    /// Sends a frame in the open session or as a legacy datagram, or else queues it.
-    fn send(&mut self, now: Instant, port: &Port, frame: &[u8]) {
+impl<Remote> Outgoing<Remote> {
+    /// Sends a frame in the open session or in the legacy form, or else queues it.
+    fn send<P: Port<Remote = Remote>>(&mut self, now: Instant, port: &mut P, frame: &[u8]) {
         let peers = self.dialer.peers();
-        match (&mut self.session, self.legacy) {
+        match (&mut self.session, &self.legacy) {
+            (Some(session), _) if session.connection.phase() == Phase::Open && P::SENDS_APART => {
+                session.send_apart(now, port, frame);
+            }
             (Some(session), _) if session.connection.phase() == Phase::Open => {
                 let mut frames = Vec::new();
                 push_frame(&mut frames, &[frame]);
@@ -135,7 +145,7 @@ impl Outgoing {
                 session.flush(port, FRAMES);
             }
             (_, Some(remote)) if peers.legacy().is_some() && peers.stop().is_none() => {
-                port.send_datagram(remote, &[frame]);
+                port.send_legacy(remote, frame);
             }
             _ if self.waiting.len() < WAITING_FRAMES_MAX => self.waiting.push(frame.to_vec()),
             _ => {}
@@ -144,7 +154,7 @@ impl Outgoing {
 
     /// Sends the session's output and the waiting frames. If the session has closed, schedules the
     /// next dial instead, and drops those frames.
-    fn advance(&mut self, now: Instant, port: &Port) {
+    fn advance(&mut self, now: Instant, port: &mut impl Port<Remote = Remote>) {
         if let Some(session) = &mut self.session {
             session.flush(port, FRAMES);
             if let Some(closed) = session.connection.closed() {
@@ -161,65 +171,69 @@ impl Outgoing {
 
 /// All sessions of a node, in both directions.
 #[derive(Debug)]
-pub(super) struct Sessions {
+pub struct Sessions<P: Port> {
     peers: Peers,
-    port: Port,
+    /// The carrier.
+    pub port: P,
+    own: NodeId,
     /// The number of the last dialled session. It begins at a random value, so that the sessions of
     /// different processes do not collide.
     last_number: u64,
     /// When the sessions' timers are checked next.
     next_sweep: Instant,
     /// The accepted sessions, by their number.
-    incoming: BTreeMap<u64, Session>,
-    outgoing: BTreeMap<NodeId, Outgoing>,
+    incoming: BTreeMap<u64, Session<P::Remote>>,
+    outgoing: BTreeMap<NodeId, Outgoing<P::Remote>>,
+    /// The probes that wait for their answers.
+    probes: Vec<Session<P::Remote>>,
 }
 
-impl Sessions {
-    pub(super) fn new(peers: &Peers, socket: Arc<UdpSocket>, random: u64) -> Self {
-        let own = peers.identity().node;
+impl<P: Port> Sessions<P> {
+    /// No sessions yet. `random` has to differ from one process to the next.
+    pub fn new(peers: &Peers, port: P, random: u64) -> Self {
         Self {
             peers: peers.clone(),
-            port: Port { socket, own },
+            port,
+            own: peers.identity().node,
             last_number: random,
             next_sweep: Instant::now(),
             incoming: BTreeMap::new(),
             outgoing: BTreeMap::new(),
+            probes: Vec::new(),
         }
     }
 
-    /// Ends the dialled sessions, and wakes the thread. The peers are told, so that they need not
-    /// wait before they accept this node's next process.
-    pub(super) fn close(self) {
-        for session in self
-            .outgoing
-            .values()
-            .filter_map(|outgoing| outgoing.session.as_ref())
-        {
-            let remote = session.connection.remote();
-            self.port.send_in_session(remote, BYE, session.number, &[]);
+    /// Ends the dialled sessions. The peers are told, so that they need not wait before they accept
+    /// this node's next process.
+    pub fn close(&mut self) {
+        let dialled = std::mem::take(&mut self.outgoing).into_values();
+        for session in dialled.filter_map(|outgoing| outgoing.session) {
+            self.port
+                .send_in_session(&session.remote, BYE, session.number, &[]);
         }
-        super::wake(&self.port.socket);
     }
 
-    pub(super) fn send(&mut self, now: Instant, to: NodeId, frame: &[u8]) {
-        if !self.outgoing.contains_key(&to) {
+    /// Sends or queues a frame. Returns whether the node is new, so that
+    /// [`handle_timeout`](Self::handle_timeout) is due.
+    pub fn send(&mut self, now: Instant, to: NodeId, frame: &[u8]) -> bool {
+        let is_new = !self.outgoing.contains_key(&to);
+        if is_new {
             if self.outgoing.len() >= self.peers.state().members.len() + HANDSHAKES_MAX {
-                return;
+                return false;
             }
-            // Only the transport's thread can ask the handler for the address, so it is woken.
             self.keep_outgoing(now, to);
             self.next_sweep = now;
-            super::wake(&self.port.socket);
         }
         if let Some(outgoing) = self.outgoing.get_mut(&to) {
             outgoing.used = now;
-            outgoing.send(now, &self.port, frame);
+            outgoing.send(now, &mut self.port, frame);
         }
+        is_new
     }
 
     /// Adds a node to those that are dialled, or marks it as still in use.
     fn keep_outgoing(&mut self, now: Instant, node: NodeId) {
-        if node != self.port.own {
+        if node != self.own {
             let outgoing = self.outgoing.entry(node).or_insert_with(|| Outgoing {
                 dialer: Dialer::new(&self.peers, Some(node)),
                 session: None,
@@ -234,7 +248,7 @@ impl Sessions {
     }
 
     /// Runs the timers of all sessions, and returns the nodes that are to be dialled.
-    pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<NodeId> {
+    pub fn handle_timeout(&mut self, now: Instant) -> Vec<NodeId> {
         if now < self.next_sweep {
             return Vec::new();
         }
@@ -248,7 +262,7 @@ impl Sessions {
 
         self.incoming.retain(|_, session| {
             session.connection.handle_timeout(now);
-            session.flush(&self.port, PINGS);
+            session.flush(&mut self.port, PINGS);
             session.connection.phase() != Phase::Closed
         });
 
@@ -264,11 +278,11 @@ impl Sessions {
                 session.connection.handle_timeout(now);
                 if session.connection.phase() == Phase::Handshake {
                     // The hello or its answer was lost, or the peer runs an earlier release.
-                    session.send_greeting(&self.port, HELLO);
-                    outgoing.legacy.get_or_insert(session.connection.remote());
+                    session.send_greeting(&mut self.port, HELLO);
+                    outgoing.legacy.get_or_insert(session.remote.clone());
                 }
             }
-            outgoing.advance(now, &self.port);
+            outgoing.advance(now, &mut self.port);
             now.saturating_duration_since(outgoing.used) < unused_time_max
         });
 
@@ -280,7 +294,7 @@ impl Sessions {
     }
 
     /// Begins a session with `node` at the next of its addresses, or backs off if it has none.
-    pub(super) fn dial(&mut self, now: Instant, node: NodeId, addresses: &[SocketAddr]) {
+    pub fn dial(&mut self, now: Instant, node: NodeId, addresses: &[P::Remote]) {
         let Some(outgoing) = self.outgoing.get_mut(&node) else {
             return;
         };
@@ -295,40 +309,27 @@ impl Sessions {
 
         outgoing.attempts = outgoing.attempts.wrapping_add(1);
         self.last_number = self.last_number.wrapping_add(1);
-        let session = outgoing.session.insert(Session {
-            number: self.last_number,
-            connection: outgoing.dialer.connect(now, *remote, &[]),
-            greeting: Vec::new(),
-        });
-        session.send_greeting(&self.port, HELLO);
+        let connection = outgoing.dialer.connect(now, P::shown(remote), &[]);
+        let session = Session::new(self.last_number, remote.clone(), connection);
+        let session = outgoing.session.insert(session);
+        session.send_greeting(&mut self.port, HELLO);
     }
 
-    /// Handles a received datagram. The frames that it carries replace the contents of `frames`.
-    pub(super) fn handle_datagram<'a>(
+    /// Handles a message of a session. The frames that it carries are appended to `frames`.
+    pub fn handle_message(
         &mut self,
         now: Instant,
-        remote: SocketAddr,
-        mut rest: &'a [u8],
+        remote: P::Remote,
+        (kind, number): (u8, u64),
+        rest: &[u8],
         frames: &mut Vec<u8>,
-    ) -> Arrived<'a> {
-        frames.clear();
-        let Some(from) = take(&mut rest).map(u64::from_le_bytes).map(NodeId::new) else {
-            return Arrived::Nothing;
-        };
-        let Some(mut rest) = rest.strip_prefix(MARKER) else {
-            return self.handle_legacy(now, remote, from, rest);
-        };
-        let Some([kind, number @ ..]) = take::<9>(&mut rest) else {
-            return Arrived::Nothing;
-        };
-        let number = u64::from_le_bytes(number);
-
+    ) -> Arrived {
         match (kind, self.incoming.get_mut(&number)) {
             (HELLO, None) => return self.handle_hello(now, remote, number, rest),
             // The dialer repeats its hello because it has not received the answer.
-            (HELLO, Some(session)) => session.send_greeting(&self.port, ANSWER),
+            (HELLO, Some(session)) => session.send_greeting(&mut self.port, ANSWER),
             // This node has restarted, or has dropped the session. The dialer has to begin again.
-            (FRAMES, None) => self.port.send_in_session(remote, UNKNOWN, number, &[]),
+            (FRAMES, None) => self.port.send_in_session(&remote, UNKNOWN, number, &[]),
             (FRAMES, Some(session)) => {
                 session.receive(now, rest, frames);
                 let peer = session.connection.peer().map(Greeting::node);
@@ -343,24 +344,21 @@ impl Sessions {
     fn handle_hello(
         &mut self,
         now: Instant,
-        remote: SocketAddr,
+        remote: P::Remote,
         number: u64,
         bytes: &[u8],
-    ) -> Arrived<'static> {
+    ) -> Arrived {
         if !bytes.starts_with(crate::peer::wire::MAGIC) {
             return Arrived::Nothing;
         }
 
-        let mut session = Session {
-            number,
-            connection: Connection::incoming(now, &self.peers, remote),
-            greeting: Vec::new(),
-        };
+        let connection = Connection::incoming(now, &self.peers, P::shown(&remote));
+        let mut session = Session::new(number, remote, connection);
         session.receive(now, bytes, &mut Vec::new());
         let (Phase::Asked, Some(peer)) = (session.connection.phase(), session.connection.peer())
         else {
             // The hello has failed a check. The answer, if there is one, says why.
-            session.send_greeting(&self.port, ANSWER);
+            session.send_greeting(&mut self.port, ANSWER);
             return Arrived::Nothing;
         };
         let peer = Box::new(peer.clone());
@@ -373,7 +371,7 @@ impl Sessions {
     }
 
     /// Accepts or refuses the dialer of a session, as the program has decided.
-    pub(super) fn answer(&mut self, now: Instant, number: u64, verdict: Result<(), String>) {
+    pub fn answer(&mut self, now: Instant, number: u64, verdict: Result<(), String>) {
         let Some(session) = self.incoming.get_mut(&number) else {
             return;
         };
@@ -381,7 +379,7 @@ impl Sessions {
             Ok(()) => session.connection.accept(now, &[]),
             Err(reason) => session.connection.refuse(now, &reason),
         }
-        session.send_greeting(&self.port, ANSWER);
+        session.send_greeting(&mut self.port, ANSWER);
 
         // The peer is up, so it is dialled at once. That is not done for a refused peer, because
         // two nodes that refuse each other would then redial without backoff.
@@ -391,16 +389,26 @@ impl Sessions {
             outgoing.next_dial = now;
             outgoing.legacy = None;
             self.next_sweep = now;
+            // A session with an earlier process of the peer would only time out.
+            outgoing.session.take_if(|dialled| {
+                let known = dialled.connection.peer();
+                known.is_some_and(|known| known.process != peer.process)
+            });
             if let Some(session) = &mut outgoing.session
                 && session.connection.phase() == Phase::Handshake
             {
-                session.send_greeting(&self.port, HELLO);
+                session.send_greeting(&mut self.port, HELLO);
             }
         }
     }
 
-    /// Handles an acceptor's datagram for a session that this node has dialled.
+    /// Handles an acceptor's message for a session that this node has dialled.
     fn handle_reply(&mut self, now: Instant, kind: u8, number: u64, bytes: &[u8]) {
+        // The connection itself acts on the answer to a probe, and stops this node if it has to.
+        for mut probe in self.probes.extract_if(.., |probe| probe.number == number) {
+            probe.receive(now, bytes, &mut Vec::new());
+        }
+
         for outgoing in self.outgoing.values_mut() {
             let Some(session) = outgoing
                 .session
@@ -425,47 +433,31 @@ impl Sessions {
                     .handle_lost(now, ErrorKind::ConnectionReset),
                 _ => {}
             }
-            outgoing.advance(now, &self.port);
+            outgoing.advance(now, &mut self.port);
         }
     }
 
-    /// Handles a datagram without the marker, which is a bare frame from an earlier release.
-    fn handle_legacy<'a>(
-        &mut self,
-        now: Instant,
-        remote: SocketAddr,
-        from: NodeId,
-        frame: &'a [u8],
-    ) -> Arrived<'a> {
-        let accepts_legacy = self.peers.legacy().is_some();
-        let no_handshake = self.peers.no_handshake();
-        let mut state = self.peers.state();
-        if !accepts_legacy {
-            state.refusals += 1;
-            self.peers
-                .complaints()
-                .warn(now, remote.ip(), &no_handshake.to_string());
-            return Arrived::Nothing;
+    /// Whether a legacy frame may be delivered. It names only its sender, so it is dropped while a
+    /// process with the same id is connected through the current protocol.
+    pub fn accepts_legacy(&mut self, now: Instant, from: NodeId, remote: P::Remote) -> bool {
+        if self.peers.legacy().is_none() {
+            let refusal = self.peers.no_handshake().to_string();
+            let complaints = self.peers.complaints();
+            complaints.warn(now, P::shown(&remote).ip(), &refusal);
+            self.peers.state().refusals += 1;
+            return false;
         }
-
-        // A legacy datagram names only its sender. It is dropped while a process with the same id
-        // is connected through the current protocol.
-        let mut peer = Greeting::new(&state.identity.program, None, from, 0);
-        peer.address = remote.to_string();
-        if state.speakers.has_process(from) || state.check_greeting(&peer).is_err() {
-            return Arrived::Nothing;
+        if self.peers.stop().is_some() || self.peers.state().speakers.has_process(from) {
+            return false;
         }
-        state.note_protocol(&peer);
+        self.peers.state().upgraded.remove(&from);
 
-        // Reply to the address that the datagram came from. A legacy peer listens at only one
-        // address of its name, and does not answer a hello to show which.
-        if let Some(legacy) = self
-            .outgoing
-            .get_mut(&from)
-            .and_then(|outgoing| outgoing.legacy.as_mut())
-        {
+        // Reply to the address that the frame came from. A legacy peer listens at only one address
+        // of its name, and does not answer a hello to show which.
+        let outgoing = self.outgoing.get_mut(&from);
+        if let Some(legacy) = outgoing.and_then(|outgoing| outgoing.legacy.as_mut()) {
             *legacy = remote;
         }
-        Arrived::Legacy(Box::new(peer), frame)
+        true
     }
 }
