@@ -95,7 +95,8 @@ pub type Node<
     const F: usize = 256,
 > = raft_driver::Node<S, D, C, B, W, N, F, Paxos<B, Inline<F>, N, 8>>;
 
-/// The Multi-Paxos state machine inside a server, for up to 7 members and 2,048 slots in flight.
+/// The Multi-Paxos state machine for up to 7 members and 2,048 slots in flight. As a type
+/// parameter it selects Paxos for a server, which holds more members.
 #[cfg(feature = "std")]
 pub type Machine = Paxos<std::vec::Vec<u8>, Heap, 7, 2048>;
 
@@ -103,7 +104,8 @@ pub type Machine = Paxos<std::vec::Vec<u8>, Heap, 7, 2048>;
 impl protocol::Server for Machine {
     #[inline(never)]
     fn engine() -> protocol::Engine {
-        protocol::Engine::of::<Self>("paxos")
+        type Large = Paxos<std::vec::Vec<u8>, Heap, { protocol::CLUSTER_MEMBERS_MAX }, 2048>;
+        protocol::Engine::of::<Large>("paxos")
     }
 }
 
@@ -121,7 +123,7 @@ pub mod server {
         Waiting, resume,
     };
 
-    /// Describes a node, and starts it. See [`raft_driver::protocol::Builder`] for its methods.
+    /// Describes a node, and starts it. It has the methods of [`raft_driver::server::Builder`].
     pub type Builder = raft_driver::protocol::Builder<crate::Machine>;
 
     /// Summarises the log in the directory of a stopped node, in order to choose the node to

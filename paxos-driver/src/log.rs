@@ -64,6 +64,15 @@ pub(crate) fn entry_of<V: Value>(last: EntryId, decision: &Decision<V>) -> Entry
     Entry { id, kind, payload }
 }
 
+/// Whether a decision is a command of a later term than that of the entry `last`. A term's marker
+/// is chosen before its commands, so the log that ends with `last` is not the leader's.
+pub(crate) fn skips_marker<V: Value>(last: EntryId, decision: &Decision<V>) -> bool {
+    match decision {
+        Decision::Command(value) => Reader(value.as_ref()).u32() > Some(last.term.value()),
+        Decision::Noop | Decision::Stop(_) => false,
+    }
+}
+
 /// A position in the log, just after an entry.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cursor {

@@ -23,7 +23,7 @@ use raft_core::{Event, LogIndex, Role, Term};
 
 use crate::Value;
 use crate::configuration::Configuration;
-use crate::log::{Log, Refusal, entry_of, slot_after};
+use crate::log::{Log, Refusal, entry_of, skips_marker, slot_after};
 use crate::record::Owner;
 use crate::wire::{CatchUpRequest, Status};
 use catch_up::CatchUp;
@@ -221,7 +221,11 @@ where
             && slot < multi.chosen()
             && let Some((_, decision)) = multi.vote(slot)
         {
+            if cfg!(feature = "std") && skips_marker(self.log.end.id, decision) {
+                return self.stop_contradicted();
+            }
             let entry = entry_of(self.log.end.id, decision);
+            let begins_term = entry.id.term > self.log.end.id.term;
             let len = entry.payload.len();
             if let Err(refusal) = self.log.push(&entry) {
                 // The value stays among the votes, and is tried again after the next input.
@@ -232,8 +236,9 @@ where
             multi.compact(slot.plus(1));
             self.leading.note_chosen(len);
             self.note_committed();
-            if self.leading.successor().is_some() {
-                // The successor is told to campaign once nothing is in flight.
+            // The successor is told to campaign once nothing is in flight. Servers answer a read
+            // only when they know that its node has their term.
+            if self.leading.successor().is_some() || (cfg!(feature = "std") && begins_term) {
                 self.schedule_statuses();
             }
         }
@@ -254,6 +259,15 @@ where
             self.term = term;
             self.leader = None;
             self.leading.depose();
+        }
+    }
+
+    /// Stops this node, because another member's committed log differs from this node's.
+    const fn stop_contradicted(&mut self) {
+        self.has_amnesia = true;
+        #[cfg(feature = "std")]
+        {
+            self.is_contradicted = true;
         }
     }
 

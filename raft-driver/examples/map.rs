@@ -1,5 +1,7 @@
 //! A replicated map. Start it in three terminals with 1, 2 and 3, and type `colour=red`.
 
+#![allow(deprecated, reason = "this is the released example of `Member`")]
+
 use std::{collections::BTreeMap, env, io};
 
 use raft_driver::{Entry, Sink, Source, State, tcp};

@@ -21,13 +21,13 @@
 //! A complete Raft node for your own state machine, with the write-ahead log, snapshots, transport
 //! and cluster membership included.
 //!
-//! It is part of Quorate and runs the consensus algorithm of [`raft_core`].
+//! It is part of Quorate and runs the consensus algorithm of [`raft_core`]. Choose one of three:
 //!
-//! | You write | Feature | Implement | Start with |
-//! |---|---|---|---|
-//! | a server | `std` | [`server::InMemory`], or [`server::StateMachine`] for a database | [`server::Builder`] |
-//! | async firmware | `runner` | [`runner::StateMachine`] | [`runner::new`] |
-//! | your own event loop | none | [`State`] | [`Node::start`], [`Node::start_in`] |
+//! | You run | Module | Feature | Implement | Start with |
+//! |---|---|---|---|---|
+//! | one replicated state on servers | [`server`] | `std` | [`server::InMemory`], or [`server::StateMachine`] for a database | [`server::Builder`] |
+//! | many replicated states in each process | [`server::host`] | `std` | the same | [`server::host::Builder`] |
+//! | async firmware | [`runner`] | `runner` | [`runner::StateMachine`] | [`runner::new`] |
 //!
 //! A server:
 //!
@@ -59,21 +59,31 @@
 //! # }
 //! ```
 //!
-//! # Main types
+//! # Main types of a server
 //!
 //! | To | Use |
 //! |---|---|
-//! | bootstrap, join, restore or recover a node | [`server::Builder`], [`server::Settings`] |
+//! | bootstrap, join, restore or recover a node | [`server::Builder`] |
+//! | set timeouts, a preferred leader or lease reads | [`server::Settings`] |
 //! | write, read, change members, make a backup | [`server::Handle`] |
-//! | run many groups in one process | [`server::host`] |
 //! | learn whether a failed command may have applied | [`server::Error`] |
 //! | monitor a node, and see why it waits | [`server::Status`], [`server::Event`] |
+//! | use gRPC or another transport | [`server::Transport`] |
 //! | test your state without sockets | [`testing`] |
-//! | drive a [`Node`] | [`Origin`], [`Output`] |
-//! | choose the storage of a [`Node`] | [`Disk`]: [`Files`], [`Flash`], [`Threaded`], or your own |
 //!
-//! [`tcp`], [`udp`], [`Member`] and [`Machine`] are the older API for servers. They keep working,
-//! and [`server`] supersedes them.
+//! # The low-level API
+//!
+//! The three modules need none of the items at the root of this crate but [`NodeId`] and
+//! [`GroupId`]. The others are for an event loop of your own, without threads or an allocator:
+//! [`Node`] drives a [`State`], and stores it on a [`Disk`] such as [`Files`] or [`Flash`].
+//!
+//! [`Status`], [`Event`] and [`Duration`] at the root are those of `raft-core` and `clocks`. A
+//! server has [`server::Status`], [`server::Event`] and the `Duration` of the standard library.
+//!
+//! # Superseded
+//!
+//! [`tcp`], [`udp`] and [`Member`] are the older API for servers. They are deprecated, and keep
+//! working.
 //!
 //! # Features
 //!
@@ -93,8 +103,8 @@
 //!
 //! # Limits
 //!
-//! - A [`server`] node belongs to one Raft group of at most 7 members. It has no lease reads or
-//!   witnesses, and its log storage cannot be replaced.
+//! - A [`server`] node belongs to one Raft group of at most 40 members. It has no witnesses, and
+//!   its log storage cannot be replaced.
 //! - Without TLS, peers prove nothing, so use a private network.
 //! - Every snapshot writes the whole state, and commands wait while an in-memory state is cloned.
 //! - A [`Node`] applies commands on the thread that serves it, and sends a snapshot one chunk per
@@ -150,11 +160,11 @@ pub use node::{Forwarding, Node, Origin};
 pub use output::{Failure, Notice, Outcome, Output, Why};
 pub use state::{Sink, Source, State};
 #[cfg(feature = "std")]
-pub use {
-    files::Files,
-    member::{Machine, Member},
-    threaded::Threaded,
-};
+pub use {files::Files, member::Machine, threaded::Threaded};
+
+#[cfg(feature = "std")]
+#[allow(deprecated, reason = "released programs use it")]
+pub use member::Member;
 
 // Re-exports of types in this crate's API, so that users need no other dependency.
 pub use clocks::{Duration, Instant};

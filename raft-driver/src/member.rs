@@ -3,6 +3,8 @@
 //!
 //! Each call is posted to the node's mailbox with a slot, through which its result comes back.
 
+#![allow(deprecated, reason = "this module defines the superseded type")]
+
 mod bare;
 
 use std::any::Any;
@@ -19,7 +21,7 @@ use raft_core::Raft;
 
 use crate::data::{Data, PROGRAM};
 use crate::network::{Protocol, Setup};
-use crate::protocol::Server as _;
+use crate::protocol::Engine;
 use crate::server::applier::StateAccess;
 use crate::server::call::Slot;
 use crate::server::prelude::*;
@@ -31,7 +33,7 @@ use crate::server::{self, Events, Settings, Stop, Waiting};
 use crate::{Outcome, State, Why};
 use bare::Bare;
 
-/// The most members of a group.
+/// The most members of a [`Member`]'s group, of a bootstrap, and of any group in earlier releases.
 pub(crate) const MEMBERS_MAX: usize = 7;
 /// How long a command or read is retried while it cannot be accepted.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,6 +53,7 @@ pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 /// and its directory.
 ///
 /// A call is tried again for ten seconds while no leader is known or too much is in flight.
+#[deprecated(note = "use `server::Handle`")]
 #[doc(alias = "handle")]
 pub struct Member<S: State> {
     // Unwind safe, because a panic of the caller cannot leave the node half changed.
@@ -89,7 +92,7 @@ where
     pub(crate) fn start(setup: Setup, path: &Path) -> Result<Self> {
         let data = Data::open(path, PROGRAM, setup.id)?;
         let replayed = ReplayedJournal::read(
-            Machine::engine(),
+            Engine::small(),
             &Storage::new(data.folder.clone()),
             &SETTINGS,
         );

@@ -74,6 +74,8 @@ pub(crate) enum Protocol {
     Tcp,
     Udp,
     Custom(Box<dyn Transport>),
+    /// No transport, for a host that is started only to be salvaged.
+    Unplugged,
 }
 
 /// The network settings of a node.
@@ -240,7 +242,7 @@ impl Network {
     /// Asks the other nodes for the address of `node`, if it is unknown. A custom transport may
     /// need no addresses, so it never asks.
     fn request_address(&mut self, node: NodeId) {
-        let is_needed = self.carrier.peers.is_some();
+        let is_needed = self.carrier.is_built_in();
         let lookup = is_needed.then(|| lock(&self.book).lookup_request(node));
         if let Some((request, others)) = lookup.flatten() {
             for other in others {
@@ -257,6 +259,11 @@ impl Network {
     /// Within this time every running member that knows this address dials it.
     pub(crate) fn dial_time_max(&self) -> time::Duration {
         self.carrier.dial_time_max
+    }
+
+    /// Whether members of earlier releases dial this node too. Over a custom transport they do not.
+    pub(crate) const fn is_dialled_by_all(&self) -> bool {
+        self.carrier.is_built_in()
     }
 
     /// The first running cluster found to know this node, while this node is in no cluster.

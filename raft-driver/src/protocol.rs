@@ -38,7 +38,7 @@ pub use crate::testing::cluster::Cluster;
 #[cfg(feature = "std")]
 pub(crate) use hosted::Stored;
 #[cfg(feature = "std")]
-pub use hosted::{Engine, Hosted, Server};
+pub use hosted::{CLUSTER_MEMBERS_MAX, Engine, Hosted, Server};
 
 /// The snapshot size that means "no snapshot": the window was compacted, but the log stays on disk.
 pub const CUT_SIZE: u64 = u64::MAX;
@@ -321,6 +321,12 @@ pub trait Protocol {
     fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
     /// At the leader, in every turn: tells the members if it takes no lease.
     fn waive_lease(&mut self) {}
+    /// Gives up the current lease, because the clock may have stood still.
+    fn revoke_lease(&mut self) {}
+    /// How many members a member can hold, if it has said so.
+    fn members_max(&self, _member: NodeId) -> Option<usize> {
+        None
+    }
     /// Reports evidence, which may be false, that a peer's process has ended. That may hasten an
     /// election, but must not shorten a lease.
     fn handle_peer_down(&mut self, _now: Instant, _peer: NodeId) {}

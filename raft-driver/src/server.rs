@@ -68,6 +68,7 @@ mod standby;
 mod state;
 mod status;
 pub(crate) mod storage;
+mod terms;
 pub(crate) mod typed;
 mod watchdog;
 
@@ -88,8 +89,30 @@ pub use settings::Settings;
 pub use state::{Context, Frozen, InMemory, SnapshotReader, StateMachine, Streamed};
 pub use status::{Counters, MemberStatus, Status, Waiting};
 
-/// Configures and starts a node. See [`protocol::Builder`](crate::protocol::Builder) for its
-/// methods.
+/// Configures and starts a node.
+///
+/// Begin with [`new`](builder::Builder::new). Outside loopback, add `tls` or
+/// [`insecure`](builder::Builder::insecure). The other options are
+/// [`listen`](builder::Builder::listen), [`announce`](builder::Builder::announce),
+/// [`settings`](builder::Builder::settings) and [`transport`](builder::Builder::transport). Then
+/// start the node:
+///
+/// | The node's directory is empty, and | Call |
+/// |---|---|
+/// | it is one of the first members of a new cluster | [`bootstrap`](builder::Builder::bootstrap) |
+/// | it is to be added to a running cluster | [`join`](builder::Builder::join) |
+/// | it is one of the first members of a cluster that begins with a backup | [`bootstrap_from`](builder::Builder::bootstrap_from) |
+/// | it begins a new cluster from a backup alone | [`restore`](builder::Builder::restore) |
+///
+/// If the directory has data, each of these is a restart, so a node can keep its command line.
+/// The directory stores how its cluster began, and a restart takes only addresses from the list.
+/// [`recover`](builder::Builder::recover) is for a cluster that has lost its majority.
+///
+/// A restored or recovered cluster at its predecessor's addresses *replaces* that cluster: an old
+/// member that comes back stops, and stays stopped until [`resume`]. At
+/// other addresses it is a copy, unless [`replacing`](builder::Builder::replacing) says otherwise.
+///
+/// Starting blocks until the snapshot is loaded, and does not wait for a leader.
 pub type Builder = builder::Builder<crate::Machine>;
 
 /// Inspects the directory of a stopped node, in order to choose the survivor to

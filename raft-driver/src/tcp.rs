@@ -9,6 +9,8 @@
 //! [`start`] and [`join`] neither authenticate nor encrypt, and log a warning outside loopback.
 //! [`start_with`] and [`join_with`] take [`Options`] for mutual TLS and for the listen address.
 
+#![allow(deprecated, reason = "the superseded calls return a `Member`")]
+
 mod options;
 
 use std::io::Result;
@@ -37,6 +39,7 @@ const FRAME_BYTES_MAX: usize = 1 << 16;
 ///
 /// `id` is not in the list, the node cannot listen at its address, or the directory is in use,
 /// damaged or another node's.
+#[deprecated(note = "use `server::Builder::bootstrap`")]
 pub fn start<S>(
     id: u64,
     members: &[(u64, impl ToString)],
@@ -55,6 +58,7 @@ where
 /// # Errors
 ///
 /// As [`start`].
+#[deprecated(note = "use `server::Builder::join`")]
 pub fn join<S>(
     id: u64,
     address: impl ToString,
@@ -74,6 +78,7 @@ where
 ///
 /// As [`start`]. Also if a certificate cannot be used, or if the node would listen outside loopback
 /// with neither TLS nor [`Options::insecure`].
+#[deprecated(note = "use `server::Builder::bootstrap`")]
 pub fn start_with<S>(
     id: u64,
     members: &[(u64, impl ToString)],
@@ -97,6 +102,7 @@ where
 /// # Errors
 ///
 /// As [`start_with`].
+#[deprecated(note = "use `server::Builder::join`")]
 pub fn join_with<S>(
     id: u64,
     address: impl ToString,

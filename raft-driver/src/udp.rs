@@ -8,6 +8,8 @@
 //! the address that it is given for itself, which may be `0.0.0.0:PORT`. The others reach it at the
 //! source of its datagrams, or else at the address in their own list.
 
+#![allow(deprecated, reason = "the superseded calls return a `Member`")]
+
 use std::io::{Error, ErrorKind, Result};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -30,6 +32,7 @@ const FRAME_BYTES_MAX: usize = 1392;
 ///
 /// `id` is not in the list, a name has no address, the node cannot listen at its address, or the
 /// directory is in use, damaged or another node's.
+#[deprecated(note = "use `server::Builder::bootstrap`")]
 pub fn start<S>(
     id: u64,
     members: &[(u64, impl ToSocketAddrs)],
@@ -50,6 +53,7 @@ where
 /// # Errors
 ///
 /// As [`start`].
+#[deprecated(note = "use `server::Builder::join`")]
 pub fn join<S>(
     id: u64,
     address: impl ToSocketAddrs,

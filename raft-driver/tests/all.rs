@@ -1,5 +1,7 @@
 //! All tests of the driver, as one program.
 
+#![allow(deprecated, reason = "the released `Member` keeps working")]
+
 #[macro_use]
 extern crate test_tiers;
 

@@ -8,6 +8,7 @@ mod calls;
 mod cluster;
 mod disasters;
 mod failures;
+mod handshakes;
 mod health;
 mod keys;
 mod ledger;

@@ -9,7 +9,7 @@ use clocks::{Duration, Instant};
 use paxos_core::multi;
 use quorum::NodeId;
 use raft_core::error::LendError;
-use raft_core::{Entries, Fetch, LogIndex, Piece, Receipt, Snapshot, Wanted, adapter};
+use raft_core::{Entries, EntryKind, Fetch, LogIndex, Piece, Receipt, Snapshot, Wanted, adapter};
 
 use super::{Acceptor, Paxos, Peer};
 use crate::Value;
@@ -238,10 +238,26 @@ where
         }
 
         // A late or repeated answer may overlap the log.
-        let entries = Entries::from_bytes(entries).iter(after.next());
-        let pushed = entries
-            .filter(|entry| entry.id.index > before)
-            .try_for_each(|entry| self.log.push(&entry));
+        let new_entries = || {
+            let all = Entries::from_bytes(entries).iter(after.next());
+            all.filter(|entry| entry.id.index > before)
+        };
+
+        // Only a marker begins a term. Otherwise the two logs differ, because a disk was rolled
+        // back, and the node with the earlier term stops.
+        if cfg!(feature = "std")
+            && let Some(first) = new_entries().next()
+            && let term = self.log.end.id.term
+            && first.id.term != term
+            && !(first.kind == EntryKind::NoOp && Some(first.id.term) == term.next())
+        {
+            if first.id.term > term {
+                self.stop_contradicted();
+            }
+            return;
+        }
+
+        let pushed = new_entries().try_for_each(|entry| self.log.push(&entry));
         if let Err(refusal) = pushed {
             self.note_refusal(refusal);
         }

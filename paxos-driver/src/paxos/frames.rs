@@ -130,6 +130,9 @@ where
         }
 
         match (body, member) {
+            // The sender may have committed entries that this log lacks, and would serve the read
+            // from them. If it only lags, it has to catch up for the read anyway, and asks again.
+            (Body::Multi(frame), _) if self.lacks_term(from, frame) => {}
             (Body::Multi(frame), Some(member)) if header.epoch == self.configuration.epoch => {
                 self.take_votes(member, frame, header.commit);
             }
@@ -169,6 +172,17 @@ where
     /// no disk images to roll back to, so it leaves this check out to save code.
     fn ends_in_other_term(&self, status: Status) -> bool {
         cfg!(feature = "std") && status.commit_term != self.log.end.id.term
+    }
+
+    /// Whether a frame begins a read at a server that is not known to have this log's last term.
+    fn lacks_term(&self, from: NodeId, frame: &[u8]) -> bool {
+        let is_earlier = |status: Status| status.commit_term < self.log.end.id.term;
+        cfg!(feature = "std")
+            && multi::is_read_query(frame)
+            && self
+                .peer(from)
+                .and_then(|peer| peer.status)
+                .is_some_and(is_earlier)
     }
 
     /// Handles a status. Returns `None` if it shows that this node has lost stored state.
@@ -212,11 +226,7 @@ where
         let own = may_differ.then(|| self.log.seek(header.commit)).flatten();
         let own_term = own.map_or(status.commit_term, |cursor| cursor.id.term);
         if own_term < status.commit_term {
-            self.has_amnesia = true;
-            #[cfg(feature = "std")]
-            {
-                self.is_contradicted = true;
-            }
+            self.stop_contradicted();
             return None;
         }
 

@@ -156,6 +156,13 @@ where
         self.common_capacity().version
     }
 
+    fn members_max(&self, member: NodeId) -> Option<usize> {
+        if member == self.me() {
+            return Some(N);
+        }
+        Some(self.peer(member)?.status?.capacity.members.into())
+    }
+
     /// Includes uncommitted proposals only on the leader.
     fn last(&self) -> EntryId {
         let window = self

@@ -11,6 +11,7 @@ use std::io::{Error, Result};
 use std::sync::{Arc, OnceLock};
 
 use node_io::ClusterId;
+use node_io::peer::Greeting;
 use quorum::NodeId;
 
 use crate::message::DriverMessage;
@@ -18,6 +19,16 @@ use crate::message::DriverMessage;
 /// The first peer whose handshake says that it has met this node's id at this address, and that
 /// peer's cluster. The transport's handler sets it.
 pub(super) type RunningCluster = Arc<OnceLock<(NodeId, ClusterId)>>;
+
+/// Notes if a member of a running cluster remembers this id at the address `announce`. If this node
+/// is empty, it must not create a second cluster then.
+pub(super) fn note_hello(running_cluster: &RunningCluster, announce: &str, peer: &Greeting) {
+    if let (Some(cluster), Some(seen)) = (peer.identity.cluster, &peer.remembers)
+        && seen.address == announce
+    {
+        running_cluster.get_or_init(|| (peer.node(), cluster));
+    }
+}
 
 /// The checks of a node with empty storage that would create the cluster.
 pub(super) struct Bootstrap {

@@ -24,7 +24,7 @@ use crate::data::{Data, PROGRAM};
 /// A running transport of any kind.
 pub(super) struct Carrier {
     kind: Kind,
-    /// The state of the handshakes, which a custom transport does not have.
+    /// The state of the handshakes, unless the node is unplugged.
     pub(super) peers: Option<Peers>,
     /// Within this time every running member that knows this node's address dials it.
     pub(super) dial_time_max: Duration,
@@ -33,17 +33,29 @@ pub(super) struct Carrier {
 enum Kind {
     Tcp(Box<tcp::Reactor>, Reception),
     Udp(udp::Transport, Arc<Queue>),
-    Custom(Custom),
+    Custom(Box<Custom>),
+    /// The queue only ends the waits.
+    Unplugged(Arc<Queue>),
 }
 
-/// Creates the handshake state of the TCP or UDP transport.
+/// Creates the state of the handshakes.
 fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
-    if !is_address(&setup.announce) {
+    let mut settings = Settings::new(&setup.announce);
+    if let Protocol::Custom(transport) = &setup.protocol {
+        Custom::check(&**transport, &setup.announce)?;
+        // A handshake carries no blanks, so such an address goes without the checks that need it.
+        let is_blank = |character: char| character.is_whitespace() || character.is_control();
+        if setup.announce.contains(is_blank) {
+            settings.announce.clear();
+        }
+        settings.probes_over_tcp = false;
+        // Its methods are not used. It only lets in nodes without a handshake, until all have one.
+        settings.legacy = Some(Arc::new(legacy::Released));
+    } else if !is_address(&setup.announce) {
         let why = format!("the address {:?} is not host:port", setup.announce);
         return Err(Error::new(ErrorKind::InvalidInput, why));
     }
 
-    let mut settings = Settings::new(&setup.announce);
     settings.security = setup.security.clone();
     settings.timeout = setup.timeout;
     settings.frame_bytes_max = setup.frame_bytes_max;
@@ -71,28 +83,32 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
 
 impl Carrier {
     pub(super) fn open(
-        setup: Setup,
+        mut setup: Setup,
         data: &Data,
         book: Arc<Mutex<Book>>,
         running_cluster: RunningCluster,
     ) -> Result<Self> {
-        if let Protocol::Custom(transport) = setup.protocol {
-            let program = &data.identity.program;
-            let custom = Custom::start(
-                transport,
-                program,
-                setup.announce,
-                setup.frame_bytes_max,
-                book,
-            )?;
+        if let Protocol::Unplugged = setup.protocol {
             return Ok(Carrier {
-                kind: Kind::Custom(custom),
+                kind: Kind::Unplugged(Arc::default()),
                 peers: None,
                 dial_time_max: Duration::ZERO,
             });
         }
 
         let peers = open_peers(&setup, data)?;
+        // Twice the pause between two dials.
+        let mut dial_time_max = peers.settings().redial_time_max() * 2;
+        let protocol = std::mem::replace(&mut setup.protocol, Protocol::Unplugged);
+        if let Protocol::Custom(transport) = protocol {
+            let custom = Custom::start(transport, &setup, &peers, book, running_cluster)?;
+            return Ok(Carrier {
+                kind: Kind::Custom(Box::new(custom)),
+                peers: Some(peers),
+                dial_time_max,
+            });
+        }
+
         let listen = &setup.listen;
         let mut reception = Reception {
             book,
@@ -104,7 +120,7 @@ impl Carrier {
 
         let bind_error =
             |error: Error| Error::new(error.kind(), format!("cannot listen on {listen}: {error}"));
-        let (local, kind) = if matches!(setup.protocol, Protocol::Udp) {
+        let (local, kind) = if matches!(protocol, Protocol::Udp) {
             let socket = UdpSocket::bind(listen).map_err(bind_error)?;
             let queue = Arc::clone(reception.queue.insert(Arc::default()));
             let local = socket.local_addr()?;
@@ -117,9 +133,7 @@ impl Carrier {
             (local, Kind::Tcp(reactor, reception))
         };
 
-        // Twice the pause between two dials, plus the timeout of a dial where that may get no
-        // answer at all.
-        let mut dial_time_max = peers.settings().redial_time_max() * 2;
+        // Outside loopback a dial may get no answer at all, and then takes its whole timeout.
         if !local.ip().is_loopback() {
             dial_time_max = dial_time_max.saturating_add(setup.timeout / 2);
         }
@@ -130,13 +144,18 @@ impl Carrier {
         })
     }
 
+    /// Whether the transport is TCP or UDP.
+    pub(super) const fn is_built_in(&self) -> bool {
+        matches!(self.kind, Kind::Tcp(..) | Kind::Udp(..))
+    }
+
     pub(super) fn waker(&self) -> Arc<dyn Fn() + Send + Sync> {
         let queue = match &self.kind {
             Kind::Tcp(reactor, _) => {
                 let waker = reactor.waker();
                 return Arc::new(move || waker.wake());
             }
-            Kind::Udp(_, queue) => Arc::clone(queue),
+            Kind::Udp(_, queue) | Kind::Unplugged(queue) => Arc::clone(queue),
             Kind::Custom(custom) => Arc::clone(custom.queue()),
         };
         Arc::new(move || queue.wake())
@@ -145,8 +164,8 @@ impl Carrier {
     pub(super) fn flush(&mut self) {
         match &mut self.kind {
             Kind::Tcp(reactor, _) => reactor.flush(),
-            Kind::Udp(..) => {}
-            Kind::Custom(custom) => custom.transport.flush(),
+            Kind::Udp(..) | Kind::Unplugged(_) => {}
+            Kind::Custom(custom) => custom.flush(),
         }
     }
 
@@ -163,8 +182,8 @@ impl Carrier {
                     Error::new(error.kind(), why)
                 })
             }
-            Kind::Udp(_, queue) => queue.wait(timeout, inbound),
-            Kind::Custom(custom) => custom.queue().wait(timeout, inbound),
+            Kind::Udp(_, queue) | Kind::Unplugged(queue) => queue.wait(timeout, inbound),
+            Kind::Custom(custom) => custom.wait(timeout, inbound),
         }
     }
 }
@@ -175,28 +194,29 @@ impl Link for Carrier {
             Kind::Tcp(reactor, _) => reactor.send(to, frame),
             Kind::Udp(transport, _) => transport.sender().send(to, frame),
             Kind::Custom(custom) => custom.send(to, frame),
+            Kind::Unplugged(_) => {}
         }
     }
 
     fn is_busy(&self, to: NodeId) -> bool {
         match &self.kind {
             Kind::Tcp(reactor, _) => reactor.is_busy(to),
-            Kind::Udp(..) => false,
-            Kind::Custom(custom) => custom.transport.is_busy(to),
+            Kind::Udp(..) | Kind::Unplugged(_) => false,
+            Kind::Custom(custom) => custom.is_busy(to),
         }
     }
 
     fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
         match &mut self.kind {
             Kind::Tcp(reactor, _) => reactor.send_urgent(to, frame),
-            Kind::Udp(..) | Kind::Custom(_) => self.send(to, frame),
+            Kind::Udp(..) | Kind::Custom(_) | Kind::Unplugged(_) => self.send(to, frame),
         }
     }
 
     fn backlog(&self, to: NodeId) -> usize {
         match &self.kind {
             Kind::Tcp(reactor, _) => reactor.backlog(to),
-            Kind::Udp(..) | Kind::Custom(_) => 0,
+            Kind::Udp(..) | Kind::Custom(_) | Kind::Unplugged(_) => 0,
         }
     }
 }

@@ -1,15 +1,11 @@
-//! A transport that the application provides.
+//! A transport that the application provides, and node-io's sessions over it.
 //!
-//! ```text
-//! frame:        tag u32 | the node's frame
-//! announcement: the tag with all bits inverted | the sender's address
-//! ```
-//!
-//! The tag is the 32-bit FNV-1a hash of the program's name, little endian. An announcement precedes
-//! a frame at most once a second, so that a node that joins or has moved can be answered.
+//! The sessions have the handshake and the pings of the built-in transport, and so its checks. They
+//! run on the node's thread. `wire.rs` has the format of the messages.
+
+mod wire;
 
 use std::boxed::Box;
-use std::collections::BTreeMap;
 use std::io::{self, Error, ErrorKind};
 use std::string::String;
 use std::sync::{Arc, Mutex};
@@ -18,18 +14,20 @@ use std::vec::Vec;
 use std::{fmt, format};
 
 use node_io::Complaints;
+use node_io::peer::Peers;
+use node_io::peer::sessions::{Arrived, Sessions};
 use quorum::NodeId;
 
-use super::inbound::Queue;
-use super::lock;
+use super::bootstrap::{self, RunningCluster};
+use super::inbound::{Inbound, Queue};
+use super::{Setup, lock};
 use crate::book::{ADDRESS_BYTES_MAX, Book};
+use wire::{Message, Parts, Remote, Tag, Wire};
 
 pub(crate) const TAG_BYTES: usize = 4;
 /// A transport has to carry this much, so that every message without entries fits.
 pub(crate) const FRAME_BYTES_MIN: usize = 1024;
-const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
-/// The most nodes for which the time of the last announcement is kept.
-const ANNOUNCED_MAX: usize = 256;
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Carries frames between the nodes of a cluster, in place of the built-in TCP transport.
 ///
@@ -37,16 +35,10 @@ const ANNOUNCED_MAX: usize = 256;
 /// unchanged and attributed to its true sender. All methods but `start` run on the node's thread
 /// and must not block. The transport is dropped when the node stops.
 ///
-/// # What it does not check
-///
-/// There is no handshake. Each frame carries a hash of the cluster's name, and frames with another
-/// are dropped with a warning. Unlike the built-in transport, this one does not:
-///
-/// - authenticate or encrypt;
-/// - notice that a frame was meant for another node;
-/// - stop a second process that runs with a member's id;
-/// - stop a node whose directory is an older copy, until the leader finds that entries are missing;
-/// - stop a wiped node that is told to bootstrap while its cluster is still running.
+/// The handshake of the built-in transport runs inside these frames. So a second process with a
+/// member's id, an older copy of a directory and a member of a replaced cluster stop, and a wiped
+/// node creates no second cluster. For that, give each process an address without blanks, and route
+/// frames by address. Authentication and encryption are the transport's own business.
 pub trait Transport: Send + 'static {
     /// Begins to receive. Pass each frame that arrives to `inbox`, from any thread.
     ///
@@ -57,8 +49,15 @@ pub trait Transport: Send + 'static {
 
     /// Sends, queues or drops a frame. `address` is the text that the node `to` has announced or
     /// was listed with, if one is known. It means nothing to the cluster, and has at most 255
-    /// bytes.
+    /// bytes. Prefer it to `to`, because two processes may claim one id.
     fn send(&mut self, to: NodeId, address: Option<&str>, frame: &[u8]);
+
+    /// Sends a frame to whichever node is at an address. A restored or recovered cluster does that
+    /// to find its predecessor and its rivals. By default the frame is dropped: `replacing` then
+    /// has no effect, and two recoveries of one cluster both go on.
+    fn probe(&mut self, address: &str, frame: &[u8]) {
+        let _ = (address, frame);
+    }
 
     /// A batch of frames is complete, so frames that `send` has queued should leave now.
     fn flush(&mut self) {}
@@ -84,10 +83,9 @@ pub struct Inbox(Arc<Shared>);
 
 /// The state that the node shares with all clones of its [`Inbox`].
 struct Shared {
-    tag: u32,
+    tag: Tag,
     frame_bytes_max: usize,
     queue: Arc<Queue>,
-    book: Arc<Mutex<Book>>,
     complaints: Complaints,
 }
 
@@ -96,28 +94,31 @@ impl Inbox {
     /// warning if 16 MiB are already waiting, or if it is not of this cluster.
     pub fn deliver(&self, from: NodeId, frame: &[u8]) {
         let shared = &*self.0;
-        let tagged = frame.split_first_chunk::<TAG_BYTES>();
         // These texts name no sender, so that many senders cannot flood the log.
-        let why = match tagged.map(|(tag, rest)| (u32::from_le_bytes(*tag), rest)) {
-            Some((tag, rest)) if tag == shared.tag && rest.len() <= shared.frame_bytes_max => {
-                return shared.queue.push(from, rest);
+        let why = match shared.tag.read(frame) {
+            Some(_) if frame.len() <= shared.frame_bytes_max + TAG_BYTES => {
+                return shared.queue.push(from, frame);
             }
-            Some((tag, _)) if tag == shared.tag => {
+            Some(_) => {
                 "a frame above this node's limit was dropped; give all nodes the same limits"
             }
-            // An announcement of the sender's address.
-            Some((tag, rest)) if tag == !shared.tag && rest.len() <= ADDRESS_BYTES_MAX => {
-                if let Ok(address) = str::from_utf8(rest) {
-                    lock(&shared.book).note(from, address.into());
-                }
-                return;
-            }
-            Some(_) | None => {
+            None => {
                 "a frame of a cluster with another name, or a damaged one, was dropped; check the \
                  cluster name and the addresses of the transport"
             }
         };
         shared.complaints.report(Instant::now(), why);
+    }
+
+    /// Reports that the process of a node seems to have ended: its connection has closed, and a new
+    /// one was refused. Call it after that node's last frames, and again after each refusal. If the
+    /// node was the leader, the others then elect a new one without waiting for a timeout.
+    ///
+    /// A false report is safe, and costs a new handshake. Do not report a timeout.
+    #[doc(alias = "failover")]
+    pub fn peer_down(&self, node: NodeId) {
+        // An empty frame stands for the report, so that it keeps its place among the frames.
+        self.0.queue.push(node, &[]);
     }
 
     /// Makes the node ask [`Transport::is_busy`] again.
@@ -141,56 +142,56 @@ impl defmt::Format for Inbox {
 
 /// The node's side of a [`Transport`].
 pub(super) struct Custom {
-    pub(super) transport: Box<dyn Transport>,
+    sessions: Sessions<Wire>,
     shared: Arc<Shared>,
-    /// This node's address.
-    announce: String,
-    /// When the address was last announced to each node.
-    announced: BTreeMap<NodeId, Instant>,
-    /// Reused buffers for the frame with its tag, and for the address that it is sent to.
-    frame: Vec<u8>,
-    address: String,
+    parts: Parts,
+    running_cluster: RunningCluster,
+    /// This node's address, as its handshakes have it.
+    greeted_as: String,
+    next_probe: Instant,
 }
 
 impl Custom {
+    /// Fails if a transport with these limits cannot serve the node.
+    pub(super) fn check(transport: &dyn Transport, announce: &str) -> io::Result<()> {
+        let carried = transport.frame_bytes_max();
+        let why = if carried < FRAME_BYTES_MIN {
+            format!(
+                "the transport carries frames of {carried} bytes, and has to carry {FRAME_BYTES_MIN}"
+            )
+        } else if announce.len() > ADDRESS_BYTES_MAX {
+            format!("the address {announce:?} is longer than {ADDRESS_BYTES_MAX} bytes; shorten it")
+        } else {
+            return Ok(());
+        };
+        Err(Error::new(ErrorKind::InvalidInput, why))
+    }
+
     pub(super) fn start(
         mut transport: Box<dyn Transport>,
-        program: &str,
-        announce: String,
-        frame_bytes_max: usize,
+        setup: &Setup,
+        peers: &Peers,
         book: Arc<Mutex<Book>>,
+        running_cluster: RunningCluster,
     ) -> io::Result<Self> {
-        let carried = transport.frame_bytes_max();
-        let invalid = |why| Err(Error::new(ErrorKind::InvalidInput, why));
-        if carried < FRAME_BYTES_MIN {
-            return invalid(format!(
-                "the transport carries frames of {carried} bytes, and has to carry {FRAME_BYTES_MIN}"
-            ));
-        }
-        if announce.len() > ADDRESS_BYTES_MAX {
-            return invalid(format!(
-                "the address {announce:?} is longer than {ADDRESS_BYTES_MAX} bytes; shorten it"
-            ));
-        }
-
-        // The 32-bit FNV-1a hash.
-        let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        let tag = Tag::of(&peers.identity().program);
+        let carried = transport.frame_bytes_max().saturating_sub(TAG_BYTES);
         let shared = Arc::new(Shared {
-            tag: program.bytes().fold(0x811c_9dc5, step),
-            frame_bytes_max: frame_bytes_max.min(carried - TAG_BYTES),
+            tag,
+            frame_bytes_max: setup.frame_bytes_max.min(carried),
             queue: Arc::default(),
-            book,
             complaints: Complaints::default(),
         });
-
         transport.start(Inbox(Arc::clone(&shared)))?;
+
+        let wire = Wire::new(transport, tag, setup.announce.clone(), book);
         Ok(Custom {
-            transport,
+            sessions: Sessions::new(peers, wire, node_io::random()?),
             shared,
-            announce,
-            announced: BTreeMap::new(),
-            frame: Vec::new(),
-            address: String::new(),
+            parts: Parts::default(),
+            running_cluster,
+            greeted_as: peers.settings().announce.clone(),
+            next_probe: Instant::now(),
         })
     }
 
@@ -198,40 +199,115 @@ impl Custom {
         &self.shared.queue
     }
 
-    /// Sends a frame, preceded by an announcement if one is due.
-    pub(super) fn send(&mut self, to: NodeId, frame: &[u8]) {
-        // The transport may deliver within `send`, which locks the book. So the address is copied,
-        // and the lock is released first.
-        let book = lock(&self.shared.book);
-        let copied = book
-            .address(to)
-            .map(|address| self.address.clone_from(address));
-        drop(book);
+    pub(super) fn is_busy(&self, to: NodeId) -> bool {
+        self.sessions.port.transport.is_busy(to)
+    }
 
-        let is_due = self.is_announcement_due(to);
-        let tag = self.shared.tag;
-        let announcement = is_due.then_some((!tag, self.announce.as_bytes()));
-        for (tag, bytes) in announcement.into_iter().chain([(tag, frame)]) {
-            self.frame.clear();
-            self.frame.extend(tag.to_le_bytes());
-            self.frame.extend_from_slice(bytes);
-            let address = copied.map(|()| self.address.as_str());
-            self.transport.send(to, address, &self.frame);
+    pub(super) fn flush(&mut self) {
+        self.sessions.port.transport.flush();
+    }
+
+    pub(super) fn send(&mut self, to: NodeId, frame: &[u8]) {
+        // A new node is dialled at the start of the next wait.
+        self.sessions.send(Instant::now(), to, frame);
+    }
+
+    /// Runs the timers, waits for input, and appends the frames of accepted peers to `inbound`.
+    pub(super) fn wait(&mut self, timeout: Duration, inbound: &mut Inbound) -> io::Result<()> {
+        let now = Instant::now();
+        self.handle_timeout(now);
+        self.flush();
+        let due = self.sessions.poll_timeout().unwrap_or(self.next_probe);
+        let timeout = timeout.min(due.saturating_duration_since(now));
+
+        let first = inbound.len();
+        self.shared.queue.wait(timeout, inbound)?;
+        let now = Instant::now();
+        let mut down = std::mem::take(&mut inbound.down);
+        inbound.retain_from(first, |from, frame| {
+            self.handle_input(now, from, frame, &mut down)
+        });
+        inbound.strip_from(first, TAG_BYTES);
+        inbound.down = down;
+        Ok(())
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        for node in self.sessions.handle_timeout(now) {
+            let address = lock(&self.sessions.port.book).next_address(node);
+            self.sessions
+                .dial(now, node, &[Remote::Node(node, address)]);
+        }
+        if now >= self.next_probe {
+            self.next_probe = now + PROBE_INTERVAL;
+            self.sessions.probe(now, Remote::Address);
         }
     }
 
-    /// Whether to announce this node's address to `to` now. If so, it counts as announced.
-    fn is_announcement_due(&mut self, to: NodeId) -> bool {
-        let now = Instant::now();
-        let is_recent = |at: &Instant| now.saturating_duration_since(*at) < ANNOUNCE_INTERVAL;
-        if self.announce.is_empty() || self.announced.get(&to).is_some_and(is_recent) {
+    /// Handles one input of the transport. Returns whether it is a frame for the node.
+    fn handle_input(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        input: &[u8],
+        down: &mut Vec<NodeId>,
+    ) -> bool {
+        let sessions = &mut self.sessions;
+        let unaddressed = Remote::Node(from, None);
+        match self.shared.tag.read(input) {
+            Some(Message::Frame(mark)) => {
+                return sessions.accepts_apart(now, from, |number| wire::mark(number) == mark);
+            }
+            Some(Message::LegacyFrame) => return sessions.accepts_legacy(now, from, unaddressed),
+            Some(Message::Announcement(address)) => {
+                if sessions.accepts_legacy(now, from, unaddressed) {
+                    lock(&sessions.port.book).note(from, address.into());
+                }
+            }
+            Some(Message::Part(part)) => {
+                if let Some(message) = self.parts.join(from, part)
+                    && self.handle_session_message(now, from, &message)
+                {
+                    down.retain(|node| *node != from);
+                }
+            }
+            // The inbox queues only one input that is no message: the report of `peer_down`.
+            None => {
+                sessions.handle_peer_down(from);
+                if !down.contains(&from) {
+                    down.push(from);
+                }
+            }
+        }
+        false
+    }
+
+    /// Returns whether the message was a hello that has passed the checks of the handshake.
+    fn handle_session_message(&mut self, now: Instant, from: NodeId, message: &[u8]) -> bool {
+        let Some((header, address, bytes)) = wire::split(message) else {
+            return false;
+        };
+        // Answers go to the sender's own address, since the book may have another process's.
+        let book = Arc::clone(&self.sessions.port.book);
+        let known = || lock(&book).address(from).cloned();
+        let remote = Remote::Node(from, address.map(String::from).or_else(known));
+        let sessions = &mut self.sessions;
+        let arrived = sessions.handle_message(now, remote.clone(), header, bytes, &mut Vec::new());
+        let Arrived::Hello(number, peer) = arrived else {
+            return false;
+        };
+
+        if peer.node() != from {
+            let why = format!("the transport names it node {from}; correct that id");
+            sessions.answer(now, number, Err(why));
             return false;
         }
-
-        if self.announced.len() >= ANNOUNCED_MAX {
-            self.announced.clear();
+        if let Some(address) = address {
+            lock(&book).note(from, address.into());
         }
-        self.announced.insert(to, now);
+        bootstrap::note_hello(&self.running_cluster, &self.greeted_as, &peer);
+        sessions.redirect(from, &remote);
+        sessions.answer(now, number, Ok(()));
         true
     }
 }
@@ -239,5 +315,10 @@ impl Custom {
 impl Drop for Custom {
     fn drop(&mut self) {
         self.shared.queue.close();
+        // The transport may be the cause of a panic, and a second one would abort the process.
+        if !std::thread::panicking() {
+            self.sessions.close();
+            self.flush();
+        }
     }
 }

@@ -82,6 +82,13 @@ impl Inbound {
         let end = self.frames.last().map_or(0, |(_, range)| range.end);
         self.bytes.truncate(end);
     }
+
+    /// Takes the first `len` bytes off each frame from the index `first` on.
+    pub(super) fn strip_from(&mut self, first: usize, len: usize) {
+        for (_, range) in self.frames.iter_mut().skip(first) {
+            range.start += len;
+        }
+    }
 }
 
 /// Passes frames from a transport's threads to the node's.

@@ -8,7 +8,7 @@ use std::thread;
 use node_io::peer::{Contact, Greeting, Handler, Stop};
 use quorum::NodeId;
 
-use super::bootstrap::RunningCluster;
+use super::bootstrap::{self, RunningCluster};
 use super::inbound::{Inbound, Queue};
 use super::lock;
 use crate::book::{Book, is_address};
@@ -53,13 +53,7 @@ impl Handler for Reception {
             book.note(peer.node(), address);
         }
 
-        // A member of a running cluster remembers this id at this address. If this node is empty,
-        // it must not create a second cluster.
-        if let (Some(cluster), Some(seen)) = (peer.identity.cluster, &peer.remembers)
-            && seen.address == self.announce
-        {
-            self.running_cluster.get_or_init(|| (peer.node(), cluster));
-        }
+        bootstrap::note_hello(&self.running_cluster, &self.announce, peer);
         Ok(())
     }
 

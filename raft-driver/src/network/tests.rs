@@ -101,14 +101,20 @@ fn a_custom_transport_carries_the_frames_of_the_fixture() {
     let (_directory, data) = data("cluster-shop");
     let (mut network, recorder, inbox) = custom(&data);
     network.set_addresses(&[(id(3), "any text\n".into())].into());
-    network.send(id(2), b"frame");
-    let sent = std::mem::take(&mut lock(&recorder.0).sent);
-    assert_eq!(
-        sent,
-        Vec::from_iter(fixture().into_iter().map(|frame| (None, frame)))
-    );
-    network.send(id(3), b"frame");
-    assert_eq!(lock(&recorder.0).sent[1].0.as_deref(), Some("any text\n"));
+    // No hello is answered, so the node takes its peers for an earlier release.
+    let mut send = |to| {
+        network.send(id(to), b"frame");
+        let mut sent = Vec::new();
+        while sent.len() < 2 {
+            network.wait(TIMEOUT, &mut Inbound::default()).unwrap();
+            let all = std::mem::take(&mut lock(&recorder.0).sent);
+            sent.extend(all.into_iter().filter(|(_, frame)| frame[4] != 0xff));
+        }
+        sent
+    };
+    let unaddressed = fixture().into_iter().map(|frame| (None, frame));
+    assert_eq!(send(2), Vec::from_iter(unaddressed));
+    assert_eq!(send(3)[1].0.as_deref(), Some("any text\n"));
 
     fixture()
         .iter()

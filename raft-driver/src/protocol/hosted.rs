@@ -9,9 +9,13 @@ use std::vec::Vec;
 
 use clocks::Instant;
 use raft_core::error::{RecoverError, RestoreError};
-use raft_core::{Config, LogIndex, Snapshot};
+use raft_core::{Config, LogIndex, Raft, Snapshot};
 
 use super::{Protocol, Record, Replay, Start};
+
+/// The most members of a server's cluster, learners included.
+pub const CLUSTER_MEMBERS_MAX: usize = 40;
+const RAFT_PREFIX: &str = "cluster";
 
 /// A protocol that a server can run.
 pub trait Hosted: Protocol + Any + Send {}
@@ -33,8 +37,11 @@ type Open = fn(Vec<u8>) -> Result<Box<dyn Stored>, RestoreError>;
 pub struct Engine {
     /// Precedes the cluster's name, so that directories and peers of another protocol are refused.
     pub(crate) prefix: &'static str,
-    pub(crate) open: Open,
+    open: Open,
     pub(crate) decode: fn(&[u8]) -> Option<Record<'_>>,
+    pub(crate) has_leases: bool,
+    /// The memory that the protocol needs for itself, in addition to the window.
+    extra_bytes: usize,
 }
 
 impl Engine {
@@ -48,7 +55,20 @@ impl Engine {
             prefix,
             open: |window| Ok(Box::new(Journal::<P>(P::recovered(window)?))),
             decode: P::decode,
+            has_leases: false,
+            extra_bytes: 0,
         }
+    }
+
+    /// The engine of the released [`Machine`](crate::Machine), which `Member` and a host expose or
+    /// resize. It holds seven members.
+    pub(crate) fn small() -> Self {
+        Engine::of::<crate::Machine>(RAFT_PREFIX)
+    }
+
+    /// The state of an empty journal, with a log window of this size.
+    pub(crate) fn open(&self, window_bytes: usize) -> Result<Box<dyn Stored>, RestoreError> {
+        (self.open)(std::vec![0; window_bytes + self.extra_bytes])
     }
 }
 
@@ -111,6 +131,12 @@ impl<P: Start<Vec<u8>, Recovered: Send> + Hosted> Stored for Journal<P> {
 impl Server for crate::Machine {
     #[inline(never)]
     fn engine() -> Engine {
-        Engine::of::<Self>("cluster")
+        Engine {
+            has_leases: true,
+            // Raft keeps room for its longest configurations in the window. With this much more,
+            // a window that `Machine` has filled still fits.
+            extra_bytes: 2 << 10,
+            ..Engine::of::<Raft<Vec<u8>, CLUSTER_MEMBERS_MAX>>(RAFT_PREFIX)
+        }
     }
 }

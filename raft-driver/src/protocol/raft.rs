@@ -91,6 +91,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         fn handle_partial_frame([&mut] self, now: Instant, from: NodeId);
         fn handle_contacts([&mut] self, contacts: &[(NodeId, Instant)]);
         fn waive_lease([&mut] self);
+        fn revoke_lease([&mut] self);
         fn handle_peer_down([&mut] self, now: Instant, peer: NodeId);
     }
 
@@ -116,6 +117,10 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
 
     fn common_version(&self) -> u8 {
         self.common_capacity().commands_version
+    }
+
+    fn members_max(&self, member: NodeId) -> Option<usize> {
+        Some(self.capacity(member)?.members_max.into())
     }
 
     fn deliverable(&self) -> LogIndex {

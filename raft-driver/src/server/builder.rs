@@ -33,24 +33,7 @@ pub(super) fn invalid_input(why: String) -> io::Error {
 }
 
 /// Describes a node of the protocol `P`, and starts it. Programs name it
-/// `server::Builder`.
-///
-/// | The node's directory is empty, and | Call |
-/// |---|---|
-/// | it is one of the first members of a new cluster | [`bootstrap`](Self::bootstrap) |
-/// | it is to be added to a running cluster | [`join`](Self::join) |
-/// | it is one of the first members of a cluster that begins with a backup | [`bootstrap_from`](Self::bootstrap_from) |
-/// | it begins a new cluster from a backup alone | [`restore`](Self::restore) |
-///
-/// If the directory has data, each of these is a restart, so a node can keep its command line.
-/// The directory stores how its cluster began, and a restart takes only addresses from the list.
-/// [`recover`](Self::recover) is for a cluster that has lost its majority.
-///
-/// A restored or recovered cluster at its predecessor's addresses *replaces* that cluster: an old
-/// member that comes back stops, and stays stopped until [`resume`](crate::server::resume). At
-/// other addresses it is a copy, unless [`replacing`](Self::replacing) says otherwise.
-///
-/// Starting blocks until the snapshot is loaded, and does not wait for a leader.
+/// [`server::Builder`](super::Builder), whose page has an overview of the methods.
 #[must_use]
 pub struct Builder<P> {
     name: String,
@@ -141,7 +124,7 @@ impl<P: Server> Builder<P> {
 
     /// Lets a restored or recovered cluster at new addresses stop the members of `predecessor`: it
     /// dials their addresses, and each member that answers stops. That choice is stored. The start
-    /// fails if the data comes from another cluster. It has no effect with a custom transport.
+    /// fails if the data comes from another cluster. A custom transport needs [`Transport::probe`].
     ///
     /// **Never use it for a drill or for staging.**
     pub const fn replacing(mut self, predecessor: GroupId) -> Self {
@@ -434,13 +417,14 @@ impl<P: Server> Builder<P> {
     }
 }
 
-/// Refuses a list with more members than a cluster can have.
+/// Refuses a list with more members than a cluster can begin with.
 pub(crate) fn check_size(members: usize) -> io::Result<()> {
     if members <= MEMBERS_MAX {
         Ok(())
     } else {
         Err(invalid_input(format!(
-            "the list has {members} members, and a cluster has at most {MEMBERS_MAX}"
+            "the list has {members} members, and may have at most {MEMBERS_MAX}; add further members \
+             to the running cluster"
         )))
     }
 }

@@ -90,6 +90,9 @@ pub(super) enum Verdict {
     /// the caller's node proposes it again later. Releases up to commit 639d299d take this for a
     /// refusal, and ignore any verdict on a transfer.
     Postponed = 2,
+    /// An addition may take the cluster beyond seven members, because all of them can hold more.
+    /// Earlier releases ignore any verdict on an addition.
+    Enlarged = 3,
 }
 
 /// Takes a `u64` from the front of `rest`.
@@ -158,6 +161,7 @@ fn read_internal(mut rest: &[u8]) -> Option<Body<'static>> {
             verdict: match verdict {
                 0 => Verdict::Accepted,
                 2 => Verdict::Postponed,
+                3 => Verdict::Enlarged,
                 _ => Verdict::Refused,
             },
             change,
@@ -268,10 +272,12 @@ pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, verdict: Verdict) 
 }
 
 #[test]
-fn a_postponed_change_keeps_its_bytes() {
+fn verdicts_keep_their_bytes() {
     let mut payload = change(&Change::Remove(5));
     let group = GroupId::new(7);
     set_verdict(&mut payload, group, Verdict::Postponed);
     assert_eq!(payload[HEADER_BYTES..], [7, 0, 0, 0, 0, 0, 0, 0, 2, 4, 5]);
     assert!(change_in(&payload) == Some((Change::Remove(5), group, Verdict::Postponed)));
+    set_verdict(&mut payload, group, Verdict::Enlarged);
+    assert_eq!(payload[HEADER_BYTES + 8], 3);
 }

@@ -159,8 +159,14 @@ impl fmt::Display for Refusal {
             Refusal::NotAMember(node) => write!(f, "node {node} is not a member; check the id"),
             Refusal::NotAVoter(node) => write!(f, "node {node} has no vote; promote it first"),
             Refusal::TooManyMembers => {
-                let most = crate::member::MEMBERS_MAX;
-                write!(f, "a cluster has at most {most} members; remove one first")
+                let most = crate::protocol::CLUSTER_MEMBERS_MAX;
+                let earlier = crate::member::MEMBERS_MAX;
+                write!(
+                    f,
+                    "a cluster has at most {most} members, and only {earlier} while a member runs \
+                     an earlier release or a voter has not answered this leader; remove, upgrade \
+                     or start that member first"
+                )
             }
             Refusal::LastVoter => f.write_str("there is no other voter; add one first"),
             Refusal::NoQuorum => f.write_str(

@@ -29,6 +29,7 @@ mod origin;
 mod outgoing;
 mod pacing;
 mod peers;
+mod preference;
 mod proposals;
 mod quota;
 mod reads;
@@ -68,6 +69,7 @@ use membership::Membership;
 use origin::Origin;
 use outgoing::Outgoing;
 use pacing::Pacing;
+use preference::Preference;
 use proposals::Proposals;
 use reads::Reads;
 use report::Report;
@@ -113,6 +115,8 @@ pub(crate) struct Replica {
     membership: Membership,
     /// Raises the minimum version of the state machine.
     floor: Floor,
+    /// Moves the leadership to a member of higher priority.
+    preference: Preference,
     /// Compares digests of the members' states.
     verifier: Verifier,
     /// Detects stalls, and holds the alarms.
@@ -223,6 +227,7 @@ impl Replica {
         let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
         self.admission.drive(&mut self.machine, now, now, send)?;
         self.review_origin()?;
+        self.review_preference();
 
         let env = &mut self.env;
         self.deadlines.free_ended();
@@ -321,7 +326,10 @@ impl Replica {
             }
         }
 
-        if self.reads.finish(raft, &mut self.applying.batch) {
+        if self
+            .reads
+            .finish(&mut self.env, raft, &mut self.applying.batch)
+        {
             // The next round of heartbeats for reads can begin now that the last one has ended.
             self.transmit(link);
         }

@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 use super::Refusal;
 use super::envelope::Verdict;
 use super::prelude::*;
+use super::terms::Terms;
 use crate::member::MEMBERS_MAX;
+use crate::protocol::CLUSTER_MEMBERS_MAX;
 
 /// One member's entry in the list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -57,11 +59,14 @@ pub(crate) struct Roster {
     /// The revision of the last [`Change::Place`], or zero. A snapshot stores it after the floor.
     #[serde(skip)]
     pub(super) revision: u64,
+    /// The terms of the applied log. A snapshot stores them after the revision.
+    #[serde(skip)]
+    pub(super) terms: Terms,
 }
 
 impl Roster {
-    /// The list for a backup. It has no floor and no revision, which a restored cluster must not
-    /// inherit.
+    /// The list for a backup. It has no floor, no revision and no terms, which a restored cluster
+    /// must not inherit.
     pub(super) fn for_backup<'a>(
         cluster: GroupId,
         addresses: impl Iterator<Item = (u64, &'a String)>,
@@ -138,7 +143,11 @@ impl Roster {
             .values()
             .filter(|member| member.is_voter)
             .count();
-        let is_full = self.members.len() >= MEMBERS_MAX;
+        let members_max = match verdict {
+            Verdict::Enlarged => CLUSTER_MEMBERS_MAX,
+            Verdict::Accepted | Verdict::Refused | Verdict::Postponed => MEMBERS_MAX,
+        };
+        let is_full = self.members.len() >= members_max;
         let not_a_member = |id: &u64| Refusal::NotAMember(NodeId::new(*id));
 
         match change {
@@ -161,7 +170,7 @@ impl Roster {
                     return Err(Refusal::LastVoter);
                 }
                 match verdict {
-                    Verdict::Accepted => {}
+                    Verdict::Accepted | Verdict::Enlarged => {}
                     Verdict::Refused => return Err(Refusal::NoQuorum),
                     // Nothing changes yet. The caller's node proposes the change again later.
                     Verdict::Postponed => return Ok(()),

@@ -113,7 +113,7 @@ pub(crate) fn start(
 
     let is_address = match setup.protocol {
         Protocol::Tcp | Protocol::Udp => is_address,
-        Protocol::Custom(_) => |_: &str| true,
+        Protocol::Custom(_) | Protocol::Unplugged => |_: &str| true,
     };
     replica.shared().set_security(setup.security.clone());
     setup.succession.backup = replica.restoring();
@@ -205,7 +205,7 @@ impl Loop {
 
     fn read_clock(&mut self) -> Instant {
         self.now = self.instant(time::Instant::now());
-        if self.now >= self.next_wall_clock {
+        if self.now >= self.next_wall_clock || self.replica.takes_leases() {
             self.replica.set_wall_clock(self.now, SystemTime::now());
             self.next_wall_clock = self.now.saturating_add(WALL_CLOCK_INTERVAL);
         }
@@ -260,7 +260,7 @@ impl Loop {
         const STEP: Duration = Duration::from_millis(20);
         let was_displaced = self.data.was_displaced().map_err(Stop::storage)?;
         let mut left = self.network.dial_time_max();
-        let is_restoring = self.replica.restoring().is_some() && !left.is_zero();
+        let is_restoring = self.replica.restoring().is_some();
 
         while (was_displaced || is_restoring || self.network.may_bootstrap()) && !left.is_zero() {
             if self.shared.is_closed() {
@@ -289,7 +289,10 @@ impl Loop {
             if let Some(cluster) = self.network.running_cluster() {
                 self.replica.note_known(cluster)?;
             }
-            self.replica.end_listening()?;
+            // Otherwise the replica listens on, for the frames of members without a handshake.
+            if self.network.is_dialled_by_all() {
+                self.replica.end_listening()?;
+            }
         }
         if was_displaced {
             self.data.forget_displaced().map_err(Stop::storage)?;

@@ -14,9 +14,10 @@ const OVERHEAD_BYTES: usize = 1024;
 const COMMAND_BYTES_LIMIT: usize = 32 << 20;
 /// A transport accepts frames of this length, whatever its own node's settings are.
 pub(super) const FRAME_BYTES_LIMIT: usize = COMMAND_BYTES_LIMIT + OVERHEAD_BYTES;
+const PRIORITY_DEFAULT: u8 = 100;
 
-/// Timeouts and limits. The defaults suit servers on one network. Give all members the same ones;
-/// they can be changed by a rolling restart.
+/// Timeouts and limits. The defaults suit servers on one network. Give all members the same ones,
+/// apart from the priority. They can be changed by a rolling restart.
 ///
 /// ```
 /// use std::time::Duration;
@@ -41,6 +42,9 @@ pub struct Settings {
     pub(crate) state_bytes_max: Option<u64>,
     pub(crate) verify_interval: Option<Duration>,
     pub(crate) version_held: u8,
+    pub(crate) priority: u8,
+    /// With lease reads: the drift of the clocks, in parts per million.
+    pub(crate) lease_drift_ppm: Option<u32>,
     /// Every member has the same capacity for members as this one, so a voter that is down does not
     /// block a new node from joining.
     pub(crate) are_members_alike: bool,
@@ -68,6 +72,8 @@ impl Settings {
             state_bytes_max: None,
             verify_interval: None,
             version_held: u8::MAX,
+            priority: PRIORITY_DEFAULT,
+            lease_drift_ppm: None,
             are_members_alike: true,
         }
     }
@@ -164,6 +170,31 @@ impl Settings {
         self
     }
 
+    /// This node's priority for leadership, 100 by default. A leader hands over to the voter with the
+    /// highest priority above its own, once that voter has caught up and has been ready for ten of
+    /// the longest election timeouts. Elections ignore it, so failover is as quick as without it.
+    ///
+    /// A `Host` refuses it, because a group's placement says which host leads.
+    #[doc(alias("preferred_leader", "election_priority"))]
+    pub const fn priority(mut self, priority: u8) -> Self {
+        self.priority = priority;
+        self
+    }
+
+    /// Lets a leader answer [`read`](super::Handle::read) without asking the others, while none of
+    /// them may vote for another node. It is off by default. Paxos and `Host` refuse it.
+    ///
+    /// **A read can be stale if a member's clock runs faster or slower than true time by more than
+    /// `drift_ppm`**, in parts per million. 10,000 covers ordinary hardware many times over. The
+    /// leader notices that its machine was suspended, as long as its wall clock shows that.
+    ///
+    /// After the leader's process is killed, the others then wait for an election timeout.
+    #[doc(alias("lease", "ReadOnlyLeaseBased"))]
+    pub const fn lease_reads(mut self, drift_ppm: u32) -> Self {
+        self.lease_drift_ppm = Some(drift_ppm);
+        self
+    }
+
     /// The size of the log window in bytes, as set or by default.
     pub(super) fn window(&self) -> usize {
         let usual = self.command_bytes_max.saturating_mul(8).max(32 << 20);
@@ -182,11 +213,30 @@ impl Settings {
         let max = self.election_timeout_max;
         // Uncommitted entries cannot leave the window, and each compaction writes them again.
         let uncommitted = u32::try_from(self.window() / 4).unwrap_or(u32::MAX);
-        Config::builder(id)
+        let config = Config::builder(id)
             .election_timeout(min.into(), max.into())
             .heartbeat_interval(self.heartbeat_interval.into())
             .uncommitted_bytes_max(uncommitted)
-            .lending()
+            .lending();
+        match self.lease_drift_ppm {
+            Some(drift_ppm) => config.lease(drift_ppm),
+            None => config,
+        }
+    }
+
+    /// Like [`check`](Self::check), for a host of many groups.
+    pub(crate) fn check_for_host(&self) -> io::Result<()> {
+        if self.lease_drift_ppm.is_some() {
+            Err(wrong(
+                "a host has no lease reads, since it slows its clock under load",
+            ))
+        } else if self.priority != PRIORITY_DEFAULT {
+            Err(wrong(
+                "a host has no priority; choose leaders with `Placement::on`",
+            ))
+        } else {
+            self.check()
+        }
     }
 
     /// Fails with the first rule that the settings break.
@@ -212,7 +262,12 @@ impl Settings {
         } else {
             return Ok(());
         };
-        let why = format!("the settings are wrong: {rule}");
-        Err(io::Error::new(io::ErrorKind::InvalidInput, why))
+        Err(wrong(&rule))
     }
+}
+
+/// The error for settings that break a rule.
+pub(super) fn wrong(rule: &str) -> io::Error {
+    let why = format!("the settings are wrong: {rule}");
+    io::Error::new(io::ErrorKind::InvalidInput, why)
 }

@@ -243,6 +243,8 @@ counters! {
     commands_forwarded,
     /// Reads that were asked of this node.
     reads,
+    /// Reads that this node has answered from its lease, without asking the others.
+    lease_reads,
     /// Calls that reached their deadline.
     calls_timed_out,
     /// Calls that were refused because the queue or the state was full.

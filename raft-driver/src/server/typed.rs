@@ -5,8 +5,8 @@
 //! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
 //! ```
 //!
-//! The header ends with one byte for the version floor, unless that is zero. On a host of many
-//! groups it ends with that byte and eight for the revision of the list of members.
+//! The header ends with one byte for the version floor, eight for the revision of the list of
+//! members, and the [terms](super::terms) by postcard. Empty ones at the end are left out.
 
 use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -192,12 +192,16 @@ impl<S: StateMachine> App for Typed<S> {
                 BufWriter::with_capacity(256 << 10, ChecksumWriter(out, Default::default()));
             out.write_all(&[FORMAT, S::VERSION])?;
 
-            // The floor and the revision follow the postcard fields, where older releases ignore
-            // them.
+            // The floor, the revision and the terms follow the postcard fields, where older
+            // releases ignore them.
             let mut header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
-            header.extend(Some(roster.floor).filter(|floor| *floor > 0 || roster.revision > 0));
-            if roster.revision > 0 {
+            let has_revision = roster.revision > 0 || !roster.terms.is_empty();
+            header.extend(Some(roster.floor).filter(|floor| *floor > 0 || has_revision));
+            if has_revision {
                 header.extend(roster.revision.to_le_bytes());
+            }
+            if !roster.terms.is_empty() {
+                header = postcard::to_extend(&roster.terms, header).map_err(io::Error::other)?;
             }
             write_section(&mut out, &header)?;
 
@@ -292,6 +296,8 @@ fn load<S: StateMachine>(
     header.roster.floor = trailer.first().copied().unwrap_or(0);
     let revision = trailer.get(1..).and_then(|rest| rest.first_chunk());
     header.roster.revision = revision.map_or(0, |bytes| u64::from_le_bytes(*bytes));
+    let terms = trailer.get(9..).unwrap_or_default();
+    header.roster.terms = postcard::from_bytes(terms).unwrap_or_default();
     let keys = Keys::read(&mut reader)?;
 
     reader.version = version;

@@ -33,6 +33,9 @@ pub(super) const WALL_CLOCK_START: Duration = Duration::from_secs(1_704_067_200)
 /// A replica whose timeout is already due after this many turns in a row is in a busy loop.
 pub(super) const SPINS_MAX: u32 = 10_000;
 
+/// The rate of a clock without drift.
+const EXACT_RATE: u64 = 1_000_000;
+
 /// The minimum duration of each kind of job, in microseconds.
 type JobDelays = [u64; Job::KINDS.len()];
 
@@ -68,7 +71,10 @@ struct Process {
     /// A buffer for the collected mail. It is empty between turns.
     mail: Vec<Mail>,
     pending_jobs: Vec<PendingJob>,
+    /// When its clock was at zero. A suspension moves that forward.
     started_at: u64,
+    /// The microseconds that its clock counts in a second.
+    clock_rate: u64,
     /// When it needs its next turn.
     due: u64,
     /// The number of turns in a row after which the replica's timeout was already due.
@@ -78,7 +84,22 @@ struct Process {
 impl Process {
     /// Converts network time to the replica's own clock, which is zero at its start.
     fn clock(&self, now: u64) -> Instant {
-        Instant::from_micros(now - self.started_at)
+        let elapsed = u128::from(now - self.started_at);
+        let shown = elapsed * u128::from(self.clock_rate) / u128::from(EXACT_RATE);
+        Instant::from_micros(shown.try_into().unwrap_or(u64::MAX))
+    }
+
+    /// The network time at which the replica's clock shows `at`.
+    fn network_time(&self, at: Instant) -> u64 {
+        let scaled = u128::from(at.as_micros()) * u128::from(EXACT_RATE);
+        let elapsed = scaled.div_ceil(self.clock_rate.into());
+        self.started_at
+            .saturating_add(elapsed.try_into().unwrap_or(u64::MAX))
+    }
+
+    fn set_wall_clock(&mut self, now: u64) {
+        let wall = SystemTime::UNIX_EPOCH + WALL_CLOCK_START + Duration::from_micros(now);
+        self.replica.set_wall_clock(self.clock(now), wall);
     }
 
     /// Lets the replica handle its mail, timeouts and finished jobs, and schedules its next turn.
@@ -120,8 +141,7 @@ impl Process {
             }
         }
 
-        let timeout = self.replica.poll_timeout().as_micros();
-        let timeout = timeout.saturating_add(self.started_at);
+        let timeout = self.network_time(self.replica.poll_timeout());
         self.spins = (self.spins + 1) * u32::from(timeout <= network.now);
         assert!(
             self.spins < SPINS_MAX,
@@ -176,6 +196,10 @@ pub(super) struct Node {
     /// keeps a real node from starting again after that.
     has_amnesia: bool,
     process: Option<Box<Process>>,
+    /// The process of a suspended machine, and since when it has been suspended.
+    suspended: Option<(Box<Process>, u64)>,
+    /// The [`Process::clock_rate`] from its next start on.
+    pub(super) clock_rate: u64,
 }
 
 impl Node {
@@ -209,9 +233,26 @@ impl Node {
         }
     }
 
+    pub(super) fn suspend(&mut self, now: u64) {
+        if let Some(mut process) = self.process.take() {
+            process.set_wall_clock(now);
+            self.suspended = Some((process, now));
+        }
+    }
+
+    pub(super) fn resume(&mut self, now: u64) {
+        if let Some((mut process, since)) = self.suspended.take() {
+            process.started_at += now - since;
+            process.due = now;
+            process.set_wall_clock(now);
+            self.process = Some(process);
+        }
+    }
+
     /// Ends the node's process, if it runs, and fails its open calls.
     fn end(&mut self, stop: Stop) {
-        let Some(mut process) = self.process.take() else {
+        let suspended = self.suspended.take().map(|(process, _)| process);
+        let Some(mut process) = self.process.take().or(suspended) else {
             return;
         };
         process.replica.halt(&stop);
@@ -270,9 +311,7 @@ impl Node {
 
         let storage = Storage::new(self.directory.clone());
         let replayed = ReplayedJournal::read(engine, &storage, &parts.settings)?;
-        let mut replica = Replica::open(parts, &storage, replayed, network.random.next())?;
-        let wall = WALL_CLOCK_START + Duration::from_micros(network.now);
-        replica.set_wall_clock(Instant::ZERO, SystemTime::UNIX_EPOCH + wall);
+        let replica = Replica::open(parts, &storage, replayed, network.random.next())?;
 
         let shared = replica.shared();
         let has_mail = Arc::new(AtomicBool::new(true));
@@ -280,16 +319,18 @@ impl Node {
         shared.set_waker(Arc::new(move || flag.store(true, Ordering::Relaxed)));
 
         self.stop = None;
-        self.process = Some(Box::new(Process {
+        let process = self.process.insert(Box::new(Process {
             replica,
             shared: Arc::clone(&shared),
             has_mail,
             mail: Vec::new(),
             pending_jobs: Vec::new(),
             started_at: network.now,
+            clock_rate: self.clock_rate,
             due: network.now,
             spins: 0,
         }));
+        process.set_wall_clock(network.now);
         Ok(shared)
     }
 }
@@ -318,6 +359,8 @@ impl Host {
             stop: None,
             has_amnesia: false,
             process: None,
+            suspended: None,
+            clock_rate: EXACT_RATE,
         });
     }
 

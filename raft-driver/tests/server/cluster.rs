@@ -228,6 +228,14 @@ impl Site {
         }
     }
 
+    /// A switch whose addresses have no blanks, so that handshakes carry them.
+    pub(super) fn addressed() -> Self {
+        Site {
+            all: (1..=9).map(|id| (id, format!("port-{id}"))).collect(),
+            ..Self::switched()
+        }
+    }
+
     pub(super) fn with(self, settings: Settings) -> Self {
         Site { settings, ..self }
     }

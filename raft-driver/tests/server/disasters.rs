@@ -101,7 +101,10 @@ fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
 
 #[test]
 fn a_backup_is_not_mixed_with_the_log_of_a_cluster_that_has_not_begun_with_it() {
-    let mut cluster = Cluster::switched(3);
+    // A handshake would stop the node before it gets that far.
+    let site = Site::switched();
+    site.switch().drop_handshakes();
+    let mut cluster: Cluster = Cluster::on(site, 3);
     push(&cluster[1], 1..=3);
     let backup = cluster.site.path("backup");
     cluster[1].backup(&backup).wait().unwrap();
@@ -156,7 +159,7 @@ impl StateMachine for Sum {
 
 /// Node 2 is rolled back while node 3 is down, so only node 1 has some acknowledged commands.
 /// Returns whether node 1 has stopped.
-fn roll_back(seed: u64) -> bool {
+fn roll_back(seed: u64, has_snapshot: bool) -> bool {
     let mut random = Random::new(seed, Stream::Network);
     let (disks, is_on_disk) = (Disks::default(), seed % 2 == 1);
     let shared = Arc::clone(&disks);
@@ -189,12 +192,30 @@ fn roll_back(seed: u64) -> bool {
     cluster.restart(2);
     cluster.restart(3);
     add(&mut cluster, 3, 1000, random.between(1, 6));
+    if has_snapshot {
+        add(&mut cluster, 3, 1000, 6);
+        // The log is kept for a minute for a member that is away.
+        cluster.run_for(Duration::from_secs(61));
+        for id in [2, 3] {
+            cluster.block_on(cluster.handle(id).snapshot()).unwrap();
+            cluster.run_for(Duration::from_secs(1));
+            cluster.restart(id);
+        }
+    }
     if is_restarted {
         cluster.restart(1);
     }
 
     cluster.heal();
     let [sound, other] = [1, 3].map(|id| cluster.handle(id).read(|it| it.content.1));
+    if seed % 4 > 1 {
+        // The first statuses of Paxos are lost, so they cannot stop the node before its read.
+        cluster.cut(2, 1);
+        cluster.drop_frames(3, 0xf1);
+        cluster.run_for(Duration::from_millis(400));
+        cluster.drop_frames(0, 0xf1);
+        cluster.heal();
+    }
     let truth = cluster.block_on(other).unwrap();
     let read = cluster.block_on(sound);
     assert!(
@@ -217,6 +238,13 @@ fn roll_back(seed: u64) -> bool {
 #[slow]
 #[test]
 fn a_member_that_the_others_contradict_serves_no_wrong_read_and_keeps_its_data() {
-    let stops = (0..40).filter(|seed| roll_back(*seed)).count();
+    let stops = (0..40).filter(|seed| roll_back(*seed, false)).count();
     assert!(stops >= 20, "{stops}");
+}
+
+#[slow]
+#[test]
+fn a_contradicted_member_installs_no_snapshot() {
+    let stops = (0..6).filter(|seed| roll_back(*seed, true)).count();
+    assert!(stops >= 3, "{stops}");
 }

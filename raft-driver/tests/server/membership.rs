@@ -262,9 +262,9 @@ fn changes_that_cannot_be_made_are_refused() {
     for call in [node.promote(1), node.demote(2), node.transfer(Some(1))] {
         call.wait().unwrap();
     }
-    (3..=7).for_each(|id| drop(node.add_learner(id, cluster.site.address(id))));
-    status_when(node, |status| status.members.len() == 7);
-    let result = node.add(8, cluster.site.address(8)).wait();
+    (3..=40).for_each(|id| drop(node.add_learner(id, cluster.site.address(3))));
+    status_when(node, |status| status.members.len() == 40);
+    let result = node.add(41, cluster.site.address(8)).wait();
     assert_eq!(result, Err(Error::Refused(Refusal::TooManyMembers)));
     assert_eq!(seats(&node.status()), (vec![1], vec![2]));
 }

@@ -41,6 +41,18 @@ impl Switch {
         self.filter(move |from, to, _| !ids.contains(&from) && !ids.contains(&to));
     }
 
+    /// Tells the nodes at all addresses that the process of this node has ended.
+    pub(super) fn report_down(&self, id: u64) {
+        for inbox in self.0.lock().unwrap().inboxes.values() {
+            inbox.peer_down(NodeId::new(id));
+        }
+    }
+
+    /// Leaves only the messages that earlier releases have.
+    pub(super) fn drop_handshakes(&self) {
+        self.filter(|_, _, frame| frame.get(4) != Some(&0xff));
+    }
+
     pub(super) fn heal(&self) {
         self.isolate(&[]);
     }
@@ -69,6 +81,10 @@ impl Transport for Port {
         assert!(frame.len() <= self.frame_bytes_max, "{}", frame.len());
         let queued = address.map(|address| (to.value(), address.into(), frame.into()));
         self.queued.extend(queued);
+    }
+
+    fn probe(&mut self, address: &str, frame: &[u8]) {
+        self.send(NodeId::new(0), Some(address), frame);
     }
 
     fn flush(&mut self) {

@@ -4,6 +4,8 @@
 //! apply to no type, so each public generic type is named here with real arguments. Each has a
 //! line of its own that begins with its full path: `xtask/src/usable.rs` looks for that line.
 
+#![allow(deprecated, reason = "released types keep their traits")]
+
 pub mod released;
 mod stand_ins;
 

@@ -93,6 +93,7 @@ mod operations {
     }
 }
 
+#[allow(deprecated, reason = "the page shows how to move from `Member`")]
 mod state_and_node {
     include!(concat!(env!("OUT_DIR"), "/state-and-node.rs"));
 

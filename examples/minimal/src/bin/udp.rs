@@ -6,6 +6,8 @@
 //! cargo run --bin udp -- 1
 //! ```
 
+#![allow(deprecated, reason = "only `Member` runs over UDP")]
+
 use std::{env, error::Error, io};
 
 use minimal::{Arguments, Lines, address};

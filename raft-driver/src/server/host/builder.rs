@@ -13,26 +13,15 @@ use super::setup::{Kind, Setup, check_name};
 use super::{Group, Host, Replica, runtime};
 use crate::data::Data;
 use crate::files::JOURNAL;
-use crate::network::unlisted;
+use crate::network::{Protocol, unlisted};
 use crate::server::builder::invalid_input;
 use crate::server::prelude::*;
-use crate::server::{self, Inbox, Settings, StateMachine, Transport};
+use crate::server::{self, Settings, StateMachine};
 
 const LOG_BYTES_MIN: u64 = 256 << 10;
 const THREADS_MAX: usize = 256;
 /// Long, because a group's backup waits for its replica to open, which may come after all others.
 const SALVAGE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-
-/// A transport that sends and receives nothing, for a host that is started only to be salvaged.
-struct Unplugged;
-
-impl Transport for Unplugged {
-    fn start(&mut self, _: Inbox) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn send(&mut self, _: NodeId, _: Option<&str>, _: &[u8]) {}
-}
 
 /// Describes a host, and starts it. With a directory that has data, both
 /// [`bootstrap`](Self::bootstrap) and [`join`](Self::join) are a restart, so a host keeps its
@@ -192,7 +181,7 @@ impl Builder {
     ///
     /// The host's directory is in use or damaged, or some group was not written. The others were.
     pub fn salvage(mut self, directory: impl AsRef<Path>) -> io::Result<Vec<Group>> {
-        self.node = self.node.insecure().transport(Unplugged);
+        self.node = self.node.insecure();
         let program = self.node.qualified_name("hosts")?;
         let own = self.node.directory.clone();
         if !own.join(JOURNAL).exists() {
@@ -201,9 +190,10 @@ impl Builder {
             )));
         }
 
-        let network = self
+        let mut network = self
             .node
             .network(&BTreeMap::new(), &program, String::new())?;
+        network.protocol = Protocol::Unplugged;
         let mut setup = self.into_setup(BTreeMap::new())?;
         let data = Data::open(&own, &program, setup.id)?;
         setup.directory = Some(own);
@@ -243,7 +233,7 @@ impl Builder {
     /// `join`.
     pub(crate) fn into_setup(self, listed: BTreeMap<NodeId, String>) -> io::Result<Setup> {
         let settings = self.node.settings;
-        settings.check()?;
+        settings.check_for_host()?;
 
         // A kind is looked up both by its name and by its state's type, so both must be unique.
         for (position, kind) in self.kinds.iter().enumerate() {

@@ -14,6 +14,9 @@ use super::Replica;
 use super::env::Env;
 use crate::server::Machine;
 
+/// The wall clock may gain this much on the monotonic one just because they are read in turn.
+const SUSPENSION_MIN: Duration = Duration::from_micros(200);
+
 #[derive(Default)]
 pub(super) struct LeaderClock {
     /// The last entry of the log, and when it was first seen there.
@@ -43,10 +46,25 @@ impl LeaderClock {
 }
 
 impl Replica {
+    /// Whether the runtime has to [set the wall clock](Self::set_wall_clock) before every input.
+    pub(crate) const fn takes_leases(&self) -> bool {
+        self.env.settings.lease_drift_ppm.is_some()
+    }
+
     /// Notes that the wall clock shows `wall` at the instant `now`.
     pub(crate) fn set_wall_clock(&mut self, now: Instant, wall: SystemTime) {
         let since_epoch = wall.duration_since(SystemTime::UNIX_EPOCH);
         let wall = Duration::from(since_epoch.unwrap_or_default());
-        self.env.wall_offset = wall.as_micros().saturating_sub(now.as_micros());
+        let offset = wall.as_micros().saturating_sub(now.as_micros());
+        let gained = offset.saturating_sub(self.env.wall_offset);
+        self.env.wall_offset = offset;
+
+        // The monotonic clock may stand still while the machine is suspended, which would stretch a
+        // lease. The wall clock goes on. If it was only corrected, a few reads go without a lease.
+        if gained > SUSPENSION_MIN.as_micros()
+            && let Some(raft) = self.machine.raft_mut()
+        {
+            raft.revoke_lease();
+        }
     }
 }

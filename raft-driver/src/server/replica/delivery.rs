@@ -2,7 +2,7 @@
 //! Internal entries, which the nodes propose themselves, also go to the list of members or the
 //! verifier.
 
-use raft_core::Committed;
+use raft_core::{Committed, LogIndex};
 
 use super::{Replica, runs};
 use crate::server::Stop;
@@ -15,6 +15,11 @@ impl Replica {
         let Some(raft) = self.machine.raft_mut() else {
             return Ok(());
         };
+        // Paxos can also find a contradiction outside `handle_frame`, once it has room to learn.
+        if raft.has_amnesia() {
+            let from = raft.leader().unwrap_or(raft.identity().node);
+            return Err(self.verifier.divergence.explain_amnesia(raft, from));
+        }
         let env = &mut self.env;
         let before = raft.delivered();
 
@@ -72,9 +77,17 @@ impl Replica {
             }
         }
 
-        // Retry or fail the proposals that the delivered entries have displaced.
         if raft.delivered() > before {
+            // Retry or fail the proposals that the delivered entries have displaced.
             self.proposals.settle(env, raft);
+
+            // The protocol delivers only commands, so a new term's first entry is looked up.
+            let terms = &mut self.membership.roster.terms;
+            if !terms.covers(raft.last_delivered()) {
+                let indexes = before.max(raft.base().index).value()..raft.delivered().value();
+                let entries = indexes.filter_map(|index| raft.entry(LogIndex::new(index).next()));
+                entries.for_each(|entry| terms.note(entry.id));
+            }
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 //! because a restart would cure nothing.
 //!
 //! There are two causes. Either a comparison of digests shows that a majority has another state, or
-//! a leader contradicts an entry that this node has committed.
+//! a leader's log or snapshot contradicts an entry that this node has committed.
 //!
 //! The second happens only if some member has started from an older copy of its directory. This
 //! node may then have the only copy of some commands, and its reads would be wrong.
@@ -11,11 +11,13 @@ use std::io::{self, ErrorKind};
 
 use node_io::{Directory as _, file};
 use quorum::NodeId;
-use raft_core::{DropReason, LogIndex};
+use raft_core::{DropReason, LogIndex, Snapshot};
 
 use crate::data::REJOIN;
+use crate::files::snapshots::file_of;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
+use crate::server::terms::Terms;
 use crate::server::{Machine, Stop};
 
 /// The marker file. It is empty if a comparison of digests has failed, and otherwise holds the word
@@ -133,6 +135,26 @@ impl Divergence {
             return Err(self.stop_contradicted(from));
         }
         Ok(())
+    }
+
+    /// Fails if a received snapshot lacks an entry that this node has committed. Call it before the
+    /// snapshot replaces the log.
+    pub(super) fn check_snapshot(
+        &mut self,
+        raft: &Machine,
+        snapshot: &Snapshot,
+        terms: &Terms,
+    ) -> Result<(), Stop> {
+        let committed = raft.entry(raft.commit());
+        let committed = committed.map_or(raft.base(), |entry| entry.id);
+        if !terms.contradict(snapshot.last, committed) {
+            return Ok(());
+        }
+
+        // No record names the file, so it does no harm if it stays.
+        let _ = self.storage.remove(&file_of(snapshot));
+        let why = format!("a snapshot lacks committed commands: {}", contradicted());
+        Err(self.stop(CONTRADICTED, why))
     }
 
     /// The reason to stop after the protocol has found that this node or `from` has lost entries.

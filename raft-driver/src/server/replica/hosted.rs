@@ -11,6 +11,7 @@ mod clock;
 mod condition;
 mod exports;
 mod placement;
+mod short_turn;
 mod window;
 
 use std::io;
@@ -27,7 +28,7 @@ use super::open::{Parts, ReplayedJournal, unusable};
 use super::outgoing::SILENCE_MAX;
 use super::report::REVIEW_INTERVAL_MAX;
 use crate::network::Link;
-use crate::protocol::Server as _;
+use crate::protocol::Engine;
 use crate::server::job::Job;
 use crate::server::prelude::*;
 use crate::server::shared::{Mail, Request, Shared};
@@ -80,7 +81,7 @@ impl ReplayedJournal {
         storage: &Storage,
         shared: Arc<Shared>,
     ) -> io::Result<(Self, usize)> {
-        let engine = crate::Machine::engine();
+        let engine = Engine::small();
 
         // All records are indexed, but only the tail, from the last full record on, has to fit into
         // the window.
@@ -103,7 +104,7 @@ impl ReplayedJournal {
         }
 
         let bytes = Window::bytes_to_restore(tail.iter().map(Vec::len).sum());
-        let mut recovered = (engine.open)(vec![0; bytes]).map_err(unusable)?;
+        let mut recovered = engine.open(bytes).map_err(unusable)?;
         for record in &tail {
             recovered.replay(record).map_err(unusable)?;
         }

@@ -8,6 +8,7 @@ use std::mem;
 
 use raft_core::{EntryId, Piece, Receipt, Snapshot};
 
+use super::divergence::Divergence;
 use super::env::{Backoff, Env};
 use crate::server::Machine;
 use crate::server::applier::Loaded;
@@ -127,6 +128,7 @@ impl Incoming {
         env: &mut Env,
         raft: &mut Machine,
         receiver: Box<Receiver>,
+        divergence: &mut Divergence,
     ) -> Result<(), Stop> {
         self.storing_bytes = 0;
         let receiver = self.receiver.insert(receiver);
@@ -136,6 +138,7 @@ impl Incoming {
 
         match (result, self.last.take()) {
             (Ok(loaded), Some((name, receipt))) => {
+                divergence.check_snapshot(raft, &name, &loaded.roster.terms)?;
                 self.refusal = None;
                 self.backoff = Backoff::default();
                 let before = raft.snapshot();

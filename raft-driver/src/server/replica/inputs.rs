@@ -137,7 +137,8 @@ impl Replica {
                 self.store.handle_saved(env, saver);
             }
             (Work::Receive(receiver), Some(raft)) => {
-                self.incoming.handle_done(env, raft, receiver)?
+                let divergence = &mut self.verifier.divergence;
+                self.incoming.handle_done(env, raft, receiver, divergence)?;
             }
             (Work::Fetch(fetcher), _) => self.outgoing.handle_done(fetcher),
             (Work::Journal(_) | Work::Receive(_), None) => {}

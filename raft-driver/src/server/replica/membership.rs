@@ -42,7 +42,7 @@ pub(super) struct Membership {
     /// Committed changes that have not been carried out yet, each with its term and its call.
     awaited: Vec<(Change, Term, Reply)>,
     /// A committed leadership transfer: its target, if it names one, and the term of its entry.
-    transfer: Option<(Option<NodeId>, Term)>,
+    pub(super) transfer: Option<(Option<NodeId>, Term)>,
     /// The term in which this node has proposed the first list.
     first_list_term: Term,
     /// Changes that depend on a member that is not ready, and when each is proposed again.
@@ -77,7 +77,7 @@ pub(super) fn is_settled(raft: &Machine) -> bool {
 }
 
 /// At the leader: the best target for a leadership transfer among the other voters that respond.
-/// Ready voters come first, and then those with the longest log.
+/// Ready voters come first, then those of the highest priority, and then those with the longest log.
 pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
     let may_lead =
         |node| find_member(raft, node).is_some_and(|member| member.standing == Standing::Voter);
@@ -86,6 +86,7 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
     let best = voters.max_by_key(|(node, progress)| {
         (
             is_sound(env, raft, *node),
+            env.summary(*node).and_then(|summary| summary.priority),
             progress.matched,
             progress.contact,
         )
@@ -121,9 +122,20 @@ pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict
                 return Verdict::Postponed;
             }
         }
+        Some((Change::Add(..), ..)) if can_all_hold_more(raft) => return Verdict::Enlarged,
         Some(_) | None => {}
     }
     Verdict::Accepted
+}
+
+/// Whether all members can hold more than seven. A learner that has not answered yet, or is down,
+/// does not keep the others from growing.
+fn can_all_hold_more(raft: &Machine) -> bool {
+    let can_hold_more = |member: Seat| match raft.members_max(member.identity.node) {
+        Some(members_max) => members_max > MEMBERS_MAX,
+        None => member.standing == Standing::Learner,
+    };
+    raft.members().count() > MEMBERS_MAX || raft.members().all(can_hold_more)
 }
 
 impl Membership {

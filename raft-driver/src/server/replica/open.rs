@@ -40,6 +40,7 @@ use crate::protocol::{Engine, Replay, Stored};
 use crate::server::applier::{App, Format};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
+use crate::server::settings::wrong;
 use crate::server::shared::{Mail, Shared};
 use crate::server::storage::Storage;
 use crate::server::storage::fetcher::Fetcher;
@@ -115,7 +116,7 @@ impl ReplayedJournal {
         let mut journal = Journal::new(storage.clone(), options);
         prepare_journal(&mut journal)?;
 
-        let mut recovered = (engine.open)(vec![0; settings.window()]).map_err(unusable)?;
+        let mut recovered = engine.open(settings.window()).map_err(unusable)?;
         let mut index = Index::default();
         let mut replayed = Ok(());
         let mut last = None;
@@ -205,6 +206,9 @@ impl Replica {
         let format = parts.format;
         let now = Instant::ZERO;
 
+        if settings.lease_drift_ppm.is_some() && !replayed.engine.has_leases {
+            return Err(wrong("lease reads need Raft; leave them out with Paxos"));
+        }
         let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
         config = config.commands_version(format.version.min(settings.version_held));
         let is_hosted = replayed.shared.is_some();
@@ -276,7 +280,7 @@ impl Replica {
                     // it.
                     state.snapshot = None;
                     origin.prepared = Some(raft);
-                    let spare = (replayed.engine.open)(vec![0; settings.window()]);
+                    let spare = replayed.engine.open(settings.window());
                     Machine::blank(config, spare.map_err(unusable)?.vacant())
                 }
             }
@@ -362,6 +366,7 @@ impl Replica {
             ),
             membership: Membership::new(state.roster, origin.addresses.clone()),
             floor: Default::default(),
+            preference: Default::default(),
             verifier,
             vitals: Default::default(),
             probes: Vec::new(),

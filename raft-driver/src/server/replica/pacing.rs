@@ -110,8 +110,8 @@ impl Replica {
             return;
         }
 
-        // The server uses no leases. Knowing that, followers can elect a successor early if this
-        // process ends.
+        // Followers that know of no lease can elect a successor early if this process ends. With
+        // lease reads the call does nothing.
         raft.waive_lease();
         for node in raft.members().map(|member| member.identity.node) {
             if is_congested(link, node) {

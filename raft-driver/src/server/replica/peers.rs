@@ -1,8 +1,8 @@
 //! The status summaries that members exchange, once per election timeout and on every change.
 //!
-//! The message is `11 | postcard | unheard members, if any`, and later releases may append to it.
-//! The release at commit 14c6d6c0 drops it and sends none, so a member without a summary may be
-//! down, or may run that release.
+//! The message is `11 | postcard | unheard members | priority`. Empty fields at the end are left
+//! out, and later releases may append more. The release at commit 14c6d6c0 drops it and sends none,
+//! so a member without a summary may be down, or may run that release.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -41,6 +41,9 @@ pub(super) struct Summary {
     /// The [bits](bit_of) of the members whose summaries it lacks. Commit 639d299d sends none.
     #[serde(skip)]
     pub(super) unheard: u64,
+    /// Its priority, once it is [steady](super::preference).
+    #[serde(skip)]
+    pub(super) priority: Option<u8>,
 }
 
 #[derive(Default)]
@@ -102,15 +105,20 @@ pub(super) fn bit_of(raft: &Machine, node: NodeId) -> u64 {
 impl Summary {
     fn read(bytes: &[u8]) -> Option<Self> {
         let (mut summary, rest) = postcard::take_from_bytes::<Summary>(bytes).ok()?;
-        summary.unheard = postcard::from_bytes(rest).unwrap_or(0);
+        let (unheard, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        summary.unheard = unheard;
+        summary.priority = rest.first().copied();
         Some(summary)
     }
 
     fn to_bytes(self) -> Vec<u8> {
         // Cannot fail: postcard can encode every part of a summary.
-        let written = match self.unheard {
-            0 => postcard::to_extend(&self, vec![KIND]),
-            unheard => postcard::to_extend(&(self, unheard), vec![KIND]),
+        let written = match (self.unheard, self.priority) {
+            (0, None) => postcard::to_extend(&self, vec![KIND]),
+            (unheard, None) => postcard::to_extend(&(self, unheard), vec![KIND]),
+            (unheard, Some(priority)) => {
+                postcard::to_extend(&(self, unheard, priority), vec![KIND])
+            }
         };
         written.unwrap_or_default()
     }
@@ -181,6 +189,7 @@ impl Replica {
             digested: self.verifier.digested,
             is_digesting: self.verifier.is_digesting(),
             unheard: unheard.fold(0, |bits, node| bits | bit_of(raft, node)),
+            priority: self.preference.offer(env),
         };
 
         let (sent, due) = &mut env.peers.sent;
@@ -211,9 +220,13 @@ fn a_summary_keeps_its_bytes() {
         digested: Digested::default(),
         is_digesting: false,
         unheard: 0,
+        priority: None,
     };
     assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0]);
     summary.unheard = 5;
     assert_eq!(summary.to_bytes(), [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0, 5]);
+    assert!(Summary::read(&summary.to_bytes()[1..]) == Some(summary));
+    summary.priority = Some(200);
+    assert_eq!(summary.to_bytes()[11..], [5, 200]);
     assert!(Summary::read(&summary.to_bytes()[1..]) == Some(summary));
 }

@@ -1,4 +1,4 @@
-//! Linearizable reads, by Raft's ReadIndex protocol.
+//! Linearizable reads, by Raft's ReadIndex protocol or by the leader's lease.
 //!
 //! All reads that arrive in one turn of the event loop share one ticket, which the protocol
 //! confirms with a majority. A follower also *probes*: it takes a ticket without any read, to learn
@@ -90,7 +90,7 @@ impl Reads {
 
     /// Queues confirmed reads in `batch`, behind all delivered commands. Other reads wait for a new
     /// ticket. Returns whether any ticket has ended.
-    pub(super) fn finish(&mut self, raft: &mut Machine, batch: &mut Batch) -> bool {
+    pub(super) fn finish(&mut self, env: &mut Env, raft: &mut Machine, batch: &mut Batch) -> bool {
         let mut has_ended = false;
         while let Some(outcome) = raft.poll_read() {
             has_ended = true;
@@ -99,8 +99,12 @@ impl Reads {
                 .extract_if(.., |round| round.ticket == outcome.ticket());
             for round in ended {
                 match outcome {
-                    // The node uses no leases, so no clock check is needed.
-                    ReadOutcome::Ready { .. } if raft.has_matched_leader() => {
+                    // A lease needs no second look at the clock. It has held at an instant after
+                    // the calls began, and the state only gains committed commands from then on.
+                    ReadOutcome::Ready { valid_until, .. } if raft.has_matched_leader() => {
+                        if valid_until.is_some() {
+                            env.counters.lease_reads += round.reads.len() as u64;
+                        }
                         self.confirmed = self.confirmed.max(Some(round.began));
                         for (access, reply) in round.reads {
                             batch.push(Item::StateAccess(access, reply));

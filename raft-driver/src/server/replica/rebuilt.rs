@@ -127,7 +127,12 @@ impl StateRebuilder {
     /// Applies committed entries to the list of members and to the state machine.
     fn apply<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>>) -> io::Result<()> {
         let mut batch = Batch::default();
-        for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
+        for entry in entries {
+            self.roster.terms.note(entry.id);
+            if entry.kind != EntryKind::Command {
+                continue;
+            }
+
             let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
             match envelope.map(|envelope| envelope.body) {
                 Some(Body::Change {

@@ -56,6 +56,23 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         Ok(handle_of(&shared, settings))
     }
 
+    /// From its next start on, the node's clock counts this many microseconds in a second.
+    pub fn set_clock_rate(&mut self, id: u64, rate: u64) {
+        let position = self.position(id);
+        self.host.nodes[position].clock_rate = rate;
+    }
+
+    /// Suspends a node's machine. Its monotonic clock stands still, and frames for it are lost.
+    pub fn suspend(&mut self, id: u64) {
+        let position = self.position(id);
+        self.host.nodes[position].suspend(self.host.network.now);
+    }
+
+    pub fn resume(&mut self, id: u64) {
+        let position = self.position(id);
+        self.host.nodes[position].resume(self.host.network.now);
+    }
+
     /// The node's consensus protocol, while it runs and has a cluster.
     #[must_use]
     pub fn raft(&self, id: u64) -> Option<&Machine> {

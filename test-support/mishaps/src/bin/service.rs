@@ -4,6 +4,8 @@
 //! node stops, it prints the reason and exits with 1. On SIGTERM, or when its input is closed, it
 //! shuts the node down.
 
+#![allow(deprecated, reason = "this is the column of the released `Member`")]
+
 #![forbid(unsafe_code)]
 
 use std::collections::BTreeMap;

@@ -1,0 +1,253 @@
+//! The messages on a transport of the application. Numbers are little endian.
+//!
+//! ```text
+//! frame:           tag ^ mark | the node's frame
+//! part:            !tag | ff | its number 1 | the number of parts 1 | bytes of a session message
+//! session message: kind 1 | session 8 | length 1 | the sender's address | bytes of the connection
+//! legacy frame:    tag | the node's frame
+//! announcement:    !tag | the sender's address
+//! ```
+//!
+//! The *tag* is the 32-bit FNV-1a hash of the program's name. The *mark* has 16 bits, is never zero,
+//! and ties a frame to its session without making it longer.
+//!
+//! Releases up to commit 639d299d have only the last two messages. An announcement precedes their
+//! frames at most once a second, so that a node that joins or has moved can be answered. They take
+//! a part for an announcement that is no text, and ignore it.
+
+use std::boxed::Box;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::string::String;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use std::vec::Vec;
+
+use node_io::peer::sessions::Port;
+use quorum::NodeId;
+
+use super::{TAG_BYTES, Transport};
+use crate::book::{ADDRESS_BYTES_MAX, Book};
+use crate::disk::low_half;
+use crate::network::lock;
+
+/// The first byte of a part. No UTF-8 text has it.
+const PART: u8 = 0xff;
+/// The bytes of a session message in one part. With more, earlier releases would log a warning.
+const PART_BYTES: usize = ADDRESS_BYTES_MAX - 3;
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The most nodes for which an announcement or an unfinished message is remembered.
+const NODES_MAX: usize = 256;
+
+/// The destination of a message.
+#[derive(Clone, PartialEq)]
+pub(super) enum Remote {
+    /// A node, and its address if that is known.
+    Node(NodeId, Option<String>),
+    /// Whichever node is at this address.
+    Address(String),
+}
+
+pub(super) enum Message<'a> {
+    /// A frame with this mark.
+    Frame(u32),
+    Part(&'a [u8]),
+    LegacyFrame,
+    Announcement(&'a str),
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Tag(u32);
+
+impl Tag {
+    pub(super) fn of(program: &str) -> Self {
+        let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        Tag(program.bytes().fold(0x811c_9dc5, step))
+    }
+
+    /// Returns `None` for a message that is damaged, or of a cluster with another name.
+    pub(super) fn read(self, message: &[u8]) -> Option<Message<'_>> {
+        let (tag, rest) = message.split_first_chunk::<TAG_BYTES>()?;
+        match (u32::from_le_bytes(*tag) ^ self.0, rest) {
+            (0, _) => Some(Message::LegacyFrame),
+            (mark @ ..=0xffff, _) => Some(Message::Frame(mark)),
+            _ if rest.len() > ADDRESS_BYTES_MAX => None,
+            (u32::MAX, [PART, part @ ..]) => Some(Message::Part(part)),
+            (u32::MAX, _) => str::from_utf8(rest).ok().map(Message::Announcement),
+            _ => None,
+        }
+    }
+}
+
+/// The mark of the frames of a session.
+pub(super) fn mark(session: u64) -> u32 {
+    low_half(session % 0xffff) + 1
+}
+
+/// The kind of a session message, and the number of its session.
+type Header = (u8, u64);
+
+/// Splits a session message into its header, its sender's address and the connection's bytes.
+pub(super) fn split(message: &[u8]) -> Option<(Header, Option<&str>, &[u8])> {
+    let (&[kind, session @ .., len], rest) = message.split_first_chunk::<10>()?;
+    let (address, bytes) = rest.split_at_checked(len.into())?;
+    let address = Some(str::from_utf8(address).ok()?).filter(|address| !address.is_empty());
+    Some(((kind, u64::from_le_bytes(session)), address, bytes))
+}
+
+/// The parts of each node's unfinished session message, by their numbers. Only a handshake is long
+/// enough to have several, and it is repeated until it is answered.
+#[derive(Default)]
+pub(super) struct Parts(BTreeMap<NodeId, BTreeMap<u8, Vec<u8>>>);
+
+impl Parts {
+    /// Returns the message that this part completes.
+    pub(super) fn join(&mut self, from: NodeId, part: &[u8]) -> Option<Vec<u8>> {
+        let (&[number, count], bytes) = part.split_first_chunk()?;
+        if count == 1 {
+            return Some(bytes.to_vec());
+        }
+
+        if self.0.len() >= NODES_MAX {
+            self.0.clear();
+        }
+        // The first part begins a message, so that none of an earlier message is mixed in.
+        let parts = self.0.entry(from).or_default();
+        if number == 0 {
+            parts.clear();
+        }
+        parts.insert(number, bytes.to_vec());
+        parts.keys().copied().eq(0..count).then_some(())?;
+        Some(self.0.remove(&from)?.into_values().flatten().collect())
+    }
+}
+
+/// Encodes messages, and gives them to the transport.
+pub(super) struct Wire {
+    pub(super) transport: Box<dyn Transport>,
+    pub(super) book: Arc<Mutex<Book>>,
+    tag: u32,
+    /// This node's address.
+    announce: String,
+    /// When the address was last announced to each node of an earlier release.
+    announced: BTreeMap<NodeId, Instant>,
+    /// A reused buffer for the message with its tag.
+    message: Vec<u8>,
+}
+
+impl Wire {
+    pub(super) const fn new(
+        transport: Box<dyn Transport>,
+        tag: Tag,
+        announce: String,
+        book: Arc<Mutex<Book>>,
+    ) -> Self {
+        Wire {
+            transport,
+            book,
+            tag: tag.0,
+            announce,
+            announced: BTreeMap::new(),
+            message: Vec::new(),
+        }
+    }
+
+    fn send(&mut self, remote: &Remote, tag: u32, head: &[u8], bytes: &[u8]) {
+        self.message.clear();
+        self.message.extend(tag.to_le_bytes());
+        self.message.extend_from_slice(head);
+        self.message.extend_from_slice(bytes);
+        match remote {
+            Remote::Node(to, address) => {
+                self.transport.send(*to, address.as_deref(), &self.message)
+            }
+            Remote::Address(address) => self.transport.probe(address, &self.message),
+        }
+    }
+
+    /// Whether to announce this node's address to `to` now. If so, it counts as announced.
+    fn is_announcement_due(&mut self, to: NodeId) -> bool {
+        let now = Instant::now();
+        let is_recent = |at: &Instant| now.saturating_duration_since(*at) < ANNOUNCE_INTERVAL;
+        if self.announce.is_empty() || self.announced.get(&to).is_some_and(is_recent) {
+            return false;
+        }
+
+        if self.announced.len() >= NODES_MAX {
+            self.announced.clear();
+        }
+        self.announced.insert(to, now);
+        true
+    }
+}
+
+impl Port for Wire {
+    type Remote = Remote;
+    const SENDS_APART: bool = true;
+
+    fn shown(remote: &Remote) -> SocketAddr {
+        let parsed = match remote {
+            Remote::Node(_, Some(address)) | Remote::Address(address) => address.parse().ok(),
+            Remote::Node(_, None) => None,
+        };
+        parsed.unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into())
+    }
+
+    fn send_in_session(&mut self, remote: &Remote, kind: u8, number: u64, bytes: &[u8]) {
+        // The start has checked the length of the address, and a handshake has at most 16 KiB.
+        let byte = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
+        let address = self.announce.as_bytes();
+        let session = number.to_le_bytes();
+        let message = [
+            &[kind][..],
+            &session,
+            &[byte(address.len())],
+            address,
+            bytes,
+        ]
+        .concat();
+
+        let parts = message.chunks(PART_BYTES);
+        let count = byte(parts.len());
+        for (position, part) in parts.enumerate() {
+            self.send(remote, !self.tag, &[PART, byte(position), count], part);
+        }
+    }
+
+    fn send_apart(&mut self, remote: &Remote, number: u64, frame: &[u8]) {
+        self.send(remote, self.tag ^ mark(number), &[], frame);
+    }
+
+    fn send_legacy(&mut self, remote: &Remote, frame: &[u8]) {
+        let &Remote::Node(to, _) = remote else {
+            return;
+        };
+        // No answer shows which address works, so the most likely one is used.
+        let remote = Remote::Node(to, lock(&self.book).address(to).cloned());
+        if self.is_announcement_due(to) {
+            let announce = self.announce.clone();
+            self.send(&remote, !self.tag, &[], announce.as_bytes());
+        }
+        self.send(&remote, self.tag, &[], frame);
+    }
+}
+
+#[test]
+fn session_messages_keep_their_bytes_and_survive_reordering() {
+    let tag = Tag(0x0403_0201);
+    assert_eq!(mark(0x1_0004), 6);
+    assert!(matches!(
+        tag.read(&[7, 2, 3, 4, 9]),
+        Some(Message::Frame(6))
+    ));
+
+    let mut parts = Parts::default();
+    let mut join = |part: &[u8]| match tag.read(&[&[!1, !2, !3, !4, 0xff], part].concat()) {
+        Some(Message::Part(part)) => parts.join(NodeId::new(1), part),
+        _ => unreachable!(),
+    };
+    assert_eq!(join(&[0, 3, 4, 5, 0, 0, 0, 0, 0, 0, 0]), None);
+    assert_eq!(join(&[2, 3, 8, 9]), None);
+    let message = join(&[1, 3, 1, b'a']).unwrap();
+    assert_eq!(split(&message), Some(((4, 5), Some("a"), &[8, 9][..])));
+}

@@ -1,0 +1,69 @@
+//! Where each term of the applied log begins. Snapshots carry that, in place of the entries.
+//!
+//! A member that gets a snapshot cannot compare its log with the leader's entry by entry. After
+//! another member's disk was rolled back, it may have committed entries that the snapshot lacks.
+//! Installing the snapshot would then destroy their only copy.
+
+use std::collections::VecDeque;
+
+use raft_core::EntryId;
+use serde::{Deserialize, Serialize};
+
+/// How many terms are kept. A member that has missed more elections installs without the check.
+const TERMS_MAX: usize = 1024;
+
+/// The first known index of each recent term, and that term, in ascending order.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Terms(VecDeque<(u64, u32)>);
+
+impl Terms {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether the term of this entry has been noted.
+    pub(super) fn covers(&self, entry: EntryId) -> bool {
+        let latest = self.0.back();
+        latest.is_some_and(|(_, term)| *term >= entry.term.value())
+    }
+
+    /// Notes a committed entry. Call it in the order of the log.
+    pub(super) fn note(&mut self, entry: EntryId) {
+        if !self.covers(entry) {
+            if self.0.len() >= TERMS_MAX {
+                self.0.pop_front();
+            }
+            self.0.push_back((entry.index.value(), entry.term.value()));
+        }
+    }
+
+    /// Whether the log with these terms, which reaches `last`, cannot contain `committed`. Terms
+    /// never decrease along a log, so the answer is never a false yes, whichever terms are missing.
+    pub(super) fn contradict(&self, last: EntryId, committed: EntryId) -> bool {
+        let own_index = committed.index.value();
+        let own_term = committed.term.value();
+        let end = (last.index.value(), last.term.value());
+        self.0.iter().chain([&end]).any(|&(index, term)| {
+            (index <= own_index && term > own_term) || (index >= own_index && term < own_term)
+        })
+    }
+}
+
+#[test]
+fn terms_keep_their_bytes_and_contradict_only_another_log() {
+    let id =
+        |index, term| EntryId::new(raft_core::LogIndex::new(index), raft_core::Term::new(term));
+    let mut terms = Terms::default();
+    for entry in [id(5, 1), id(6, 1), id(300, 4)] {
+        terms.note(entry);
+    }
+    assert_eq!(postcard::to_stdvec(&terms).unwrap(), [2, 5, 1, 172, 2, 4]);
+
+    let last = id(400, 4);
+    for own in [id(0, 0), id(2, 1), id(299, 1), id(300, 4), id(400, 4)] {
+        assert!(!terms.contradict(last, own), "{own:?}");
+    }
+    for own in [id(300, 1), id(5, 2), id(350, 5)] {
+        assert!(terms.contradict(last, own), "{own:?}");
+    }
+}
