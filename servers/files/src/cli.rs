@@ -17,6 +17,7 @@ mod keys;
 mod operate;
 mod recover;
 mod setup;
+mod succession;
 
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;

@@ -20,6 +20,7 @@ mod network;
 mod ok_to_stop;
 pub(crate) mod options;
 mod rescue;
+pub(crate) mod restore;
 mod scrub;
 pub(crate) mod space;
 mod split;
@@ -33,8 +34,8 @@ use bytes::Bytes;
 use node_io::peer::tokio::Listener;
 use node_io::peer::{self, Peers, Security};
 use node_io::tls::ServerCertificate;
-use node_io::{Complaints, Folder};
-use raft_driver::server::{Handle, Settings, Stop};
+use node_io::{Complaints, Folder, Identity};
+use raft_driver::server::{Builder, Handle, Settings, Stop};
 use server_kit::port::Port;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -42,7 +43,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, SEGMENT_BYTES};
-use crate::chunk::{CHUNK_BYTES_MAX, FileId, SessionId};
+use crate::chunk::{CHUNK_BYTES_MAX, FileId, ServerId, SessionId};
 use crate::metadata::{Metadata, Profile, View};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
@@ -195,22 +196,35 @@ impl Node {
     }
 }
 
-/// Starts the Raft node, or returns `None` on a server that stores only chunks.
-fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<Handle<Metadata>>> {
-    let id = contacts.own.id;
+fn raft_builder(options: &Options, id: ServerId, address: &str) -> Builder {
     let path = options.dir.join(METADATA_FOLDER);
-    let Some(address) = &contacts.own.raft else {
-        return Ok(None);
-    };
     let settings = Settings::new().snapshot_log_bytes_min(options.snapshot_log_bytes);
     let builder =
         directory::raft(id, &path, address, settings).listen(options.peering.listen(address));
-    let builder = options.peering.secure(builder);
+    options.peering.secure(builder)
+}
+
+/// Starts the Raft node. Returns `None` on a server that stores only chunks, and if `rescue` has to
+/// start the node later.
+fn start_raft(
+    options: &Options,
+    own: &Profile,
+    servers: &[Profile],
+) -> anyhow::Result<Option<Handle<Metadata>>> {
+    let id = own.id;
+    let path = options.dir.join(METADATA_FOLDER);
+    let is_restoring = path.join(restore::PLAN).try_exists()?;
+    let Some(address) = own.raft.as_ref().filter(|_| !is_restoring) else {
+        return Ok(None);
+    };
+    let builder = raft_builder(options, id, address);
 
     // Collect the other members by address, and leave out our own: a replacement may have the
     // address of a server that is still being drained.
-    let others = contacts.all.iter().filter(|server| server.id != id);
+    let others = servers.iter().filter(|server| server.id != id);
+    let (unknown, others): (Vec<_>, Vec<_>) = others.partition(|server| server.peer.is_empty());
     let mut others: BTreeMap<_, _> = others
+        .into_iter()
         .filter_map(|server| Some((server.raft.as_ref()?, server.id)))
         .collect();
     others.remove(address);
@@ -222,16 +236,20 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
         return Ok(Some(builder.join(&others, Metadata::default())?));
     }
 
-    // This is the only member. If its Raft directory is gone, bootstrapping would silently start
+    // No other member is known. With an empty Raft directory, bootstrapping would silently start
     // over with empty metadata.
+    let identity = Identity::load(&mut Folder::unlocked(&path));
+    let identity = identity.with_context(|| path.display().to_string())?;
+    if identity.is_some_and(|identity| identity.cluster.is_some()) {
+        let raft = builder.bootstrap(&[(id, address)], Metadata::default())?;
+        return Ok(Some(raft));
+    }
     ensure!(
-        path.join("identity").exists(),
+        !unknown.is_empty() || options.contact.is_some(),
         "{} was lost, and no other server holds the names; run `files recover` with a backup",
         path.display()
     );
-    Ok(Some(
-        builder.bootstrap(&[(id, address)], Metadata::default())?,
-    ))
+    Ok(None)
 }
 
 /// Chooses the certificate of the S3 port: `--s3-cert` if given, or else the one for peers.
@@ -266,14 +284,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
 
     // Addresses on the command line override the stored ones.
     if let Some((id, address)) = &options.contact {
-        match contacts.all.iter_mut().find(|server| server.id == *id) {
-            Some(known) => known.peer.clone_from(address),
-            None => contacts.all.push(Profile {
-                id: *id,
-                peer: address.clone(),
-                ..Profile::default()
-            }),
-        }
+        contacts.keep_only(*id, address);
     }
     let own = &mut contacts.own;
     ensure!(
@@ -313,7 +324,9 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let listener = Listener::new(&peers, socket).context("give --tls-cert or --insecure")?;
 
     let buffers = Buffers::new();
-    let raft = start_raft(&options, &contacts).map_err(|error| split::explain(&options, error))?;
+    let servers = contacts.to_dial();
+    let raft = start_raft(&options, &contacts.own, &servers);
+    let raft = raft.map_err(|error| split::explain(&options, error))?;
     let io = Arc::new(Io {
         id,
         raft: Mutex::new(raft),
@@ -322,7 +335,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         holders: Mutex::default(),
         has_compared: watch::Sender::new(false),
     });
-    io.set_servers(&contacts.all);
+    io.set_servers(&servers);
 
     let node = Node {
         agent: Agent::new(id, io.clone()),
@@ -413,10 +426,10 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
     let ended = tokio::select! {
         () = server.clone().serve(clients, move |request| s3_handler.clone().answer(request)) => Ok(()),
         () = leader::run(&node) => Ok(()),
-        ended = background::run(&node, contacts) => ended,
+        ended = background::run(&node, contacts.clone()) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),
         failure = node.failure() => Err(failure),
-        failure = rescue::run(&node) => Err(failure),
+        failure = rescue::run(&node, contacts.own) => Err(failure),
         failure = split::run(&node) => Err(failure),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),

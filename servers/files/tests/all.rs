@@ -16,6 +16,7 @@ mod requests;
 mod settings;
 mod simulation;
 mod split;
+mod succession;
 mod support;
 mod upgrade;
 

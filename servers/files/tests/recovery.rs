@@ -83,7 +83,7 @@ fn use_key(cluster: &mut Cluster, exports: &str) -> Result<()> {
     Ok(())
 }
 
-async fn run(cluster: &Cluster, line: &str) -> Result<String> {
+pub(crate) async fn run(cluster: &Cluster, line: &str) -> Result<String> {
     cluster.until(async || cluster.run(line).await).await
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
     holds(copy.arg("-a").args([from, to]).status()?.success())
 }
 
-fn stored(server: &Server) -> Result<BTreeMap<FileId, Vec<u8>>> {
+pub(crate) fn stored(server: &Server) -> Result<BTreeMap<FileId, Vec<u8>>> {
     let read = |path: &Path| {
         let id = FileId::parse(path.file_name()?.to_str()?)?;
         Some((id, fs::read(path).ok()?))
@@ -116,7 +116,7 @@ fn keys() -> impl Iterator<Item = String> {
 }
 
 /// Each object has its key as its data, and is in the backup `saved`.
-async fn filled(servers: u64) -> Result<Cluster> {
+pub(crate) async fn filled(servers: u64) -> Result<Cluster> {
     let cluster = start(servers, "").await?;
     for key in keys() {
         put(&cluster.servers[&1], &key, key.clone()).await?;

@@ -11,7 +11,7 @@ use crate::recovery::stop_all;
 use crate::support::*;
 
 /// Waits until a server has exited because its metadata is superseded.
-async fn superseded(cluster: &mut Cluster) -> Result<u64> {
+pub(crate) async fn superseded(cluster: &mut Cluster) -> Result<u64> {
     let find = async || {
         let mut servers = cluster.servers.iter();
         let found = servers.find(|it| it.1.log().contains("has other names, from a recovery"));

@@ -5,34 +5,33 @@
 //!
 //! 1. New metadata is built in a folder of its own and renamed last, so a refusal changes nothing.
 //! 2. Old metadata is set aside, and never deleted.
-//! 3. No metadata is built while a server of the cluster answers, or from that of another cluster.
+//! 3. No metadata is built from that of another cluster, or at the addresses of a running one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::Args;
-use futures::future::try_join_all;
-use node_io::peer::tokio::dial;
-use node_io::peer::{self, Closed, Dialer, History, Peers, Refusal};
-use node_io::{ClusterId, Directory as _, Folder, Identity};
+use node_io::{Directory as _, Folder};
 use raft_driver::server::{Handle, InMemory as _, Survivor, inspect, resume};
 use tempfile::TempDir;
-use tracing::instrument::WithSubscriber as _;
-use tracing::subscriber::NoSubscriber;
 
 use super::keys::leave_key;
 use super::setup::{TIMEOUT, single_member_raft};
-use crate::chunk::{FileId, SessionId};
+use super::succession::{Succession, ensure_stopped};
+use crate::chunk::{FileId, ServerId, SessionId};
 use crate::client::Client;
-use crate::metadata::{Command, Metadata, Name, Profile, Recovery, Rights};
+use crate::metadata::{Command, Metadata, Name, Profile, Recovery, Rights, VOTERS_MAX};
 use crate::server::directory::{self, Directory, METADATA_FOLDER, SERVERS};
 use crate::server::disk::{Disk, FOLDERS};
-use crate::server::options::address;
+use crate::server::options::{address, contact};
+use crate::server::restore::{BACKUP, PLAN, Plan};
 use crate::{AdminRequest, Status};
 
 const NEXT_STEPS: &str = "\
 Run `files restore --follow` at every other server that holds the names, then start all.
+If this server has a new --peer, start the others with `--contact ID=HOST:PORT` of this one.
 Drain the servers that are lost, and only those. Then `files lost` lists the objects that are gone.
 No file is deleted until you run `files purge --after-restore`.";
 
@@ -47,6 +46,8 @@ pub(super) struct Recover {
     /// Its address for Raft, if it has held no names so far, or has moved.
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     raft: Option<String>,
+    #[command(flatten)]
+    succession: Succession,
     /// Only show how new the names are, to compare survivors.
     #[arg(long)]
     dry_run: bool,
@@ -54,26 +55,22 @@ pub(super) struct Recover {
 
 impl Recover {
     pub(super) async fn run(self) -> Result<()> {
-        let mut directory = Directory::open(&self.dir)?;
-        let own = &mut directory.contacts.own;
-        own.raft = self.raft.or(own.raft.take());
-        ensure!(
-            own.raft.as_ref() != Some(&own.peer),
-            "--raft needs another port than the one for chunks"
-        );
-
-        let new = prepare(&directory, self.from.as_deref()).await?;
+        let mut directory = self.succession.open(&self.dir, self.raft)?;
+        let (new, ..) = prepare(&directory, self.from.as_deref(), &[]).await?;
+        self.succession.replace(new.path())?;
         if self.dry_run {
             eprintln!(
-                "Nothing was changed. Recover where the term, and then the index, is highest."
+                "Nothing was changed in cluster {:016x}. Recover where the term, and then the \
+                 index, is highest.",
+                directory.cluster
             );
             return Ok(());
         }
 
+        forget_addresses(&mut directory)?;
         if let Some(note) = install(&mut directory, new)? {
             eprintln!("{note}");
         }
-        directory::store(&mut directory.folder, SERVERS, &directory.contacts)?;
 
         // The recovered metadata may be too old to have a key that the operator still holds.
         let rights = Rights {
@@ -95,26 +92,79 @@ pub(super) struct Restore {
     /// The backup. As `recover --from`, but without a new key.
     #[arg(long, value_name = "FILE", group = "source")]
     from: Option<PathBuf>,
+    /// All servers that are to hold the names, with their addresses for Raft. Run the command at
+    /// each of them, with the same file and list. Nothing is served until all of them have joined.
+    #[arg(long, value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = contact)]
+    members: Vec<(ServerId, String)>,
+    #[command(flatten)]
+    succession: Succession,
     /// Set this server's names aside, so that it gets those of the others when it starts.
-    #[arg(long, group = "source")]
+    #[arg(long, group = "source", conflicts_with_all = ["members", "peer", "replace"])]
     follow: bool,
 }
 
 impl Restore {
     pub(super) async fn run(self) -> Result<()> {
-        let mut directory = Directory::open(&self.dir)?;
+        let mut directory = self.succession.open(&self.dir, self.own_raft_address()?)?;
         let new = match &self.from {
-            Some(backup) => prepare(&directory, Some(backup)).await?,
+            Some(backup) => {
+                let new = self.prepare(&directory, backup).await?;
+                forget_addresses(&mut directory)?;
+                new
+            }
             // With `--follow`, an empty folder makes the server fetch the others' metadata.
             None => scratch_folder(&directory)?,
         };
         if let Some(note) = install(&mut directory, new)? {
             say!("{note}");
         }
+        if !self.members.is_empty() {
+            say!("Do the same at the other listed servers. They need no --follow or --contact.");
+        }
         if !self.follow {
             say!("{NEXT_STEPS}");
         }
         Ok(())
+    }
+
+    /// Checks the list of members, if there is one, and returns this server's address in it.
+    fn own_raft_address(&self) -> Result<Option<String>> {
+        if self.members.is_empty() {
+            return Ok(None);
+        }
+        let mut listed: BTreeMap<_, _> = self.members.iter().cloned().collect();
+        let count = BTreeSet::from_iter(listed.values()).len();
+        ensure!(
+            count == self.members.len() && count <= VOTERS_MAX,
+            "--members needs at most {VOTERS_MAX} servers, with different ids and addresses"
+        );
+        let id = Directory::open(&self.dir)?.contacts.own.id;
+        let unlisted = || format!("--members has to name this server, {id}, too");
+        listed.remove(&id).with_context(unlisted).map(Some)
+    }
+
+    /// Builds the new metadata. With a list of members that is only a trial, and the result has
+    /// what the server needs to bootstrap with the others.
+    async fn prepare(&self, directory: &Directory, backup: &Path) -> Result<TempDir> {
+        let (trial, last_session, recovery) =
+            prepare(directory, Some(backup), &self.members).await?;
+        let replaces = self.succession.replace(trial.path())?;
+        if self.members.is_empty() {
+            return Ok(trial);
+        }
+
+        let new = scratch_folder(directory)?;
+        let mut folder = Folder::unlocked(new.path());
+        fs::copy(backup, new.path().join(BACKUP))?;
+        fs::File::open(new.path().join(BACKUP))?.sync_all()?;
+        let plan = Plan {
+            members: self.members.clone(),
+            replaces,
+            last_session,
+            recovery,
+        };
+        directory::store(&mut folder, PLAN, &plan)?;
+        Ok(new)
     }
 }
 
@@ -184,6 +234,12 @@ fn scratch_folder(directory: &Directory) -> Result<TempDir> {
     Ok(folder.tempdir_in(directory.folder.path())?)
 }
 
+/// Stores the server's own addresses, and the others' as former ones.
+fn forget_addresses(directory: &mut Directory) -> Result<()> {
+    directory.contacts.note_recovery();
+    directory::store(&mut directory.folder, SERVERS, &directory.contacts)
+}
+
 /// Puts the new metadata in place. If there was old metadata, returns a message that says where it
 /// has been moved.
 fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
@@ -236,8 +292,13 @@ fn set_aside_advice(directory: &Directory) -> String {
 }
 
 /// Builds, in a temporary folder, the metadata of a Raft group whose only member is this server. It
-/// starts from `backup`, or else from a copy of the server's own metadata.
-async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir> {
+/// starts from `backup`, or else from a copy of the server's own metadata. Also returns the last
+/// write session before the recovery, and the recovery that was committed.
+async fn prepare(
+    directory: &Directory,
+    backup: Option<&Path>,
+    members: &[(ServerId, String)],
+) -> Result<(TempDir, SessionId, Recovery)> {
     let own = &directory.contacts.own;
     let old = directory.folder.path().join(METADATA_FOLDER);
     ensure!(
@@ -252,7 +313,7 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
         "server {} has held no names so far; run `files recover` with an address in --raft",
         own.id
     );
-    ensure_stopped(directory, &directory.contacts.all).await?;
+    ensure_stopped(directory, &directory.contacts.to_dial(), members).await?;
 
     let new = scratch_folder(directory)?;
     let builder = single_member_raft(own, new.path())?.0;
@@ -281,12 +342,13 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
 
     // The node is shut down even if the metadata is refused. The refusal is reported first.
     let raft = raft.with_timeout(TIMEOUT);
-    let result = check_and_recover(directory, &raft).await;
+    let result = check_and_recover(directory, &raft, members).await;
     let stopped = raft.shutdown().await;
-    let (index, is_restored) = result?;
+    let (before, recovery) = result?;
     stopped?;
 
     if backup.is_some() {
+        let index = before.view.index;
         eprintln!("The backup ends at index {index}.");
         if let Some(own) = inspect(&old)
             .ok()
@@ -299,14 +361,14 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
                 own.last.index
             );
         }
-    } else if is_restored {
+    } else if before.view.is_restored {
         eprintln!(
             "warning: these names come from a recovery, which has raised their term. A survivor \
              with a lower term may have newer objects.{}",
             set_aside_advice(directory)
         );
     }
-    Ok(new)
+    Ok((new, before.last_session, recovery))
 }
 
 /// Replaces the advice in an error of `raft-driver`, which follows a semicolon. The driver
@@ -317,9 +379,11 @@ fn explain(error: &std::io::Error, advice: &str) -> anyhow::Error {
     anyhow!("{cause}; nothing was changed. {advice}")
 }
 
-/// Copies a metadata folder durably, and inspects the copy.
+/// Copies a metadata folder durably, without an unfinished restore, and inspects the copy.
 fn copy_metadata(from: &Path, to: &Path) -> std::io::Result<Survivor> {
-    for name in Folder::unlocked(from).names()? {
+    let mut names = Folder::unlocked(from).names()?;
+    names.retain(|name| name != BACKUP && name != PLAN);
+    for name in names {
         fs::copy(from.join(&name), to.join(&name))?;
         fs::File::open(to.join(&name))?.sync_all()?;
     }
@@ -328,8 +392,12 @@ fn copy_metadata(from: &Path, to: &Path) -> std::io::Result<Survivor> {
 }
 
 /// Checks that the metadata belongs to this cluster, and commits `Command::Recovered`. Returns the
-/// log index that it had, and whether it came from a recovery that is not finished.
-async fn check_and_recover(directory: &Directory, raft: &Handle<Metadata>) -> Result<(u64, bool)> {
+/// metadata from before, and that recovery.
+async fn check_and_recover(
+    directory: &Directory,
+    raft: &Handle<Metadata>,
+    members: &[(ServerId, String)],
+) -> Result<(Metadata, Recovery)> {
     let metadata = raft.read(Metadata::clone).await?;
     let contacts = &directory.contacts;
     let saved = metadata
@@ -337,7 +405,7 @@ async fn check_and_recover(directory: &Directory, raft: &Handle<Metadata>) -> Re
         .servers
         .values()
         .map(|server| server.profile.clone());
-    let mut saved: Vec<_> = saved.collect();
+    let saved: Vec<_> = saved.collect();
     let (seen, has_chunk) = scan_disk(directory, &metadata).await?;
 
     match metadata.cluster {
@@ -357,8 +425,7 @@ async fn check_and_recover(directory: &Directory, raft: &Handle<Metadata>) -> Re
 
     // This server may have been off while others joined or moved, so also check the addresses that
     // only the metadata knows.
-    saved.retain(|profile| !contacts.all.contains(profile));
-    ensure_stopped(directory, &saved).await?;
+    ensure_stopped(directory, &saved, members).await?;
 
     // Wait until the log has recorded the current version. From that entry on, an earlier release
     // refuses the log instead of misreading it.
@@ -367,17 +434,29 @@ async fn check_and_recover(directory: &Directory, raft: &Handle<Metadata>) -> Re
         status = raft.changed(&status).await?;
     }
 
+    // No address is kept, because this may be a copy. That includes the server's own, which it may
+    // change when it starts. A listed member must count as a holder, or the leader would remove it.
+    let renew = |server: &Profile| {
+        let listed = members.iter().find(|(id, _)| *id == server.id);
+        let listed = listed.map(|(_, address)| address);
+        Profile {
+            peer: String::new(),
+            raft: listed.or(server.raft.as_ref()).cloned(),
+            ..server.clone()
+        }
+    };
     let recovery = Recovery {
         cluster: directory.cluster,
-        own: contacts.own.clone(),
-        others: contacts.all.clone(),
+        own: renew(&contacts.own),
+        others: saved.iter().chain(&contacts.all).map(renew).collect(),
         seen,
         // No cluster opens 2^32 write sessions, so the new ids are above those on the other disks
         // too. The random part keeps two recoveries from the same metadata apart.
         gap: (1 << 32) + (node_io::random()? >> 16),
     };
-    raft.execute(&Command::Recovered(recovery)).await??;
-    Ok((metadata.view.index, metadata.view.is_restored))
+    raft.execute(&Command::Recovered(recovery.clone()))
+        .await??;
+    Ok((metadata, recovery))
 }
 
 /// Returns the highest write session among this disk's files, and whether one of them is an intact
@@ -397,44 +476,4 @@ async fn scan_disk(directory: &Directory, metadata: &Metadata) -> Result<(Sessio
         }
     }
     Ok((seen, has_chunk))
-}
-
-/// Fails if one of these servers is running: new metadata would be a second Raft group beside its
-/// own. This includes servers that held no metadata, because they may have been recovered since.
-///
-/// Each server is dialled under the identity of another cluster. That changes nothing at the
-/// server, and its refusal names its cluster. A server that speaks TLS or hangs does not reveal its
-/// cluster, and counts as running.
-async fn ensure_stopped(directory: &Directory, servers: &[Profile]) -> Result<()> {
-    let foreign_identity = Identity {
-        cluster: Some(ClusterId::new(!directory.cluster)),
-        ..directory.identity.clone()
-    };
-    let settings = peer::Settings::new(&directory.contacts.own.peer);
-    let peers = Peers::new(
-        foreign_identity,
-        settings,
-        History::default(),
-        node_io::random()?,
-    )?;
-    let cluster = ClusterId::new(directory.cluster).to_string();
-
-    let ask = async |server: &Profile| {
-        let mut dialer = Dialer::new(&peers, None);
-        // The refusal is expected, so it is not logged.
-        let dialled = dial(&mut dialer, &server.peer, &[]).with_subscriber(NoSubscriber::new());
-        let state = match dialled.await {
-            Err(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
-            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
-            _ => return Ok(()),
-        };
-        bail!(
-            "server {} {state} at {}, and new names beside it would split the cluster; nothing was \
-             changed. Stop all servers first. To replace only this server's names while a majority \
-             runs, use `files restore --follow`",
-            server.id,
-            server.peer
-        )
-    };
-    try_join_all(servers.iter().map(ask)).await.map(drop)
 }

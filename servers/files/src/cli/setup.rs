@@ -149,11 +149,7 @@ impl NewServer {
         raft.shutdown().await?;
 
         let cluster = node_io::random()?;
-        let contacts = Contacts {
-            all: vec![own.clone()],
-            own,
-        };
-        Directory::create(folder, cluster, &contacts)
+        Directory::create(folder, cluster, &Contacts::new(own.clone(), vec![own]))
     }
 
     /// Registers this server with a running cluster, and prepares its directory.
@@ -161,7 +157,7 @@ impl NewServer {
         let folder = Directory::claim(&self.dir)?;
         let own = self.profile()?;
         let (cluster, all) = client.order(&AdminRequest::Join(own.clone())).await?;
-        Directory::create(folder, cluster, &Contacts { own, all })?;
+        Directory::create(folder, cluster, &Contacts::new(own, all))?;
         say!(
             "Server {} has joined cluster {cluster:016x}. Now run `files serve`.",
             self.id

@@ -11,14 +11,13 @@
 use std::time::Duration;
 
 use super::{
-    Ages, COPIES, COPIES_MIN, Content, Health, Metadata, Profile, Replica, Server, Written, refused,
+    Ages, COPIES, COPIES_MIN, Content, Health, Metadata, Profile, Replica, Server, VOTERS_MAX,
+    Written, refused,
 };
 use crate::chunk::{ChunkId, FileId, ServerId, SessionId};
 use crate::{Error, Result};
 
 const SERVERS_MAX: usize = 64;
-/// The most members that a cluster of `raft-driver` can have.
-const VOTERS_MAX: usize = 7;
 
 impl Metadata {
     pub(super) fn server(&mut self, id: ServerId) -> Result<&mut Server> {

@@ -152,7 +152,8 @@ pub struct Profile {
     pub incarnation: u64,
     /// Its failure domain, such as a rack.
     pub zone: String,
-    /// Its address for requests from other servers.
+    /// Its address for requests from other servers. It is empty from a recovery until the server
+    /// joins again, and `raft` is not to be dialled until then either.
     pub peer: String,
     /// Its address for Raft, if it holds the metadata.
     pub raft: Option<String>,

@@ -92,6 +92,13 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
                 return;
             }
 
+            // A server that has run through a recovery has to announce its address again.
+            let own = view.servers.get(&node.agent.id);
+            if own.is_some_and(|server| server.profile.peer.is_empty()) {
+                let joined = node.agent.execute(Command::Join(contacts.own.clone()));
+                node.ok_or_log("announce its address", joined.await);
+            }
+
             node.io
                 .network
                 .forget_non_members(|id| view.servers.contains_key(&id));
@@ -101,8 +108,8 @@ async fn follow_view(node: &Node, mut contacts: Contacts) {
                 .map(|server| server.profile.clone())
                 .collect();
             if all != contacts.all || !is_saved {
-                node.io.set_servers(&all);
                 contacts.all = all;
+                node.io.set_servers(&contacts.to_dial());
                 is_saved = save(node, SERVERS, contacts.clone()).await;
             }
         }

@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::io::METADATA_TIMEOUT;
+use crate::chunk::ServerId;
 use crate::metadata::Profile;
 
 /// The name that `raft-driver` derives for the cluster `files`. The port for chunks uses the same
@@ -33,13 +34,58 @@ pub(crate) const SERVERS: &str = "servers";
 pub(crate) const KEY_PREFIX: &str = "key-";
 
 /// The file `servers`: what a server needs to find its cluster.
+///
+/// On the port for chunks, a copy of a directory has the identity of the original. So a copy must
+/// never dial the original's cluster, and a recovery forgets all addresses, here and in the
+/// metadata. Each server announces its own when it starts.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Contacts {
     pub(crate) own: Profile,
     pub(crate) all: Vec<Profile>,
+    /// The servers with their addresses before the last recovery in this directory.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    former: Vec<Profile>,
 }
 
 impl Contacts {
+    pub(crate) fn new(own: Profile, all: Vec<Profile>) -> Self {
+        let former = Vec::new();
+        Self { own, all, former }
+    }
+
+    /// All servers, with the addresses at which to dial them. The former addresses fill the gaps
+    /// only if a server of this cluster is at one of them, so that the cluster is no copy.
+    pub(crate) fn to_dial(&self) -> Vec<Profile> {
+        let is_former = |server: &Profile| self.former.iter().any(|old| old.peer == server.peer);
+        let is_successor = self.all.iter().chain([&self.own]).any(is_former);
+        let fill = |server: &Profile| {
+            let old = self.former.iter().find(|old| old.id == server.id);
+            let old = old.filter(|_| is_successor && server.peer.is_empty());
+            old.unwrap_or(server).clone()
+        };
+        self.all.iter().map(fill).collect()
+    }
+
+    /// Turns the known addresses into former ones.
+    pub(crate) fn note_recovery(&mut self) {
+        self.former = self.to_dial();
+        self.former.retain(|server| !server.peer.is_empty());
+        self.all.iter_mut().for_each(|server| server.peer.clear());
+    }
+
+    /// Replaces the known addresses by that of one server, which will tell the others.
+    pub(crate) fn keep_only(&mut self, id: ServerId, peer: &str) {
+        self.all.iter_mut().for_each(|server| server.peer.clear());
+        let known = self.all.iter().position(|server| server.id == id);
+        let known = known.map(|position| self.all.remove(position));
+        self.all.push(Profile {
+            id,
+            peer: peer.to_owned(),
+            raft: None,
+            ..known.unwrap_or_default()
+        });
+    }
+
     /// Whether `server` belongs to this cluster. The incarnation is compared too, because ids and
     /// addresses recur in other clusters.
     pub(crate) fn knows(&self, server: &Profile) -> bool {

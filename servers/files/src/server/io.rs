@@ -51,7 +51,7 @@ impl Io {
             .peers
             .set_members(servers.iter().map(|server| NodeId::new(server.id)));
         let others = servers.iter().filter(|server| server.id != self.id);
-        for server in others.clone() {
+        for server in others.clone().filter(|server| !server.peer.is_empty()) {
             self.network.connect(server.id, &server.peer);
         }
         *lock(&self.holders) = others

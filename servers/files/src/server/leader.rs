@@ -45,10 +45,12 @@ const BURST_TIME: Duration = Duration::from_millis(10);
 
 /// Does the leader's work whenever this server is the leader. Never returns.
 pub(super) async fn run(node: &Node) {
-    // Fetch the handle again after it stops: a server whose drain is cancelled gets a new node.
-    while let Some(raft) = &node.io.raft() {
-        let leads = |status: &Status| status.leader == Some(status.id);
-        while until(raft, leads).await {
+    let leads = |status: &Status| status.leader == Some(status.id);
+    loop {
+        // Fetch the handle each time, because `rescue` may start a Raft node later.
+        while let Some(raft) = &node.io.raft()
+            && until(raft, leads).await
+        {
             let work = join4(
                 keep_monitoring(node),
                 keep_repairing(node),
@@ -64,7 +66,6 @@ pub(super) async fn run(node: &Node) {
         }
         sleep(TICK).await;
     }
-    std::future::pending().await
 }
 
 /// Waits until the node's status satisfies `holds`. Returns `false` if the node stops first.
@@ -170,7 +171,8 @@ async fn keep_members(node: &Node, raft: &Handle<Metadata>) {
             }
 
             for (id, address) in wanted {
-                if id == node.agent.id || node.io.network.is_reachable(id) {
+                let is_reachable = id == node.agent.id || node.io.network.is_reachable(id);
+                if is_reachable && !view.servers[&id].profile.peer.is_empty() {
                     node.ok_or_log("add a member", raft.add(id, address).await);
                 }
             }

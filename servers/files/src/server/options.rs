@@ -47,7 +47,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) raft: Option<String>,
     /// The id and the new --peer of another server, if all that this one knows have moved or are
-    /// lost.
+    /// lost, or if this one is a copy. The addresses that it has known so far are not dialled.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = contact)]
     pub(crate) contact: Option<(u64, String)>,
     #[command(flatten)]
@@ -93,10 +93,10 @@ fn rate(text: &str) -> Result<u64, String> {
 }
 
 /// Parses `ID=HOST:PORT`.
-fn contact(text: &str) -> Result<(u64, String), &'static str> {
+pub(crate) fn contact(text: &str) -> Result<(u64, String), &'static str> {
     let parts = text.split_once('=');
     let parts = parts.and_then(|(id, peer)| Some((id.parse().ok()?, address(peer).ok()?)));
-    parts.ok_or("give the id and the --peer of a running server, as 3=10.0.0.7:9101")
+    parts.ok_or("give the id and the address of a server, as 3=10.0.0.7:9101")
 }
 
 fn domain(text: &str) -> Result<String, &'static str> {

@@ -1,7 +1,8 @@
 //! Undoes two mistakes of an operator, a lost admin key and a wrong drain.
 //!
 //! The server adds access keys that were left as files in its directory to the metadata. And if its
-//! drain is cancelled, it joins the Raft group again. The invariants:
+//! drain is cancelled, it joins the Raft group again. This task also starts a Raft node that could
+//! not start with the server, after a restore or with `--contact`. The invariants:
 //!
 //! - A key's file is removed only after the key is in the metadata.
 //! - The folder `names` is deleted only after the Raft group has removed this server, and has then
@@ -14,15 +15,18 @@ use node_io::Directory as _;
 use raft_driver::server::Stop;
 use tokio::time::sleep;
 
-use super::directory::{self, Contacts, KEY_PREFIX, METADATA_FOLDER};
-use super::{Node, TICK, blocking, start_raft};
-use crate::metadata::Change;
+use super::directory::{self, KEY_PREFIX, METADATA_FOLDER};
+use super::{Node, TICK, blocking, restore, split, start_raft};
+use crate::metadata::{Change, Profile};
 
 /// Checks for both cases periodically. Returns only with an error.
-pub(super) async fn run(node: &Node) -> anyhow::Error {
+pub(super) async fn run(node: &Node, own: Profile) -> anyhow::Error {
+    if let Err(failure) = restore::finish(node, &own).await {
+        return split::explain(&node.options, failure);
+    }
     loop {
         node.ok_or_log("add the key in its directory", add_keys(node).await);
-        if let Err(failure) = rejoin(node).await {
+        if let Err(failure) = rejoin(node, &own).await {
             return failure.context("cannot join the Raft group again");
         }
         sleep(TICK).await;
@@ -59,41 +63,42 @@ async fn add_key(node: &Node, id: &str) -> anyhow::Result<()> {
     Ok(blocking(move || folder.remove(&name).and_then(|()| folder.sync_names())).await?)
 }
 
-/// Restarts the Raft node if it was removed, but this server is no longer being drained. A removed
-/// node can come back only with an empty directory.
-async fn rejoin(node: &Node) -> anyhow::Result<()> {
+/// Starts the Raft node if it has waited for the members' addresses. Restarts it if it was removed,
+/// but this server is no longer being drained.
+async fn rejoin(node: &Node, own: &Profile) -> anyhow::Result<()> {
+    let raft = node.io.raft();
     let is_removed = |raft: &super::Handle<_>| matches!(raft.status().stop, Some(Stop::Removed));
-    let Some(removed) = node.io.raft().filter(is_removed) else {
+    if own.raft.is_none() || !raft.as_ref().is_none_or(is_removed) {
         return Ok(());
-    };
+    }
 
     // The other members answer this read, which proves that the metadata survives without our copy.
     let Ok(view) = node.refresh().await else {
         return Ok(());
     };
-    let staying = || view.servers.values().filter(|server| !server.is_draining);
-    let Some(own) = staying().find(|server| server.profile.id == node.agent.id) else {
+    let staying = view.servers.values().filter(|server| !server.is_draining);
+    let staying: Vec<_> = staying.map(|server| server.profile.clone()).collect();
+    if staying.iter().all(|server| server.id != own.id) {
         return Ok(());
-    };
-    let contacts = Contacts {
-        own: own.profile.clone(),
-        all: staying().map(|server| server.profile.clone()).collect(),
-    };
+    }
 
-    tracing::info!("the drain of this server was cancelled, so it gets the names again");
-    removed.shutdown().await?;
-    let directory = node.options.dir.clone();
+    // A removed node can come back only with an empty directory.
+    if let Some(removed) = raft {
+        tracing::info!("the drain of this server was cancelled, so it gets the names again");
+        removed.shutdown().await?;
+        let directory = node.options.dir.clone();
 
-    // Rename first, so that a crash leaves either all of the old metadata or none. The temporary
-    // folder is deleted when it is dropped.
-    let discard = move || {
-        let aside = tempfile::tempdir_in(&directory)?;
-        fs::rename(
-            directory.join(METADATA_FOLDER),
-            aside.path().join(METADATA_FOLDER),
-        )
-    };
-    blocking(discard).await?;
-    *crate::lock(&node.io.raft) = start_raft(&node.options, &contacts)?;
+        // Rename first, so that a crash leaves either all of the old metadata or none. The
+        // temporary folder is deleted when it is dropped.
+        let discard = move || {
+            let aside = tempfile::tempdir_in(&directory)?;
+            fs::rename(
+                directory.join(METADATA_FOLDER),
+                aside.path().join(METADATA_FOLDER),
+            )
+        };
+        blocking(discard).await?;
+    }
+    *crate::lock(&node.io.raft) = start_raft(&node.options, own, &staying)?;
     Ok(())
 }

@@ -3,7 +3,8 @@
 //!
 //! Normally the handshake of the Raft port stops such a server permanently, by the rules of
 //! [`node_io::peer`]. The comparison here covers the remaining cases: a server or a recovery of an
-//! earlier release, and one at a new address.
+//! earlier release, and a recovery at an old address for chunks with a new one for Raft. It never
+//! reaches a copy: see [`Contacts`](super::directory::Contacts).
 //!
 //! A recovery creates a new group, and raises its *last session*, the id of the newest write
 //! session, far above the old group's. Each member reports the last session of its latest

@@ -274,7 +274,7 @@ impl Store {
 
 impl Recovery for Store {
     fn cluster_id(&self, _: &Node) -> Result<String> {
-        bail!("no command of files takes a cluster's id")
+        bail!("only a row that needs a complete backup asks for the id")
     }
 
     fn back_up(&self, node: &Node) -> Result<PathBuf> {

@@ -1,0 +1,125 @@
+//! Where a restored or recovered cluster runs, and what that means for the old one.
+//!
+//! At an address of the old cluster it is a successor, so no old server may be running. At new
+//! addresses it is a copy and leaves the old cluster alone, unless `--replace` names that.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::Args;
+use futures::future::try_join_all;
+use node_io::peer::tokio::dial;
+use node_io::peer::{self, Closed, Dialer, History, Lineage, Peers, Refusal};
+use node_io::{ClusterId, Folder, Identity};
+use tracing::instrument::WithSubscriber as _;
+use tracing::subscriber::NoSubscriber;
+
+use crate::chunk::ServerId;
+use crate::metadata::Profile;
+use crate::server::directory::Directory;
+use crate::server::options::address;
+
+#[derive(Args)]
+pub(super) struct Succession {
+    /// Its address for chunks, if it has moved, or is a copy for a drill or for staging.
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    peer: Option<String>,
+    /// Stop the servers that hold this cluster's old names, although this one has new addresses.
+    /// `status` and `recover --dry-run` print the id. Never use it for a drill or for staging.
+    #[arg(long, value_name = "CLUSTER-ID", value_parser = |text: &str| u64::from_str_radix(text, 16))]
+    replace: Option<u64>,
+}
+
+impl Succession {
+    /// Opens a directory, and gives the server its new addresses. Nothing is stored yet.
+    pub(super) fn open(&self, path: &Path, raft: Option<String>) -> Result<Directory> {
+        let mut directory = Directory::open(path)?;
+        let cluster = directory.cluster;
+        if let Some(named) = self.replace.filter(|named| *named != cluster) {
+            bail!("--replace names cluster {named:016x}, and this server is of {cluster:016x}");
+        }
+
+        let own = &mut directory.contacts.own;
+        own.peer = self.peer.clone().unwrap_or(own.peer.clone());
+        own.raft = raft.or(own.raft.take());
+        ensure!(
+            own.raft.as_ref() != Some(&own.peer),
+            "Raft needs another port than the one for chunks"
+        );
+        Ok(directory)
+    }
+
+    /// With `--replace`, makes the new metadata in `folder` stop its predecessor, and returns that
+    /// Raft group. This is done after the temporary Raft node has ended, so that nothing stops
+    /// before the server starts.
+    pub(super) fn replace(&self, folder: &Path) -> Result<Option<u64>> {
+        if self.replace.is_none() {
+            return Ok(None);
+        }
+        let mut folder = Folder::unlocked(folder);
+        let lineage = Lineage::load(&mut folder)?;
+        let found = lineage.and_then(|lineage| Some((lineage.predecessor()?, lineage)));
+        let (predecessor, mut lineage) = found.context(
+            "the backup is too old to name its servers; leave out --replace, and stop them by hand",
+        )?;
+        lineage.replace_explicitly();
+        lineage.store(&mut folder)?;
+        Ok(Some(predecessor.value()))
+    }
+}
+
+/// Fails if this server has an address of one of `servers`, and one of them is running: new
+/// metadata would be a second Raft group beside its own. This includes servers that held no
+/// metadata, because they may have been recovered since. The other `members` of a restore may have
+/// started already. If they keep their addresses for Raft, its handshake makes this check.
+///
+/// Each server is dialled under the identity of another cluster. That changes nothing at the
+/// server, and its refusal names its cluster. A server that speaks TLS or hangs does not reveal its
+/// cluster, and counts as running.
+pub(super) async fn ensure_stopped(
+    directory: &Directory,
+    servers: &[Profile],
+    members: &[(ServerId, String)],
+) -> Result<()> {
+    let own = &directory.contacts.own;
+    let servers = || servers.iter().filter(|server| !server.peer.is_empty());
+    if !servers().any(|server| server.peer == own.peer || server.raft == own.raft) {
+        return Ok(());
+    }
+
+    let foreign_identity = Identity {
+        cluster: Some(ClusterId::new(!directory.cluster)),
+        ..directory.identity.clone()
+    };
+    let peers = Peers::new(
+        foreign_identity,
+        peer::Settings::new(&own.peer),
+        History::default(),
+        node_io::random()?,
+    )?;
+    let cluster = ClusterId::new(directory.cluster).to_string();
+
+    let ask = async |server: &Profile| {
+        let mut dialer = Dialer::new(&peers, None);
+        // The refusal is expected, so it is not logged.
+        let dialled = dial(&mut dialer, &server.peer, &[]).with_subscriber(NoSubscriber::new());
+        let state = match dialled.await {
+            Err(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
+            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
+            _ => return Ok(()),
+        };
+        bail!(
+            "server {} {state} at {}, and new names beside it would split the cluster; nothing was \
+             changed. Stop all servers first. To replace only this server's names while a majority \
+             runs, use `files restore --follow`. For a copy, give new addresses for chunks and Raft",
+            server.id,
+            server.peer
+        )
+    };
+    let is_listed = |server: &Profile| {
+        let entry = server.raft.clone().map(|address| (server.id, address));
+        server.id != own.id && entry.is_some_and(|entry| members.contains(&entry))
+    };
+    let asked = servers().filter(|server| !is_listed(server)).map(ask);
+    try_join_all(asked).await.map(drop)
+}

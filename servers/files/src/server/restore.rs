@@ -1,0 +1,87 @@
+//! Completes `files restore --members`, which leaves the backup and a [`Plan`] in the folder
+//! `names`.
+//!
+//! The listed servers bootstrap a Raft group from the backup. That metadata is stale, and would
+//! declare newer files garbage. So a server uses its Raft node for nothing else until the group has
+//! committed `Command::Recovered`, which needs all listed members.
+
+use anyhow::{Context as _, Result, anyhow};
+use node_io::{Directory as _, Folder};
+use raft_driver::GroupId;
+use raft_driver::server::{Handle, InMemory as _};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::directory::{self, METADATA_FOLDER};
+use super::{Node, TICK, raft_builder};
+use crate::chunk::{ServerId, SessionId};
+use crate::lock;
+use crate::metadata::{Command, Metadata, Profile, Recovery};
+
+pub(crate) const BACKUP: &str = "backup";
+pub(crate) const PLAN: &str = "plan";
+
+/// The file `plan`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Plan {
+    /// The members with their addresses for Raft.
+    pub(crate) members: Vec<(ServerId, String)>,
+    /// The Raft group to stop, if the operator has asked for that.
+    pub(crate) replaces: Option<u64>,
+    /// The last write session of the backup. Only `recovery` can raise it.
+    pub(crate) last_session: SessionId,
+    pub(crate) recovery: Recovery,
+}
+
+/// Carries out the plan, if there is one, and then hands the Raft node to the server.
+pub(super) async fn finish(node: &Node, own: &Profile) -> Result<()> {
+    let mut folder = Folder::unlocked(node.options.dir.join(METADATA_FOLDER));
+    let plan = directory::load::<Plan>(&mut folder, PLAN)?;
+    let Some((mut plan, address)) = plan.zip(own.raft.as_ref()) else {
+        return Ok(());
+    };
+    plan.recovery.own.clone_from(own);
+
+    let mut builder = raft_builder(&node.options, own.id, address);
+    if let Some(group) = plan.replaces {
+        builder = builder.replacing(GroupId::new(group));
+    }
+    let backup = folder.path().join(BACKUP);
+    let raft = builder.bootstrap_from(backup, &plan.members, Metadata::default())?;
+
+    while node.ok_or_log("finish the restore yet", advance(&raft, &plan).await) != Some(true) {
+        if let Some(stop) = raft.status().stop {
+            // The driver's advice, after the semicolon, is an empty directory.
+            let stop = stop.to_string();
+            let cause = stop.split(';').next().unwrap_or_default();
+            return Err(anyhow!(
+                "{cause}; stop all servers and restore again, or to join those that run, use \
+                 `files restore --follow`"
+            ));
+        }
+        sleep(TICK).await;
+    }
+
+    // A restart does not need the backup, so the plan goes last.
+    for name in [BACKUP, PLAN] {
+        if folder.len(name)?.is_some() {
+            folder.remove(name).context("cannot end the restore")?;
+        }
+    }
+    folder.sync_names()?;
+    *lock(&node.io.raft) = Some(raft);
+    Ok(())
+}
+
+/// Returns whether the recovery is committed, and otherwise proposes it if this server leads. If it
+/// is committed twice, the servers only sweep again.
+async fn advance(raft: &Handle<Metadata>, plan: &Plan) -> Result<bool> {
+    let last_session = raft.read(|metadata| metadata.last_session).await?;
+    let is_done = last_session > plan.last_session;
+    let status = raft.status();
+    if !is_done && status.is_leader() && status.common_version >= Metadata::VERSION {
+        let recovered = Command::Recovered(plan.recovery.clone());
+        raft.execute(&recovered).await??;
+    }
+    Ok(is_done)
+}

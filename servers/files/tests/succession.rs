@@ -1,0 +1,243 @@
+//! Restores with a list of members, copies for drills, and replacements at new addresses.
+
+use anyhow::{Context as _, Result};
+use files::client::Client;
+use files::local::{Cluster, Server};
+use loopback::free_address;
+use node_io::{Folder, file};
+use serde_json::Value;
+
+use crate::recovery::{copy, filled, run, stop_all, stored};
+use crate::split::superseded;
+use crate::support::*;
+
+/// Copies the directories of stopped servers. That of server 1 is then known here as 11.
+fn copy_servers(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
+    for id in ids {
+        let directory = cluster.root.path().join((id + 10).to_string());
+        copy(&cluster.servers[id].directory, &directory)?;
+        let listen = free_address()?;
+        let server = Server {
+            directory,
+            listen,
+            metrics: free_address()?,
+            client: Client::new(&format!("http://{listen}"), cluster.key.clone(), None)?,
+            process: None,
+        };
+        cluster.servers.insert(id + 10, server);
+    }
+    Ok(())
+}
+
+fn serve_all(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
+    ids.iter().try_for_each(|id| cluster.serve(*id))
+}
+
+/// Waits until these servers have exited because their names were replaced.
+async fn await_stops(cluster: &mut Cluster, ids: &[u64]) -> Result<()> {
+    for id in ids {
+        let has_stopped = async || holds(cluster.servers[id].log().contains("has other names"));
+        cluster.until(has_stopped).await?;
+        let server = cluster.servers.get_mut(id).context("no such server")?;
+        server.process.take().context("no process")?.wait().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_recovered_copy_leaves_production_alone() -> Result<()> {
+    let mut cluster = filled(4).await?;
+    let before = cluster.status().await?.servers;
+    stop_all(&mut cluster).await?;
+    copy_servers(&mut cluster, &[1, 2, 4])?;
+    cluster.run("recover --dir 11").await?;
+    cluster.run("restore --dir 12 --follow").await?;
+
+    // Server 1 stays down, so production would accept its copy in its place.
+    serve_all(&mut cluster, &[2, 3, 4])?;
+    put(&cluster.servers[&2], "later", "later").await?;
+    let stored_in_production = |cluster: &Cluster| {
+        let files = [2, 3, 4].map(|id| stored(&cluster.servers[&id]));
+        files.into_iter().collect::<Result<Vec<_>>>()
+    };
+    let files = stored_in_production(&cluster)?;
+    let peer = free_address()?;
+    let contact = format!("--contact 1={peer} --peer");
+    let flags = format!("{contact} {} --raft {}", free_address()?, free_address()?);
+    cluster.serve_with(12, &flags)?;
+    cluster.serve_with(14, &format!("{contact} {}", free_address()?))?;
+    cluster.serve_with(11, &format!("--peer {peer} --raft {}", free_address()?))?;
+
+    // The drill ends by deleting an object for good, and survives a restart without the flags.
+    let at = format!("--endpoint http://{}", cluster.servers[&12].listen);
+    for line in ["drain 3", "purge --after-restore"] {
+        run(&cluster, &format!("{line} {at}")).await?;
+    }
+    for id in [11, 12, 14] {
+        cluster.kill(id).await?;
+        cluster.serve(id)?;
+    }
+    let drill = &cluster.servers[&14];
+    refused(get(drill, "later").await, "NoSuchKey");
+    call(&drill.client, "DELETE /bucket/object-0", &[], "").await?;
+    run(&cluster, &format!("purge {at}")).await?;
+    await_sweeps(&cluster).await?;
+
+    for (before, after) in files.iter().zip(stored_in_production(&cluster)?) {
+        assert!(before.iter().all(|(id, data)| after.get(id) == Some(data)));
+    }
+    cluster.serve(1)?;
+    let status = cluster.settle().await?;
+    assert!(!status.is_restored);
+    for (id, server) in before {
+        assert_eq!(status.servers[&id].profile, server.profile);
+        for key in ["object-0", "later"] {
+            assert_eq!(get(&cluster.servers[&id], key).await?, key);
+        }
+    }
+    Ok(())
+}
+
+/// The names of all fields in a JSON value, without the values.
+fn fields(value: &Value) -> Value {
+    match value {
+        Value::Object(object) => {
+            let members = object.iter();
+            Value::from_iter(members.map(|(name, value)| (name.clone(), fields(value))))
+        }
+        Value::Array(array) => Value::from_iter(array.first().map(fields)),
+        _ => Value::Null,
+    }
+}
+
+#[tokio::test]
+async fn listed_servers_form_one_cluster_once_all_have_the_same_backup() -> Result<()> {
+    let mut cluster = filled(3).await?;
+    put(&cluster.servers[&1], "later", "later").await?;
+    cluster.run("backup newer").await?;
+    let servers = cluster.settle().await?.servers;
+    let files = count_files(&cluster)?;
+    let listed = servers.iter();
+    let listed = listed.filter_map(|(id, it)| Some(format!("{id}={}", it.profile.raft.as_ref()?)));
+    let listed = Vec::from_iter(listed);
+    stop_all(&mut cluster).await?;
+    let restore = |id, backup, list: &[String]| {
+        let list = list.join(",");
+        format!("restore --dir {id} --from {backup} --members {list}")
+    };
+    let unlisted = cluster.run(&restore(1, "saved", &listed[1..])).await;
+    refused(unlisted, "has to name this server");
+    for (id, backup) in [(1, "saved"), (2, "saved"), (3, "newer")] {
+        cluster.run(&restore(id, backup, &listed)).await?;
+        cluster.serve(id)?;
+    }
+
+    for id in [1, 3] {
+        let says_why = async || holds(cluster.servers[&id].log().contains("the same backup"));
+        cluster.until(says_why).await?;
+    }
+    let early = cluster.servers[&1]
+        .client
+        .call("PUT /early", &[], "");
+    refused(early.await, "ServiceUnavailable");
+
+    let fixture: Value = serde_json::from_str(include_str!("specimens/restore-1"))?;
+    for name in ["servers", "names/plan"] {
+        let path = cluster.servers[&1].directory.join(name);
+        let mut folder = Folder::unlocked(path.parent().context("no folder")?);
+        let bytes = file::load(&mut folder, name.trim_start_matches("names/"))?;
+        let written: Value = serde_json::from_slice(&bytes.context("no such file")?)?;
+        assert_eq!(fields(&written), fields(&fixture[name]), "{written}");
+    }
+
+    cluster.kill(3).await?;
+    cluster.run(&restore(3, "saved", &listed)).await?;
+    cluster.serve(3)?;
+    assert_eq!(cluster.settle().await?.voters, [1, 2, 3]);
+    await_sweeps(&cluster).await?;
+    assert_eq!(count_files(&cluster)?, files);
+    refused(get(&cluster.servers[&3], "later").await, "NoSuchKey");
+    run(&cluster, "purge --after-restore").await?;
+
+    // A restart does not repeat the restore.
+    stop_all(&mut cluster).await?;
+    serve_all(&mut cluster, &[2, 3])?;
+    put(&cluster.servers[&2], "afterwards", "new").await?;
+    assert_eq!(get(&cluster.servers[&3], "object-0").await?, "object-0");
+    holds(!cluster.status().await?.is_restored)
+}
+
+#[tokio::test]
+async fn a_restore_at_new_addresses_stops_production_only_with_replace() -> Result<()> {
+    let mut cluster = filled(3).await?;
+    let id = cluster.status().await?.cluster;
+    stop_all(&mut cluster).await?;
+    copy_servers(&mut cluster, &[1, 2])?;
+    serve_all(&mut cluster, &[1, 2, 3])?;
+
+    for option in [String::new(), format!("--replace {id}")] {
+        let list = format!("1={},2={}", free_address()?, free_address()?);
+        for directory in [11, 12] {
+            let flags = format!("--members {list} --peer {} {option}", free_address()?);
+            let line = format!("restore --dir {directory} --from saved {flags}");
+            cluster.run(&line).await?;
+        }
+        serve_all(&mut cluster, &[11, 12])?;
+        let restored = &cluster.servers[&11];
+        cluster
+            .until(async || put(restored, "copy", "copy").await)
+            .await?;
+        if option.is_empty() {
+            await_sweeps(&cluster).await?;
+            refused(get(&cluster.servers[&3], "copy").await, "NoSuchKey");
+        } else {
+            await_stops(&mut cluster, &[1, 2, 3]).await?;
+        }
+        cluster.kill(11).await?;
+        cluster.kill(12).await?;
+    }
+
+    for id in 1..=3 {
+        cluster.run(&format!("resume --dir {id}")).await?;
+        cluster.serve(id)?;
+    }
+    holds(!cluster.settle().await?.is_restored)
+}
+
+#[tokio::test]
+async fn a_recovery_with_replace_stops_the_named_cluster_when_it_starts() -> Result<()> {
+    let mut cluster = start(2, "").await?;
+    let id = cluster.status().await?.cluster;
+    stop_all(&mut cluster).await?;
+    copy_servers(&mut cluster, &[1])?;
+    serve_all(&mut cluster, &[1, 2])?;
+    cluster.settle().await?;
+
+    refused(cluster.run("recover --dir 11").await, "For a copy");
+    let addresses = format!("--peer {} --raft {}", free_address()?, free_address()?);
+    let recover = format!("recover --dir 11 {addresses} --replace");
+    refused(cluster.run(&format!("{recover} 7")).await, &id);
+    cluster.run(&format!("{recover} {id}")).await?;
+    await_sweeps(&cluster).await?;
+    put(&cluster.servers[&1], "a", "bytes").await?;
+    cluster.serve(11)?;
+    await_stops(&mut cluster, &[1, 2]).await
+}
+
+/// Otherwise the server that has stayed would be in both clusters.
+#[tokio::test]
+async fn a_server_that_follows_from_its_old_address_stops_the_old_majority() -> Result<()> {
+    let mut cluster = start(4, "").await?;
+    stop_all(&mut cluster).await?;
+    let peer = free_address()?;
+    let line = format!("recover --dir 1 --peer {peer} --raft {}", free_address()?);
+    cluster.run(&line).await?;
+    cluster.serve(1)?;
+    cluster.serve_with(4, &format!("--contact 1={peer}"))?;
+    let follower = &cluster.servers[&4];
+    cluster
+        .until(async || put(follower, "a", "bytes").await)
+        .await?;
+    serve_all(&mut cluster, &[2, 3])?;
+    holds([2, 3].contains(&superseded(&mut cluster).await?))
+}
