@@ -96,6 +96,8 @@ pub enum Job {
         /// The contents of the chunk.
         data: Vec<u8>,
     },
+    /// Replaces the contents of the file `decided`.
+    StoreDecided(Vec<u8>),
 }
 
 /// A completion from the storage threads.
@@ -206,7 +208,7 @@ impl Storage {
         let _ = self.records.send(record);
     }
 
-    /// Queues a job. Each job except [`Job::Prune`] reports its result as a [`Done`].
+    /// Queues a job. A [`Job::ReadEntries`] or a [`Job::Chunk`] reports its result as a [`Done`].
     pub fn submit(&self, job: Job) {
         // The thread runs until this sender is dropped.
         let _ = self.jobs.send(job);
@@ -413,6 +415,13 @@ impl Worker {
                         journal.restore_reserve();
                     }
                     self.report(Done::Stored(stored));
+                }
+                Job::StoreDecided(bytes) => {
+                    let mut folder = self.snapshots.folder();
+                    if let Err(error) = node_io::file::store(&mut folder, history::DECIDED, &bytes)
+                    {
+                        tracing::warn!("cannot store the terms of the older entries: {error}");
+                    }
                 }
             }
         }

@@ -75,7 +75,7 @@ pub struct Link {
     reads: Cell<Version>,
     /// Likewise for the frames of `raft-core`.
     pub(crate) reads_frames: Cell<u8>,
-    /// Likewise for the messages between Paxos nodes.
+    /// Likewise for kv's own messages.
     pub(crate) reads_messages: Cell<u8>,
 }
 

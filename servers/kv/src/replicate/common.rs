@@ -92,7 +92,10 @@ impl Common {
         window_len: usize,
     ) -> anyhow::Result<(Self, UnboundedReceiver<Done>)> {
         let metrics = Rc::new(Metrics::new()?);
-        let founding = Founding::load(&mut opened.snapshots.folder())?;
+        let mut folder = opened.snapshots.folder();
+        let founding = Founding::load(&mut folder)?;
+        let snapshot = opened.snapshot.last.index.value();
+        let decided = Decided::load(&mut folder, snapshot, &opened.index);
         opened.journal.measure(metrics.sync_time.clone());
         let (storage, reports) = Storage::start(opened.journal, opened.snapshots, &opened.index)?;
 
@@ -131,7 +134,7 @@ impl Common {
             gate: Gate::default(),
             health: Monitor::default(),
             founding,
-            decided: Decided::default(),
+            decided,
             metrics,
         };
         Ok((common, reports))
@@ -190,6 +193,7 @@ impl Common {
                 .log
                 .save(&mut self.store, window.applied, &mut self.storage)
         {
+            self.decided.store(&self.storage);
             self.cuts.plan(applied, now);
         }
         self.cuts.poll(window, now)

@@ -1,91 +1,252 @@
-//! Detects that other Paxos nodes have decided this node's slots differently.
+//! Detects that other members have decided this node's entries differently.
 //!
-//! That can happen only after a member has started from an older copy of its directory. A leader
-//! sends only the slots that a member lacks, so the protocol would never notice. Each batch names
-//! the ballot in which it was first proposed, so members compare those ballots in their
-//! [health](super::health) reports. The member with the earlier decision stops, because the
-//! majority has forgotten that decision. Raft's log matching finds such conflicts by itself, so a
-//! Raft node reports nothing.
+//! That can happen only after a member has started from an older copy of its directory. Paxos never
+//! compares decided slots, and Raft does not compare a snapshot with the log that it replaces. So
+//! each node keeps a *history* of its committed log: the term of each entry, in *runs* of equal
+//! terms. With Paxos the term is the ballot in which a batch was first proposed.
+//!
+//! A node sends its history on each new connection, with each new run, and twice a second. Each
+//! Paxos message names its sender's last run, and each Raft snapshot its last entry. The receiver
+//! drops the message unless the sender's history has arrived up to there, and agrees with its own.
+//! Where two histories first differ, the member with the earlier term stops, because a majority has
+//! forgotten that decision.
+//!
+//! A history may have gaps, but holds no guess, so only a real conflict stops a node. The file
+//! `decided` has it up to the snapshot, and the journal has the rest. A node that installs a
+//! snapshot adopts the history of its sender.
+//!
+//! ```text
+//! frame: ff ff ff fe | runs          file: runs
+//! runs:  count u64 | for each: first index u64 | last index u64 | term u64        (little-endian)
+//! ```
 
-use paxos_core::Ballot;
+#[cfg(test)]
+mod tests;
 
+use core::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use node_io::{Directory, file};
+use quorum::NodeId;
+use tracing::warn;
+
+use super::amnesia;
+use super::common::Common;
+use crate::io::storage::history::DECIDED;
+use crate::io::storage::{Index, Job, Storage};
+use crate::io::transport::{Link, Links};
 use crate::state::operation::{DecodeError, Layout, layout};
 
-/// The number of runs that a node remembers and reports.
-const RUNS_MAX: usize = 16;
+/// No frame of Raft or Paxos, and no health report, begins like this.
+const PREFIX: [u8; 4] = [0xff, 0xff, 0xff, 0xfe];
+/// The version of messages that has added histories. Earlier releases are sent none.
+const HISTORY_VERSION: u8 = 3;
+/// The number of runs that a node remembers.
+const RUNS_MAX: usize = 256;
 
-/// Consecutive slots whose batches have the same ballot.
+/// Consecutive committed entries with the same term. The Paxos slot `n` has the index `n + 1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Run {
+pub(super) struct Run {
     first: u64,
     last: u64,
-    epoch: u32,
-    round: u64,
+    term: u64,
 }
 
-layout!(struct Run { first, last, epoch, round });
+layout!(struct Run { first, last, term });
 
-/// The latest runs that a node has applied since its start.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+impl Run {
+    pub(super) const fn single(index: u64, term: u64) -> Self {
+        Self {
+            first: index,
+            last: index,
+            term,
+        }
+    }
+}
+
+/// The histories of this node and of its peers.
+#[derive(Debug, Default)]
 pub(super) struct Decided {
     runs: Vec<Run>,
+    /// The last entry that was recorded or skipped.
+    end: u64,
+    /// The last run of each peer, and those before it that are still to be compared.
+    peers: BTreeMap<NodeId, Vec<Run>>,
+    /// The runs of the peer whose snapshot is being received.
+    incoming: Vec<Run>,
+    /// At the latest announcement: the number of connections, and where the last run began.
+    announced: (u64, Option<u64>),
 }
 
-layout!(struct Decided { runs });
+/// Whether the peer has said in its latest handshake that it sends and reads histories.
+pub(super) fn has_history(link: &Link) -> bool {
+    link.reads_messages.get() >= HISTORY_VERSION
+}
+
+fn end_of(runs: &[Run]) -> u64 {
+    runs.last().map_or(0, |run| run.last)
+}
+
+/// Orders two histories by their terms at the first entry where both have one, and those differ.
+fn compare(own: &[Run], other: &[Run]) -> Ordering {
+    let mut orders = other.iter().flat_map(|theirs| {
+        let later = &own[own.partition_point(|run| run.last < theirs.first)..];
+        let overlapping = later.iter().take_while(|run| run.first <= theirs.last);
+        overlapping.map(|run| run.term.cmp(&theirs.term))
+    });
+    let difference = orders.find(|order| order.is_ne());
+    difference.unwrap_or(Ordering::Equal)
+}
 
 impl Decided {
-    /// Records that `slot` was applied with a batch that was first proposed in `ballot`.
-    pub(super) fn push(&mut self, slot: u64, ballot: Ballot) {
-        let epoch = ballot.epoch().number();
-        let round = ballot.round();
-        if let Some(run) = self.runs.last_mut()
-            && (run.last + 1, run.epoch, run.round) == (slot, epoch, round)
-        {
-            run.last = slot;
-            return;
-        }
-
-        if self.runs.len() == RUNS_MAX {
-            self.runs.remove(0);
-        }
-        self.runs.push(Run {
-            first: slot,
-            last: slot,
-            epoch,
-            round,
+    /// Restores the history up to the newest cut, for a map from the snapshot as of `snapshot`.
+    pub(super) fn load(directory: &mut dyn Directory, snapshot: u64, index: &Index) -> Self {
+        let stored = file::load(directory, DECIDED).unwrap_or_else(|error| {
+            warn!("this node has forgotten the terms of its older entries: {error}");
+            None
         });
+        let runs = stored.and_then(|bytes| Vec::take(&mut &bytes[..]).ok());
+
+        let mut decided = Self::default();
+        decided.extend(runs.unwrap_or_default(), snapshot);
+        // Before the snapshot, the journal may hold entries that were never committed.
+        let runs = index.terms(snapshot + 1);
+        let runs = runs.map(|(first, last, term)| Run { first, last, term });
+        decided.extend(runs, index.last_cut());
+        decided
     }
 
-    /// Whether `other` has decided one of these slots again, in a later ballot.
-    pub(super) fn is_overruled_by(&self, other: &Self) -> bool {
-        let overrules = |theirs: &Run, own: &Run| {
-            let overlaps = own.first <= theirs.last && theirs.first <= own.last;
-            overlaps && (own.epoch, own.round) < (theirs.epoch, theirs.round)
-        };
-        let is_overruled = |own| other.runs.iter().any(|theirs| overrules(theirs, own));
-        self.runs.iter().any(is_overruled)
+    /// Starts to replace the file, for a new snapshot. A failure only leaves a gap in the history.
+    pub(super) fn store(&self, storage: &Storage) {
+        let mut bytes = Vec::new();
+        self.runs.put(&mut bytes);
+        storage.submit(Job::StoreDecided(bytes));
+    }
+
+    pub(super) fn end(&self) -> u64 {
+        self.end
+    }
+
+    pub(super) fn last_run(&self) -> Option<Run> {
+        self.runs.last().copied()
+    }
+
+    /// Records the part of `run` that follows the last run.
+    pub(super) fn push(&mut self, run: Run) {
+        let first = run.first.max(end_of(&self.runs) + 1);
+        self.end = self.end.max(run.last);
+        match self.runs.last_mut() {
+            _ if first > run.last => {}
+            Some(last) if (last.last + 1, last.term) == (first, run.term) => last.last = run.last,
+            Some(_) | None => {
+                if self.runs.len() == RUNS_MAX {
+                    self.runs.remove(0);
+                }
+                self.runs.push(Run { first, ..run });
+            }
+        }
+    }
+
+    /// Records `runs` up to the entry `end`, and skips the entries that they lack.
+    fn extend(&mut self, runs: impl IntoIterator<Item = Run>, end: u64) {
+        for run in runs {
+            let last = run.last.min(end);
+            self.push(Run { last, ..run });
+        }
+        self.end = self.end.max(end);
+    }
+
+    /// Notes that the snapshot which is being received is that of `peer`.
+    pub(super) fn expect_snapshot(&mut self, peer: NodeId) {
+        self.incoming = self.peers.get(&peer).cloned().unwrap_or_default();
+    }
+
+    /// Adopts the history of a received snapshot, if one has advanced the node to the entry `end`.
+    pub(super) fn skip_to(&mut self, end: u64, storage: &Storage) {
+        if end > self.end {
+            let runs = core::mem::take(&mut self.incoming);
+            self.extend(runs, end);
+            self.store(storage);
+        }
+    }
+
+    /// Sends the history to all peers, if there is a new run or a new connection.
+    pub(super) fn announce(&mut self, links: &Links) {
+        let connections = links.iter().map(|(_, link)| link.connections()).sum();
+        let state = (connections, self.runs.last().map(|run| run.first));
+        if core::mem::replace(&mut self.announced, state) != state {
+            self.peers.retain(|peer, _| links.find(*peer).is_some());
+            links.iter().for_each(|(_, link)| self.send(link));
+        }
+    }
+
+    pub(super) fn send(&self, link: &Link) {
+        if link.is_connected() && has_history(link) {
+            let mut frame = PREFIX.to_vec();
+            self.runs.put(&mut frame);
+            link.push_urgent(&[&frame]);
+        }
+    }
+
+    /// Compares this node's history with that of a peer, whose message depends on the run `named`.
+    /// Returns `None` if the history with that run has not arrived.
+    fn compare_with(&mut self, peer: NodeId, named: Option<Run>) -> Option<Ordering> {
+        let theirs = self.peers.entry(peer).or_default();
+        if let Some(named) = named {
+            if end_of(theirs) < named.first || compare(theirs, &[named]).is_ne() {
+                return None;
+            }
+            // If `named` ends later, it continues the last run, since the two overlap and agree.
+            if let Some(last) = theirs.last_mut() {
+                last.last = last.last.max(named.last);
+            }
+        }
+
+        let order = compare(&self.runs, theirs);
+        if order.is_eq() && theirs.len() > 1 {
+            let compared = theirs.partition_point(|run| run.last <= self.end);
+            theirs.drain(..compared.min(theirs.len() - 1));
+        }
+        Some(order)
     }
 }
 
-#[test]
-fn only_a_later_decision_of_the_same_slot_overrules() {
-    let member = quorum::Member::new(0).unwrap();
-    let first = Ballot::first(paxos_core::Epoch::FIRST, member);
-    let second = first.next(member).unwrap();
-    let decided = |ballots: &[Ballot]| {
-        let mut decided = Decided::default();
-        for (slot, ballot) in (0..).zip(ballots) {
-            decided.push(slot, *ballot);
+impl Common {
+    /// Handles a peer's frame if it is a history, and returns whether it was one.
+    ///
+    /// # Errors
+    /// The peer contradicts what this node has committed.
+    pub(crate) fn receive_history(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<bool> {
+        let Some(mut rest) = frame.strip_prefix(&PREFIX) else {
+            return Ok(false);
+        };
+        match Vec::take(&mut rest) {
+            Ok(runs) => drop(self.decided.peers.insert(from, runs)),
+            Err(_) => self.metrics.bad_frames.inc(),
         }
-        decided
-    };
-    let own = decided(&[first, first]);
-    assert!(!own.is_overruled_by(&decided(&[first, first, second])));
-    let forked = decided(&[first, second]);
-    assert!(own.is_overruled_by(&forked) && !forked.is_overruled_by(&own));
+        self.shares_history(from, None).map(|_| true)
+    }
 
-    let mut bytes = Vec::new();
-    own.put(&mut bytes);
-    let fixture = b"\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0";
-    assert_eq!(bytes, fixture);
+    /// Whether the node may take a peer's message, which depends on the run `named`. A peer of an
+    /// earlier release is trusted.
+    ///
+    /// # Errors
+    /// The peer contradicts what this node has committed.
+    pub(super) fn shares_history(
+        &mut self,
+        peer: NodeId,
+        named: Option<Run>,
+    ) -> anyhow::Result<bool> {
+        match self.decided.compare_with(peer, named) {
+            Some(Ordering::Equal) => Ok(true),
+            Some(Ordering::Less) => {
+                let own = NodeId::new(self.settings.id);
+                Err(amnesia::stop_contradicted(&self.storage, own, peer))
+            }
+            Some(Ordering::Greater) | None => {
+                let link = self.links.find(peer);
+                Ok(link.is_some_and(|link| link.is_connected() && !has_history(link)))
+            }
+        }
+    }
 }

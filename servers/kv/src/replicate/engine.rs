@@ -178,6 +178,7 @@ impl Engine {
                 .tick(now, &mut self.raft, store, settings, links);
         }
         self.ask_for_reads(now);
+        self.record_commits();
 
         // Start the disk write first, so that it runs while the entries travel to the peers.
         self.persist();

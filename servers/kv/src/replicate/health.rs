@@ -10,8 +10,7 @@
 //!
 //! ```text
 //! ff ff ff ff | own health u8 | from a leader: its members' health, and that of each other shard
-//!             | the phase of its founding u8 | what it has decided    (not from commit 639d299d)
-//!             | the sound voters                                        (the same)
+//!             | the phase of its founding u8 | the sound voters       (not from commit 639d299d)
 //! ```
 
 use core::cell::RefCell;
@@ -19,8 +18,6 @@ use std::collections::BTreeMap;
 
 use quorum::NodeId;
 
-use super::amnesia;
-use super::decided::Decided;
 use super::founding::Founding;
 use super::info::RaftFacts;
 use super::replica::Replica;
@@ -57,9 +54,8 @@ struct Inner {
     shards: BTreeMap<u16, Members>,
     /// For how many more ticks the leader's verdicts hold.
     lease: u32,
-    /// The latest report that was sent, its list of sound voters, and how many connections had been
-    /// made by then.
-    sent: (Vec<u8>, Vec<u8>, u64),
+    /// The latest report that was sent, and how many connections had been made by then.
+    sent: (Vec<u8>, u64),
     /// The ticks since the last periodic report.
     ticks: u32,
     start: Start,
@@ -151,31 +147,20 @@ impl Monitor {
 }
 
 /// Handles a peer's frame if it is a health report, and returns whether it was one.
-///
-/// # Errors
-/// The peer contradicts what this node has applied.
-pub(crate) fn receive_report(
-    engine: &dyn Replica,
-    from: NodeId,
-    frame: &[u8],
-) -> anyhow::Result<bool> {
+pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> bool {
     let Some(mut rest) = frame.strip_prefix(&PREFIX) else {
-        return Ok(false);
+        return false;
     };
     let common = engine.common();
     let Ok((health, verdicts)) = Report::take(&mut rest) else {
         common.metrics.bad_frames.inc();
-        return Ok(true);
+        return true;
     };
 
     let inner = &mut *common.health.0.borrow_mut();
     // Reports of the earlier release end before these fields.
-    if let Ok((phase, decided)) = <(u8, Decided)>::take(&mut rest) {
+    if let Ok(phase) = u8::take(&mut rest) {
         inner.furthest_phase = inner.furthest_phase.max(phase);
-        if common.decided.is_overruled_by(&decided) {
-            let own = engine.identity().node;
-            return Err(amnesia::stop_contradicted(&common.storage, own, from));
-        }
     }
 
     // A node that can send but not receive falls behind, so it counts as silent.
@@ -194,7 +179,7 @@ pub(crate) fn receive_report(
         inner.members = members;
         inner.set(own_id, own_health);
     }
-    Ok(true)
+    true
 }
 
 /// Why no clients should be sent to this node now, if so.
@@ -268,19 +253,16 @@ pub(crate) fn tick(engine: &dyn Replica) {
     let mut frame = PREFIX.to_vec();
     report.put(&mut frame);
     common.founding.number().put(&mut frame);
-    let mut sound = Vec::new();
-    inner.soundness.sound_voters().put(&mut sound);
+    inner.soundness.sound_voters().put(&mut frame);
 
     // A report is due periodically, when it has changed, and after a new connection.
     let links = || common.links.iter().map(|(_, link)| link);
-    let sent = (frame, sound, links().map(|link| link.connections()).sum());
+    let sent = (frame, links().map(|link| link.connections()).sum());
     inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
     if inner.ticks == 0 || sent != inner.sent {
-        // The decisions change with each write, so they are left out of the comparison.
-        let mut decided = Vec::new();
-        common.decided.put(&mut decided);
         for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {
-            link.push_urgent(&[&sent.0, &decided, &sent.1]);
+            common.decided.send(link);
+            link.push_urgent(&[&sent.0]);
         }
         inner.sent = sent;
     }

@@ -78,7 +78,7 @@ const STOP_DELAY_MAX: Duration = Duration::from_secs(1);
 const ELECTION_DELAY: clocks::Duration = clocks::Duration::from_millis(1000);
 
 /// The room for the header that a message puts before a frame of the machine.
-const ENVELOPE_BYTES: usize = 16;
+const ENVELOPE_BYTES: usize = 40;
 
 /// How long clients wait for a leader after a change of members or leader, before they get an
 /// error.
@@ -162,7 +162,7 @@ impl Engine {
         // snapshot.
         common.log.withhold(restored.epoch_start);
 
-        Self {
+        let mut engine = Self {
             common,
             own: restored.own,
             group: restored.group,
@@ -198,7 +198,9 @@ impl Engine {
             has_deferred: false,
             successor: None,
             frame: vec![0; FRAME_BYTES_MAX - ENVELOPE_BYTES],
-        }
+        };
+        engine.record_decisions();
+        engine
     }
 
     fn now(&self) -> Instant {

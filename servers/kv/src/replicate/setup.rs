@@ -109,7 +109,11 @@ fn create_newcomer(
     }
 }
 
-fn join_raft(directory: &NewDirectory, settings: &Settings, group: GroupId) -> anyhow::Result<u32> {
+pub(super) fn join_raft(
+    directory: &NewDirectory,
+    settings: &Settings,
+    group: GroupId,
+) -> anyhow::Result<u32> {
     let window = vec![0; SMALL_WINDOW_BYTES];
     let config = settings.config(Timing::DEFAULT)?;
     let raft: Machine = Raft::join(config, group, window, seed(), Instant::ZERO)?;

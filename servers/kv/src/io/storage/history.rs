@@ -6,6 +6,7 @@
 //!   it before it serves clients.
 //! - `lineage`: the group that a restore or a recovery has replaced. A build of commit 639d299d
 //!   stored only that group's id, in hexadecimal, in `restored`.
+//! - `decided`: the terms of the entries in the snapshot, which members compare.
 //! - `pinned`: the peer address at which a recovered shard has to start first.
 
 use node_io::peer::{History, Lineage, Predecessor};
@@ -19,6 +20,7 @@ const BOOTSTRAP: &str = "bootstrap";
 const RESTORED: &str = "restored";
 pub(super) const LINEAGE: &str = "lineage";
 const PINNED: &str = "pinned";
+pub(crate) const DECIDED: &str = "decided";
 /// The file that records which phase a new group is in.
 pub(crate) const FOUNDING: &str = "founding";
 
@@ -139,7 +141,7 @@ pub fn predecessor(directory: &mut dyn Directory) -> Result<Option<ClusterId>, E
 /// Whether a file belongs to the node's current group, so that a node of a new group must not
 /// inherit it.
 pub(super) fn is_own(name: &str) -> bool {
-    [PEERS, LIVES, BOOTSTRAP, RESTORED, FOUNDING].contains(&stem(name))
+    [PEERS, LIVES, BOOTSTRAP, RESTORED, FOUNDING, DECIDED].contains(&stem(name))
 }
 
 /// A file's name without the suffix of a temporary file.

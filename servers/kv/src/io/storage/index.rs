@@ -28,6 +28,9 @@ pub trait Format: Debug + Sync {
     /// Calls `each` with the index and the encoding of every entry in a record, in ascending order.
     fn entries<'a>(&self, record: &'a [u8], each: &mut dyn FnMut(u64, &'a [u8]));
 
+    /// The Raft term of an encoded entry, or the Paxos ballot in which it was first proposed.
+    fn term(&self, entry: &[u8]) -> u64;
+
     /// Calls `each` with every operation in an encoded entry.
     fn operations<'a>(&self, entry: &'a [u8], each: &mut dyn FnMut(&'a [u8]));
 }
@@ -58,11 +61,12 @@ struct Cut {
     offset: u64,
 }
 
-/// The consecutive entries `first..=last`, whose latest copies are in the batch at `position`.
+/// The entries `first..=last` of one term, whose latest copies are in the batch at `position`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) first: u64,
     pub(super) last: u64,
+    term: u64,
     pub(super) position: Position,
 }
 
@@ -109,15 +113,18 @@ impl Index {
 
         // A record's indexes may have gaps, so split them into consecutive runs.
         let mut runs: Vec<Span> = Vec::new();
-        self.format
-            .entries(record, &mut |index, _| match runs.last_mut() {
-                Some(run) if run.last + 1 == index => run.last = index,
+        self.format.entries(record, &mut |index, entry| {
+            let term = self.format.term(entry);
+            match runs.last_mut() {
+                Some(run) if (run.last + 1, run.term) == (index, term) => run.last = index,
                 Some(_) | None => runs.push(Span {
                     first: index,
                     last: index,
+                    term,
                     position,
                 }),
-            });
+            }
+        });
         runs.into_iter().for_each(|run| self.insert(run));
     }
 
@@ -138,6 +145,12 @@ impl Index {
             }
         }
         self.spans.insert(new.last, new);
+    }
+
+    /// The first index, the last index and the term of each span, from the entry `first` on.
+    pub fn terms(&self, first: u64) -> impl Iterator<Item = (u64, u64, u64)> {
+        let spans = self.spans.range(first..);
+        spans.map(move |(_, span)| (span.first.max(first), span.last, span.term))
     }
 
     /// The cuts, the newest first.

@@ -29,6 +29,10 @@ impl Format for Numbered {
         }
     }
 
+    fn term(&self, _: &[u8]) -> u64 {
+        1
+    }
+
     fn operations<'a>(&self, entry: &'a [u8], each: &mut dyn FnMut(&'a [u8])) {
         each(entry);
     }

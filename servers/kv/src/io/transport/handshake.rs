@@ -3,7 +3,7 @@
 //! ```text
 //! hello:  has moved u8 | length u8, client address
 //! answer: latest version of operations u8 | latest version of frames of raft-core u8
-//!         | latest version of Paxos messages u8
+//!         | latest version of kv's own messages u8
 //! ```
 //!
 //! A later release may append to both.
@@ -60,7 +60,7 @@ pub struct Welcome {
     pub reads: Version,
     /// The latest version of frames of `raft-core` that it reads.
     pub frames: u8,
-    /// The latest version of the messages between Paxos nodes that it reads.
+    /// The latest version of kv's own messages, such as those between Paxos nodes, that it reads.
     pub messages: u8,
 }
 
@@ -69,7 +69,7 @@ impl Welcome {
     pub const OWN: Self = Self {
         reads: Version::LATEST,
         frames: wire::VERSION_MAX,
-        messages: 2,
+        messages: 3,
     };
 
     /// Encodes kv's part of the answer.

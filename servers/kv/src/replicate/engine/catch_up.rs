@@ -199,6 +199,10 @@ impl Transfer {
                 .index()
                 .cut(self.snapshot.last.index.value())?
                 .configuration;
+            if self.offset == 0 {
+                // The member takes the snapshot only with a history that reaches its end.
+                common.decided.send(link);
+            }
             link.push_frame(raft.lend_chunk(
                 to,
                 self.snapshot,

@@ -30,6 +30,11 @@ impl Format for Records {
         }
     }
 
+    fn term(&self, entry: &[u8]) -> u64 {
+        let entry = Entries::from_bytes(entry).iter(LogIndex::ZERO).next();
+        entry.map_or(0, |entry| entry.id.term.value().into())
+    }
+
     fn operations<'a>(&self, entry: &'a [u8], each: &mut dyn FnMut(&'a [u8])) {
         // Only the payload is used, so any starting index will do.
         for entry in Entries::from_bytes(entry).iter(LogIndex::ZERO) {

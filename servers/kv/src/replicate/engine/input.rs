@@ -5,12 +5,13 @@
 use anyhow::bail;
 use quorum::NodeId;
 use raft_core::error::FrameError;
-use raft_core::{Body, wire};
+use raft_core::{Body, EntryId, LogIndex, Piece, wire};
 use tracing::{debug, error, warn};
 
 use super::readiness::{Readiness, Room};
 use super::{Engine, amnesia};
 use crate::io::storage::Done;
+use crate::replicate::decided::Run;
 
 /// The precision of `Engine::leader_contact`. Within this time, further frames of the leader are
 /// not decoded a second time.
@@ -20,16 +21,17 @@ const CONTACT_PRECISION: clocks::Duration = clocks::Duration::from_millis(10);
 /// window is free.
 const HOLDING_BACK_SHARE: usize = 8;
 
+fn run_of(entry: EntryId) -> Run {
+    Run::single(entry.index.value(), entry.term.value().into())
+}
+
 impl Engine {
     /// Handles a frame from a peer.
     pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
-        if amnesia::intercept(
-            &self.raft,
-            &self.common.links,
-            &self.common.storage,
-            from,
-            frame,
-        )? {
+        let common = &mut self.common;
+        if !common.shares_history(from, None)?
+            || amnesia::intercept(&self.raft, &common.links, &common.storage, from, frame)?
+        {
             return Ok(());
         }
 
@@ -37,7 +39,7 @@ impl Engine {
         self.catch_up.observe_frame(from, frame);
         match self.raft.handle_frame(now, from, frame) {
             Ok(None) => {}
-            Ok(Some(chunk)) => self.catch_up.store(chunk, &self.common.storage),
+            Ok(Some(chunk)) => self.receive_chunk(from, chunk)?,
             Err(FrameError::Malformed(damage)) => {
                 warn!("a frame of node {from} is damaged: {damage}");
                 self.common.metrics.bad_frames.inc();
@@ -72,6 +74,32 @@ impl Engine {
             }
         }
         Ok(())
+    }
+
+    /// Stores a snapshot chunk if the snapshot is known to continue this node's committed log.
+    /// Otherwise the chunk is dropped, and the leader sends it again.
+    fn receive_chunk(&mut self, from: NodeId, chunk: Piece<'_>) -> anyhow::Result<()> {
+        self.record_commits();
+        let last = run_of(chunk.snapshot().last);
+        if self.common.shares_history(from, Some(last))? {
+            self.common.decided.expect_snapshot(from);
+            self.catch_up.store(chunk, &self.common.storage);
+        }
+        Ok(())
+    }
+
+    /// Extends this node's [history](crate::replicate::decided) to the commit index.
+    pub(super) fn record_commits(&mut self) {
+        let decided = &mut self.common.decided;
+        let base = self.raft.base();
+        decided.skip_to(base.index.value(), &self.common.storage);
+        decided.push(run_of(base));
+        while decided.end() < self.raft.commit().value()
+            && let Some(entry) = self.raft.entry(LogIndex::new(decided.end() + 1))
+        {
+            decided.push(run_of(entry.id));
+        }
+        decided.announce(&self.common.links);
     }
 
     /// Whether the window has enough room that the leader sends all the entries that it has.

@@ -21,6 +21,10 @@ pub(super) const BATCH_BYTES_MAX: usize = FRAME_BYTES_MAX - 256;
 /// The most writes of one batch.
 pub(super) const OPERATIONS_MAX: u64 = 0xffff;
 
+/// Stands for the ballot of a no-op or a stop in a [history](crate::replicate::decided). It is the
+/// highest, so that a member which has writes in that slot is the one that stops.
+pub(super) const WITHOUT_BALLOT: u64 = u64::MAX;
+
 const LENGTH_BYTES: usize = 4;
 
 /// The bytes of a slot: a batch of writes, or the next members in a stop. Clones share them.
@@ -86,6 +90,11 @@ impl<'a> Iterator for Operations<'a> {
         self.0 = rest;
         Some(operation)
     }
+}
+
+/// The ballot in which an encoded batch was first proposed, as a number with the same order.
+pub(super) fn first_ballot(batch: &[u8]) -> u64 {
+    u64::take(batch).map_or(WITHOUT_BALLOT, |(ballot, _)| ballot)
 }
 
 /// The version of operations that a peer must support to be sent this entry.

@@ -13,7 +13,7 @@ use clocks::Canonical;
 use paxos_core::Ballot;
 use raft_core::LogIndex;
 
-use super::batch::Operations;
+use super::batch::{Operations, WITHOUT_BALLOT, first_ballot};
 use super::state::State;
 use crate::io::storage::{Base, CUT_SIZE, Format};
 
@@ -60,6 +60,13 @@ impl Format for Records {
         while let Some((slot, entry)) = take_vote(&mut votes) {
             // Slots count from 0, and the indexes of the journal from 1.
             each(slot + 1, entry);
+        }
+    }
+
+    fn term(&self, entry: &[u8]) -> u64 {
+        match entry.split_at_checked(ENTRY_HEADER_BYTES) {
+            Some(([BATCH, ..], batch)) => first_ballot(batch),
+            Some(_) | None => WITHOUT_BALLOT,
         }
     }
 

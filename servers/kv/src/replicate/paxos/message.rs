@@ -5,7 +5,7 @@
 //! it lacks.
 //!
 //! ```text
-//! epoch u32 | decided u64 | kind u8 | frame, state, or piece of a snapshot
+//! epoch u32 | decided u64 | optionally: 9, last run | kind u8 | frame, state, or snapshot chunk
 //! ```
 
 use clocks::Canonical;
@@ -13,6 +13,9 @@ use paxos_core::Ballot;
 use raft_core::Snapshot;
 
 use super::state::{State, encode_snapshot, take_snapshot};
+use crate::io::transport::Link;
+use crate::replicate::decided::{Run, has_history};
+use crate::state::operation;
 
 /// The longest chunk of a snapshot.
 pub(super) const PIECE_BYTES_MAX: u64 = 512 * 1024;
@@ -27,6 +30,16 @@ pub(super) struct Progress {
     pub(super) epoch: u32,
     /// The first slot that the sender does not know to be decided.
     pub(super) decided: u64,
+    /// The last run of the sender's [history](crate::replicate::decided).
+    pub(super) last_run: Option<Run>,
+}
+
+impl Progress {
+    /// The part that the peer at this link can read.
+    pub(super) fn for_link(self, link: &Link) -> Self {
+        let last_run = self.last_run.filter(|_| has_history(link));
+        Self { last_run, ..self }
+    }
 }
 
 /// The content of a message.
@@ -58,13 +71,18 @@ const PIECE: u8 = 5;
 const TAKE_OVER: u8 = 6;
 const ACKNOWLEDGED: u8 = 7;
 const WAIVER: u8 = 8;
+const LAST_RUN: u8 = 9;
 
 /// Encodes a message without the bytes that a `Frame` or a `Piece` borrows. The caller sends those
 /// after the result, which saves a copy.
 pub(super) fn encode(progress: Progress, body: &Body<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(super::ENVELOPE_BYTES);
     out.extend_from_slice(&progress.epoch.to_be_bytes());
     out.extend_from_slice(&progress.decided.to_be_bytes());
+    if let Some(run) = progress.last_run {
+        out.push(LAST_RUN);
+        operation::Layout::put(&run, &mut out);
+    }
 
     match body {
         Body::Frame(_) => out.push(FRAME),
@@ -102,7 +120,12 @@ pub(super) fn encode(progress: Progress, body: &Body<'_>) -> Vec<u8> {
 /// Reads a message; `None` if it is damaged.
 pub(super) fn decode(bytes: &[u8]) -> Option<(Progress, Body<'_>)> {
     let (epoch, rest) = u32::take(bytes).ok()?;
-    let (decided, rest) = u64::take(rest).ok()?;
+    let (decided, mut rest) = u64::take(rest).ok()?;
+    let mut last_run = None;
+    if let Some(run) = rest.strip_prefix(&[LAST_RUN]) {
+        rest = run;
+        last_run = Some(operation::Layout::take(&mut rest).ok()?);
+    }
     let (kind, rest) = u8::take(rest).ok()?;
 
     let (body, rest) = match kind {
@@ -133,7 +156,11 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Progress, Body<'_>)> {
         _ => return None,
     };
 
-    let progress = Progress { epoch, decided };
+    let progress = Progress {
+        epoch,
+        decided,
+        last_run,
+    };
     rest.is_empty().then_some((progress, body))
 }
 
@@ -146,9 +173,10 @@ mod tests {
 
     #[test]
     fn messages_round_trip_and_truncated_ones_cause_no_panic() {
-        let progress = Progress {
+        let mut progress = Progress {
             epoch: 3,
             decided: 70_000,
+            last_run: None,
         };
         let snapshot = Snapshot {
             size: 9,
@@ -168,6 +196,10 @@ mod tests {
         let epoch = paxos_core::Epoch::new(3).unwrap();
         let waiver = Body::Waiver(Ballot::first(epoch, quorum::Member::new(1).unwrap()));
         assert_eq!(encode(progress, &waiver), fixture);
+        assert_eq!(decode(fixture), Some((progress, waiver.clone())));
+        progress.last_run = Some(Run::single(5, 7));
+        let fixture = b"\x09\x05\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x02";
+        assert_eq!(encode(progress, &Body::Ask)[12..], *fixture);
 
         for (body, payload) in [
             (waiver, &b""[..]),

@@ -3,11 +3,12 @@
 use std::time::Instant as Clock;
 
 use anyhow::anyhow;
-use paxos_core::multi::{FrameError, Slot};
+use paxos_core::multi::{Entry, FrameError, Slot};
 use quorum::NodeId;
 use tracing::{debug, info, warn};
 
 use super::Engine;
+use super::batch::{WITHOUT_BALLOT, first_ballot};
 use super::machine::{self, write_index};
 use super::message::{self, Body, PIECE_BYTES_MAX, Progress};
 use super::send::send;
@@ -15,6 +16,7 @@ use super::state::{Members, State};
 use crate::io::storage::Done;
 use crate::replicate::amnesia;
 use crate::replicate::common::LOADING;
+use crate::replicate::decided::Run;
 use crate::replicate::engine::readiness::Readiness;
 
 impl Engine {
@@ -25,6 +27,9 @@ impl Engine {
             self.common.metrics.bad_frames.inc();
             return Ok(());
         };
+        if !self.common.shares_history(from, sender.last_run)? {
+            return Ok(());
+        }
         if self.state.members.find(from).is_some() {
             self.peer_progress.insert(from, sender);
         }
@@ -68,6 +73,10 @@ impl Engine {
                 // A node that has applied the stop can enter the next epoch without a snapshot.
                 if self.is_newer(&state) && self.next_epoch.is_none() {
                     let fetch = self.transfer.begin(from, state);
+                    // A snapshot that is loading keeps its history: `is_newer` refuses all others.
+                    if fetch.is_some() {
+                        self.common.decided.expect_snapshot(from);
+                    }
                     self.send_all(fetch);
                 }
             }
@@ -137,6 +146,7 @@ impl Engine {
                 self.common.metrics.dropped.inc();
             }
         }
+        self.record_decisions();
 
         // A member should soon know the decided slots that it has acknowledged. If it does not, it
         // may have lost them.
@@ -204,7 +214,32 @@ impl Engine {
             }
             Done::Saved(saved) => self.common.log.saved(saved),
         }
+        self.record_decisions();
         Ok(())
+    }
+
+    /// Extends this node's [history](crate::replicate::decided) over the decided slots. This must
+    /// follow each input to the machine, before a message tells a peer of those slots.
+    pub(super) fn record_decisions(&mut self) {
+        let decided = &mut self.common.decided;
+        let applied = self.applied.number();
+        decided.skip_to(applied, &self.common.storage);
+
+        // Slots after a stop never take effect, and the next epoch decides them anew.
+        let entry_in = |slot| self.machine.vote(Slot::new(slot)).map(|(_, entry)| entry);
+        let follows_stop =
+            |slot| slot > applied && matches!(entry_in(slot - 1), Some(Entry::Stop(_)));
+        while decided.end() < self.machine.chosen().number()
+            && !(self.machine.is_over() || follows_stop(decided.end()))
+            && let Some(entry) = entry_in(decided.end())
+        {
+            let ballot = match entry {
+                Entry::Command(batch) => first_ballot(batch.bytes()),
+                Entry::Noop | Entry::Stop(_) => WITHOUT_BALLOT,
+            };
+            decided.push(Run::single(decided.end() + 1, ballot));
+        }
+        decided.announce(&self.common.links);
     }
 
     /// Whether the offered snapshot is newer than our state, and can be loaded now.

@@ -18,6 +18,7 @@ impl Engine {
         Progress {
             epoch: self.state.members.epoch(),
             decided: self.machine.chosen().number(),
+            last_run: self.common.decided.last_run(),
         }
     }
 
@@ -91,7 +92,7 @@ impl Engine {
             };
 
             let parts = [
-                &message::encode(progress, &Body::Frame(&[]))[..],
+                &message::encode(progress.for_link(link), &Body::Frame(&[]))[..],
                 frame.bytes,
             ];
             if may_overtake(frame.bytes) {
@@ -170,5 +171,5 @@ pub(super) fn send(links: &Links, progress: Progress, to: NodeId, body: &Body<'_
         | Body::Waiver(_)
         | Body::Acknowledged { .. } => &[],
     };
-    link.push_parts(&[&message::encode(progress, body), payload]);
+    link.push_parts(&[&message::encode(progress.for_link(link), body), payload]);
 }

@@ -24,7 +24,9 @@ use crate::state::store::FETCHED_MAX;
 impl Engine {
     /// Does all work that is due. Returns whether deferred requests should be retried.
     pub(super) fn turn(&mut self) -> anyhow::Result<bool> {
-        // This comes first, so that an epoch does not end in the turn that applies its stop. That
+        self.common.decided.announce(&self.common.links);
+
+        // This comes early, so that an epoch does not end in the turn that applies its stop. That
         // turn must still announce the decision.
         self.end_epoch()?;
 
@@ -125,7 +127,6 @@ impl Engine {
             let (ballot, operations) = batch
                 .read()
                 .with_context(|| format!("cannot read slot {}", slot.number()))?;
-            self.common.decided.push(slot.number(), ballot);
             // No pending write has term zero, so another node's batch acknowledges none.
             let term = if Some(ballot.member()) == own_rank {
                 super::term_of(ballot)

@@ -17,12 +17,12 @@ impl Node {
         let mut engine = self.engine.borrow_mut();
         let mut is_heard = false;
 
-        // Health reports are handled here. They do not count as contact, because they do not show
-        // that their sender still leads or follows.
+        // Histories and health reports are handled here. They do not count as contact, because they
+        // do not show that their sender still leads or follows.
         for frame in peer::frames(frames) {
-            match health::receive_report(&**engine, peer, frame) {
-                Ok(false) => {}
-                Ok(true) => continue,
+            match engine.common_mut().receive_history(peer, frame) {
+                Ok(false) if !health::receive_report(&**engine, peer, frame) => {}
+                Ok(_) => continue,
                 Err(contradicted) => return self.record_failure(Err(contradicted)),
             }
             if !is_heard {
