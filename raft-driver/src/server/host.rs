@@ -59,7 +59,6 @@ mod probes;
 mod requests;
 mod runtime;
 mod setup;
-mod short_turn_switch;
 mod status;
 mod table;
 pub(crate) mod task;

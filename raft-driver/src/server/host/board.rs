@@ -111,15 +111,6 @@ impl Board {
         self.post(|mail| mail.done.push(task));
     }
 
-    /// Adds a finished task without waking the loop. A call of [`wake`](Self::wake) has to follow.
-    pub(super) fn leave_done(&self, task: Task) {
-        lock(&self.mailbox).mail.done.push(task);
-    }
-
-    pub(super) fn wake(&self) {
-        self.post(|_| {});
-    }
-
     pub(super) fn post_call(&self, host_call: HostCall, reply: Reply, timeout: Duration) {
         self.post(|mail| mail.calls.push((host_call, reply, timeout)));
         // The host may have stopped meanwhile. The loop sets its reason to stop before it empties

@@ -254,20 +254,10 @@ impl Node {
             Packet::Frame(group, frame) => {
                 if let Some(&slot) = self.table.slots.get(&group) {
                     let handle = |replica: &mut Hosted, turn: Turn<'_>| {
-                        let may_be_short =
-                            super::short_turn_switch::is_on(1) && !replica.is_matched(from);
-                        let first = Turn {
-                            link: &mut *turn.link,
-                            frame: &mut *turn.frame,
-                            budget: &mut *turn.budget,
-                            ..turn
-                        };
-                        replica.handle_frame(first, from, frame)?;
-                        let is_short = may_be_short && replica.is_matched(from);
-                        Ok(is_short.then(|| replica.serve_briefly(turn)).flatten())
+                        replica.handle_frame(turn, from, frame)
                     };
-                    let served = self.table.call(slot, (now, link), handle);
-                    self.table.finish_input(slot, served);
+                    self.table.call(slot, (now, link), handle);
+                    self.table.schedule(slot);
                 }
             }
         }

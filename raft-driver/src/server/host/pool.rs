@@ -6,7 +6,6 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::mem;
 use std::sync::{Arc, PoisonError};
 
 use clocks::{Duration, Instant};
@@ -28,10 +27,6 @@ struct State {
     threads: usize,
     /// How many threads are waiting for a task.
     idle: usize,
-    /// A waiting thread has been notified, and has not woken yet.
-    is_notified: bool,
-    /// Results are on the board, for which the event loop has not been woken.
-    has_left_results: bool,
     /// How many tasks have begun.
     begun: u64,
     /// The threads end once the queue is empty.
@@ -136,28 +131,12 @@ fn work((mutex, wakeup): &(Mutex<State>, Condvar), board: &Board, usual: usize) 
         if let Some(task) = state.queue.pop_front() {
             state.begun += 1;
             let has_more = !state.queue.is_empty() && state.idle > 0;
-            let is_on = super::short_turn_switch::is_on(2);
-            let has_more = has_more && !(mem::replace(&mut state.is_notified, true) && is_on);
             drop(state);
             // Pass the notification on before running the task, which may hang.
             if has_more {
                 wakeup.notify_one();
             }
-            // Waking the loop costs more than applying a few commands, so it is woken once for all
-            // of them. If a later task hangs, the pool's watch wakes it.
-            let task = task.run();
-            let may_wait = is_on && matches!(&task, Task::Job(_, job) if job.has_only_applied());
-            if may_wait {
-                board.leave_done(task);
-            } else {
-                board.post_done(task);
-            }
-            state = lock(mutex);
-            state.has_left_results |= may_wait;
-            continue;
-        } else if mem::take(&mut state.has_left_results) {
-            drop(state);
-            board.wake();
+            board.post_done(task.run());
             state = lock(mutex);
             continue;
         } else if state.is_over {
@@ -169,7 +148,6 @@ fn work((mutex, wakeup): &(Mutex<State>, Condvar), board: &Board, usual: usize) 
         let (guard, waited) = waited.unwrap_or_else(PoisonError::into_inner);
         state = guard;
         state.idle -= 1;
-        state.is_notified = false;
         if waited.timed_out() && state.queue.is_empty() && state.threads > usual {
             state.threads -= 1;
             return;

@@ -32,8 +32,7 @@ use crate::server::{Error, Stop, Waiting};
 /// How soon a replica retries a link that was busy.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
 
-/// A map by slot or by group id. Each command needs about a hundred look-ups, which is too many for
-/// a tree.
+/// A map by slot or by group id. Each input and each turn looks its replica up several times.
 type NumberMap<V> = HashMap<u32, V, BuildHasherDefault<NumberHasher>>;
 
 /// A multiplicative hash. It needs no random key, because the catalog chooses the numbers, and it
@@ -182,15 +181,6 @@ impl Table {
             self.ready.push_back(slot);
         }
         Some(entry)
-    }
-
-    /// Sets the timer that a short turn has returned, or else queues the replica for a full turn.
-    pub(super) fn finish_input(&mut self, slot: u32, served: Option<(Option<Instant>, bool)>) {
-        if let Some((Some(due), false)) = served {
-            self.set_timer(slot, due);
-        } else {
-            self.schedule(slot);
-        }
     }
 
     pub(super) fn poll_timeout(&self) -> Instant {

@@ -11,7 +11,6 @@ mod clock;
 mod condition;
 mod exports;
 mod placement;
-mod short_turn;
 mod window;
 
 use std::io;

@@ -306,13 +306,6 @@ impl Node {
         match self.table.entries.get_mut(&slot) {
             Some(entry) if entry.replica.is_some() => {
                 let now = self.now;
-                if crate::server::host::short_turn_switch::is_on(1) && job.kind() == 0 {
-                    let served = self.table.call(slot, (now, link), |replica, turn| {
-                        replica.handle_mail(now, Mail::Done(job))?;
-                        Ok(replica.serve_briefly(turn))
-                    });
-                    return self.table.finish_input(slot, served);
-                }
                 let has_only_applied = job.has_only_applied();
                 let needs_turn = self.table.call(slot, (now, link), |replica, _| {
                     replica.handle_mail(now, Mail::Done(job))?;
