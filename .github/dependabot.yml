@@ -4,6 +4,7 @@ updates:
     directories:
       - /
       - /examples/firmware
+      - /examples/grpc
       - /examples/nrf52840
       - /examples/templates
       - /fuzz
