@@ -36,6 +36,8 @@ jobs:
             command: cargo xtask files s3-clients mishaps deploy
           - name: manual
             command: cargo xtask clients course c-api c-samples ntp playground
+          - name: grpc
+            command: cargo xtask grpc
           - name: models
             command: cargo xtask simulate simulate-long proof loom
           - name: firmware
@@ -45,7 +47,7 @@ jobs:
           - name: fuzz
             command: cargo xtask corpora fuzz
           - name: packages
-            command: cargo xtask package release
+            command: cargo xtask package release lowest-versions
     uses: ./.github/workflows/linux.yml
     with:
       name: ${{ matrix.name }}

@@ -14,10 +14,12 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::book::markdown;
 use crate::outside;
-use crate::tools::{self, Context};
+use crate::tools::{self, Context, Scratch};
 use crate::workspace::{self, Package};
 
 const PLACEHOLDER: &str = "OWNER/REPOSITORY";
+/// An empty feature of every library, which other crates of the same names lack.
+pub(crate) const MARKER: &str = "_quorate";
 /// What a README says after its first dependency line.
 const CHECKOUT_COMMENT: &str = "   # QUORATE is the path of your checkout";
 
@@ -58,6 +60,25 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
         stage.join("Cargo.toml").display()
     );
     Ok(())
+}
+
+/// The step `lowest-versions`. Cargo keeps any version in a user's lock file that a manifest
+/// allows. The workspace of a release has only the libraries, so no server raises a version there.
+pub(crate) fn lowest_versions(context: &Context) -> Result<()> {
+    let scratch = Scratch::new("lowest-versions")?;
+    let copy = Context {
+        root: context.root.clone(),
+        target: scratch.path().to_owned(),
+        ..*context
+    };
+    Release::new(&copy, env!("CARGO_PKG_VERSION"))?.stage()?;
+    let stage = folder(&copy);
+    fs::remove_file(stage.join("Cargo.lock"))?;
+    let mut cargo = context.cargo(&["check", "--workspace", "--all-features"]);
+    cargo.args(["-Zdirect-minimal-versions", "-Zavoid-dev-deps"]);
+    cargo.env("RUSTC_BOOTSTRAP", "1");
+    cargo.env("CARGO_TARGET_DIR", context.target.join("lowest-versions"));
+    context.run(cargo.current_dir(stage))
 }
 
 /// The workspace from which the packages are published.
@@ -175,9 +196,12 @@ impl<'a> Release<'a> {
         Ok(())
     }
 
-    /// Makes the `cargo add` lines of a text name the packages.
+    /// Makes the `cargo add` lines of a text name the packages, which need no [`MARKER`].
     fn for_registry(&self, text: &str) -> String {
-        let text = text.replace(CHECKOUT_COMMENT, "");
+        let text = text
+            .replace(CHECKOUT_COMMENT, "")
+            .replace(&format!(" --features {MARKER}"), "")
+            .replace(&format!(",{MARKER}"), "");
         self.libraries.iter().fold(text, |text, library| {
             text.replace(&path_option(library), &package_name(&library.name))
         })
@@ -208,7 +232,6 @@ impl<'a> Release<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::Scratch;
 
     const ADDRESS: &str = "https://example.org/quorate";
 
@@ -254,7 +277,7 @@ mod tests {
             commit: "c0".into(),
         };
         let text = format!(
-            "cargo add --path \"$QUORATE/examples/resp\" -F a{CHECKOUT_COMMENT}\n\
+            "cargo add --path \"$QUORATE/examples/resp\" -F a,{MARKER}{CHECKOUT_COMMENT}\n\
              [a](#a) [b](../b.md#c) ![d](d.svg) [e](https://example.com)\n"
         );
         let expected = format!(

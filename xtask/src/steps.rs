@@ -22,6 +22,7 @@ use crate::mutation;
 use crate::outside;
 use crate::playground;
 use crate::proof;
+use crate::release;
 use crate::s3_clients;
 use crate::scripts;
 use crate::simulate;
@@ -125,6 +126,11 @@ pub(crate) const STEPS: &[Step] = &[
         run: deploy::step,
     },
     Step {
+        word: "grpc",
+        what: "the gRPC example has no warnings, and survives the mishaps of identity",
+        run: grpc,
+    },
+    Step {
         word: "clients",
         what: "client libraries for Python, JavaScript and Rust do their everyday work with kv servers",
         run: clients::step,
@@ -178,6 +184,11 @@ pub(crate) const STEPS: &[Step] = &[
         word: "release",
         what: "the README's map and a no_std program run with a release's packages, from a local registry",
         run: outside::release_step,
+    },
+    Step {
+        word: "lowest-versions",
+        what: "every library compiles with the lowest versions that it declares of its dependencies",
+        run: release::lowest_versions,
     },
     Step {
         word: "bare-metal",
@@ -267,11 +278,13 @@ pub(crate) const LONG: &[&str] = &[
     "slow-tests",
     "features",
     "s3-clients",
+    "grpc",
     "clients",
     "course",
     "doc",
     "bench",
     "release",
+    "lowest-versions",
     "templates",
     "big-endian",
     "boards",
@@ -300,9 +313,12 @@ pub(crate) const CORE_CRATES: [&str; 10] = [
 /// The crates of async firmware. They are also checked for the Cortex-M4, where most of it runs.
 const ASYNC_CRATES: [&str; 3] = ["links", "raft-driver", "replication-driver"];
 
+const GRPC: &str = "examples/grpc";
+
 /// Workspaces of their own, in which cargo has to be called separately.
-const OTHER_WORKSPACES: [&str; 4] = [
+const OTHER_WORKSPACES: [&str; 5] = [
     "examples/firmware",
+    GRPC,
     templates::SUPERSEDED,
     templates::FOLDER,
     "fuzz",
@@ -336,6 +352,17 @@ fn storm(context: &Context) -> Result<()> {
     }
     let mut cargo = unit::slow_tests(context, "all")?;
     context.stream(cargo.args(["fault_test::a_write_to_a_frozen_slot", "--", "--ignored"]))
+}
+
+fn grpc(context: &Context) -> Result<()> {
+    let cargo = |line: &str| {
+        let mut cargo = context.cargo(&Vec::from_iter(line.split(' ')));
+        cargo.current_dir(context.root.join(GRPC));
+        cargo.env("CARGO_TARGET_DIR", context.target.join("grpc"));
+        cargo
+    };
+    context.run(&mut cargo("clippy --locked --all-targets -- -Dwarnings"))?;
+    context.stream(&mut cargo("test --locked"))
 }
 
 fn bare_metal(context: &Context) -> Result<()> {
@@ -423,7 +450,9 @@ fn ntp(context: &Context) -> Result<()> {
 fn loom(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test"]);
     cargo.args(unit::OPTIMISED);
-    cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg quorate_loom");
+    cargo
+        .args(LOOM.split(' '))
+        .env("RUSTFLAGS", "--cfg quorate_loom");
     context.stream(cargo.env("CARGO_TARGET_DIR", context.target.join("loom")))
 }
 

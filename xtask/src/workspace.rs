@@ -139,6 +139,23 @@ mod tests {
         assert_eq!(tested(&context).unwrap().len(), count);
     }
 
+    /// A lock file covers every `cfg`, so only a feature keeps a dependency out of it.
+    #[test]
+    fn loom_stays_out_of_the_lock_files_of_users() {
+        let context = Context::from_environment(false).unwrap();
+        let mut cargo = context.cargo(&["tree", "--target=all", "--edges=no-dev", "--depth=1"]);
+        for library in libraries(&context).unwrap() {
+            cargo.args(["-p", &library.name]);
+            for feature in library.features.keys().filter(|name| *name != "_loom") {
+                cargo.arg(format!("--features={}/{feature}", library.name));
+            }
+        }
+        let output = cargo.arg("--no-dedupe").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let tree = String::from_utf8(output.stdout).unwrap();
+        assert!(!tree.contains(" loom v"), "put it behind `_loom`:\n{tree}");
+    }
+
     #[test]
     fn libraries_are_found_and_programs_and_test_crates_are_not() {
         let context = Context::from_environment(false).unwrap();

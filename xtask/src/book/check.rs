@@ -1,6 +1,8 @@
-//! Finds broken links, pages that the book lacks, and Rust blocks that no test compiles.
+//! Finds broken links, pages that the book lacks, Rust blocks that no test compiles, and dependency
+//! lines that are not safe to package.
 
 use super::{Files, SUMMARY, chapters, files_in, markdown};
+use crate::release::MARKER;
 
 const GUIDE_TESTS: &str = "test-support/manual/tests/pages.rs";
 
@@ -16,10 +18,15 @@ const ONE_OTHER_BLOCK: [&str; 3] = [
 pub(super) fn findings(files: &Files) -> Vec<String> {
     let (mut findings, chapters) = (Vec::new(), chapters(files));
     for (page, text) in files {
-        if !page.ends_with(".md") || text.is_empty() {
+        let mut report = |what: String| findings.push(format!("{page}: {what}"));
+        let is_page = page.ends_with(".md");
+        let is_shown = |line: &&str| is_page || line.starts_with("//!");
+        for line in text.lines().filter(is_shown).filter(is_unmarked) {
+            report(format!("add the feature {MARKER} to `{line}`"));
+        }
+        if !is_page || text.is_empty() {
             continue;
         }
-        let mut report = |what: String| findings.push(format!("{page}: {what}"));
         if !chapters.contains(page) && page != SUMMARY && !page.contains("/tests/") {
             report(format!("add it to {SUMMARY}"));
         }
@@ -44,6 +51,13 @@ pub(super) fn findings(files: &Files) -> Vec<String> {
         }
     }
     findings
+}
+
+/// Whether a line adds a library from a checkout or a git URL without [`MARKER`]. The user's
+/// `cargo package` would replace that library with the registry's crate of the same name.
+fn is_unmarked(line: &&str) -> bool {
+    let is_local = line.contains("--path ") || line.contains("--git ");
+    line.contains("cargo add ") && is_local && !line.contains(MARKER)
 }
 
 fn untested_blocks(files: &Files, page: &str) -> usize {
@@ -99,6 +113,8 @@ mod tests {
             ("docs/a.md", "![a](gone.svg)", "gone.svg does not exist"),
             ("docs/a.md", "[a](../../b)", "../../b does not exist"),
             ("docs/a.md", "[a](../b#hidden)", "no heading #hidden"),
+            ("docs/a.md", "cargo add --dev --path b", "add the feature"),
+            ("b/src/c.rs", "//! cargo add --git URL b", "add the feature"),
             ("docs/new.md", "# New", "docs/new.md: add it to"),
             (GUIDE_TESTS, "", "docs/a.md: a Rust block"),
             ("b/src/lib.rs", "", "b/README.md: a Rust block"),

@@ -11,11 +11,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 
 use super::{User, VERSION};
-use crate::release::{self, Release};
+use crate::release::{self, MARKER, Release};
 use crate::tools;
 use crate::workspace::Package;
 
-const MARKER: &str = "_quorate";
 const LICENSES: [&str; 2] = ["LICENSE-MIT", "LICENSE-APACHE"];
 /// Not the checkout's version, so that a manifest which keeps that one fails.
 const RELEASE_VERSION: &str = "0.1.999";
@@ -71,6 +70,9 @@ fn manifest_findings(library: &Package, libraries: &[Package]) -> Vec<String> {
     let mut findings = Vec::new();
     if library.metadata["metadata"]["docs"]["rs"]["all-features"] != true {
         findings.push("[package.metadata.docs.rs] lacks `all-features = true`".to_owned());
+    }
+    if !library.features.contains_key(MARKER) {
+        findings.push(format!("it lacks the feature {MARKER}"));
     }
     for feature in ["defmt", "serde"] {
         if library.is_no_std && !library.features.contains_key(feature) {
