@@ -423,8 +423,8 @@ pub(crate) fn check_size(members: usize) -> io::Result<()> {
         Ok(())
     } else {
         Err(invalid_input(format!(
-            "the list has {members} members, and may have at most {MEMBERS_MAX}; add further members \
-             to the running cluster"
+            "the list has {members} members, and may have at most {MEMBERS_MAX}; a node learns of the \
+             others from the cluster, to which `add` and `add_learner` add more"
         )))
     }
 }

@@ -164,7 +164,7 @@ impl fmt::Display for Refusal {
                 write!(
                     f,
                     "a cluster has at most {most} members, and only {earlier} while a member runs \
-                     an earlier release or a voter has not answered this leader; remove, upgrade \
+                     an earlier release or has not answered this leader; remove, upgrade \
                      or start that member first"
                 )
             }

@@ -14,7 +14,7 @@ const OVERHEAD_BYTES: usize = 1024;
 const COMMAND_BYTES_LIMIT: usize = 32 << 20;
 /// A transport accepts frames of this length, whatever its own node's settings are.
 pub(super) const FRAME_BYTES_LIMIT: usize = COMMAND_BYTES_LIMIT + OVERHEAD_BYTES;
-const PRIORITY_DEFAULT: u8 = 100;
+pub(super) const PRIORITY_DEFAULT: u8 = 100;
 
 /// Timeouts and limits. The defaults suit servers on one network. Give all members the same ones,
 /// apart from the priority. They can be changed by a rolling restart.

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use raft_core::EntryId;
+use raft_core::{EntryId, LogIndex};
 use serde::{Deserialize, Serialize};
 
 /// How many terms are kept. A member that has missed more elections installs without the check.
@@ -19,6 +19,11 @@ pub(crate) struct Terms(VecDeque<(u64, u32)>);
 impl Terms {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The first known index of the latest term.
+    pub(super) fn latest_start(&self) -> Option<LogIndex> {
+        self.0.back().map(|(index, _)| LogIndex::new(*index))
     }
 
     /// Whether the term of this entry has been noted.
@@ -51,8 +56,7 @@ impl Terms {
 
 #[test]
 fn terms_keep_their_bytes_and_contradict_only_another_log() {
-    let id =
-        |index, term| EntryId::new(raft_core::LogIndex::new(index), raft_core::Term::new(term));
+    let id = |index, term| EntryId::new(LogIndex::new(index), raft_core::Term::new(term));
     let mut terms = Terms::default();
     for entry in [id(5, 1), id(6, 1), id(300, 4)] {
         terms.note(entry);

@@ -26,6 +26,7 @@ use crate::server::call::{Phase, Reply, Slot, answer};
 use crate::server::envelope::{self, Verdict};
 use crate::server::prelude::*;
 use crate::server::roster::{Change, Listing, Roster};
+use crate::server::settings::PRIORITY_DEFAULT;
 use crate::server::{Error, Event, Refusal, Waiting};
 
 /// The reasons in [`DriverMessage::Refused`].
@@ -83,10 +84,11 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
         |node| find_member(raft, node).is_some_and(|member| member.standing == Standing::Voter);
     let voters =
         Env::followers(raft).filter(|(node, _)| may_lead(*node) && env.is_heard(raft, *node));
+    let priority = |node| env.summary(node)?.priority;
     let best = voters.max_by_key(|(node, progress)| {
         (
             is_sound(env, raft, *node),
-            env.summary(*node).and_then(|summary| summary.priority),
+            priority(*node).unwrap_or(PRIORITY_DEFAULT),
             progress.matched,
             progress.contact,
         )
@@ -122,18 +124,18 @@ pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict
                 return Verdict::Postponed;
             }
         }
-        Some((Change::Add(..), ..)) if can_all_hold_more(raft) => return Verdict::Enlarged,
+        Some((Change::Add(..), ..)) if can_all_hold_more(env, raft) => return Verdict::Enlarged,
         Some(_) | None => {}
     }
     Verdict::Accepted
 }
 
-/// Whether all members can hold more than seven. A learner that has not answered yet, or is down,
-/// does not keep the others from growing.
-fn can_all_hold_more(raft: &Machine) -> bool {
+/// Whether all members can hold more than seven. A learner that was added just now has not said
+/// so yet, and must not make the next addition fail.
+fn can_all_hold_more(env: &Env, raft: &Machine) -> bool {
     let can_hold_more = |member: Seat| match raft.members_max(member.identity.node) {
         Some(members_max) => members_max > MEMBERS_MAX,
-        None => member.standing == Standing::Learner,
+        None => member.standing == Standing::Learner && env.is_heard(raft, member.identity.node),
     };
     raft.members().count() > MEMBERS_MAX || raft.members().all(can_hold_more)
 }

@@ -10,13 +10,15 @@
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::Term;
 
 use super::Replica;
-use super::env::{Backoff, Env};
+use super::env::Env;
 use super::membership::{is_settled, voters};
 use super::peers::bit_of;
 use super::soundness::is_sound;
 use crate::server::Machine;
+use crate::server::roster::Roster;
 
 /// A member is steady after this many of the longest election timeouts.
 const STEADY_TIMEOUTS: u64 = 10;
@@ -31,10 +33,11 @@ pub(super) struct Preference {
     last_ready: Instant,
     /// Whether this node led at the last review, and was not handing over.
     was_leader: bool,
-    /// An operator's transfer stands until this instant.
+    /// This node begins no transfer before this instant. So an operator's transfer stands.
     held_until: Instant,
-    /// Delays the next transfer, because one that fails holds up commands.
-    retry: Backoff,
+    /// The term and the time of this node's last transfer. One that fails holds up commands, so it
+    /// is not repeated soon.
+    tried: Option<(Term, Instant)>,
 }
 
 fn steady_time(env: &Env, doublings: u32) -> Duration {
@@ -72,7 +75,9 @@ impl Preference {
 }
 
 /// At the leader: the best voter whose priority is above this node's, and that could lead now.
-fn preferred(env: &Env, raft: &Machine) -> Option<NodeId> {
+fn preferred(env: &Env, raft: &Machine, list: &Roster) -> Option<NodeId> {
+    // The previous leader may have died just now, and still look sound. It lacks this term.
+    let caught_up = env.caught_up_index().max(list.terms.latest_start()?);
     let rank = |node| {
         let summary = env.summary(node)?;
         let priority = summary.priority?;
@@ -82,7 +87,7 @@ fn preferred(env: &Env, raft: &Machine) -> Option<NodeId> {
         let heard = voters(raft).filter(|voter| env.is_heard(raft, *voter));
         let missed = heard.fold(0, |bits, voter| bits | bit_of(raft, voter)) & summary.unheard;
         let matched = raft.matched(node)?;
-        let can_lead = missed == 0 && matched >= env.caught_up_index();
+        let can_lead = missed == 0 && matched >= caught_up;
         (can_lead && is_sound(env, raft, node)).then_some((priority, matched, node))
     };
     voters(raft).filter_map(rank).max().map(|(.., node)| node)
@@ -107,24 +112,23 @@ impl Replica {
         }
         if self.membership.transfer.is_some() {
             preference.held_until = env.now.saturating_add(steady_time(env, 0));
-        }
-        if !raft.is_leader() {
-            preference.retry = Backoff::default();
+            preference.was_leader = false;
         }
 
+        let is_recent = |(term, at)| term == raft.term() && env.since(at) < steady_time(env, 0);
         // With the current list, this node has delivered any transfer that made it the leader.
         if is_ready
             && preference.was_leader
             && env.now >= preference.held_until
-            && preference.retry.is_over(env)
-            && self.membership.current_list(raft).is_some()
+            && !preference.tried.is_some_and(is_recent)
+            && let Some(list) = self.membership.current_list(raft)
             && is_settled(raft)
-            && let Some(to) = preferred(env, raft)
+            && let Some(to) = preferred(env, raft, list)
             && raft.transfer(env.now, to).is_ok()
         {
             tracing::info!("this leader hands over to node {to}, which has a higher priority");
             preference.was_leader = false;
-            preference.retry.fail(env);
+            preference.tried = Some((raft.term(), env.now));
         }
     }
 }
