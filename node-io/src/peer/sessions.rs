@@ -186,6 +186,9 @@ pub struct Sessions<P: Port> {
     outgoing: BTreeMap<NodeId, Outgoing<P::Remote>>,
     /// The probes that wait for their answers.
     probes: Vec<Session<P::Remote>>,
+    /// The number of each member's last accepted session, if that has timed out. Its pings may only
+    /// have waited behind a long frame that travels apart, and is still to arrive.
+    timed_out: BTreeMap<NodeId, u64>,
 }
 
 impl<P: Port> Sessions<P> {
@@ -200,6 +203,7 @@ impl<P: Port> Sessions<P> {
             incoming: BTreeMap::new(),
             outgoing: BTreeMap::new(),
             probes: Vec::new(),
+            timed_out: BTreeMap::new(),
         }
     }
 
@@ -256,13 +260,19 @@ impl<P: Port> Sessions<P> {
 
         // Members are dialled even while there are no frames for them.
         let members = self.peers.state().members.clone();
-        members
-            .into_iter()
-            .for_each(|node| self.keep_outgoing(now, node));
+        for node in &members {
+            self.keep_outgoing(now, *node);
+        }
 
         self.incoming.retain(|_, session| {
             session.connection.handle_timeout(now);
             session.flush(&mut self.port, PINGS);
+            if session.connection.closed() == Some(&Closed::Silent)
+                && let Some(peer) = session.connection.peer().map(Greeting::node)
+                && members.contains(&peer)
+            {
+                self.timed_out.insert(peer, session.number);
+            }
             session.connection.phase() != Phase::Closed
         });
 
@@ -367,6 +377,7 @@ impl<P: Port> Sessions<P> {
         self.incoming
             .retain(|_, other| !other.connection.is_replaced());
         self.incoming.insert(number, session);
+        self.timed_out.remove(&peer.node());
         Arrived::Hello(number, peer)
     }
 

@@ -55,11 +55,13 @@ impl<P: Port> Sessions<P> {
     ) -> bool {
         let mut sessions = self.incoming.values_mut();
         let found = sessions.find(|session| is_marked(session.number) && session.is_with(from));
-        found.is_some_and(|session| {
-            // An empty frame takes its place in the connection, and passes the same checks.
-            session.connection.handle_input(now, &[0; LENGTH_BYTES]);
-            session.connection.poll_frames(now).is_some()
-        })
+        let Some(session) = found else {
+            let timed_out = self.timed_out.get(&from).copied();
+            return timed_out.is_some_and(is_marked) && self.peers.stop().is_none();
+        };
+        // An empty frame takes its place in the connection, and passes the same checks.
+        session.connection.handle_input(now, &[0; LENGTH_BYTES]);
+        session.connection.poll_frames(now).is_some()
     }
 
     /// Dials a node anew if its handshake waits at another address than the one that it announces.

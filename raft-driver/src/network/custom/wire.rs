@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! frame:           tag ^ mark | the node's frame
-//! part:            !tag | ff | its number 1 | the number of parts 1 | bytes of a session message
+//! part:            !tag | ff | mark 2 | its number 1 | the number of parts 1 | bytes
+//!                  of a session message
 //! session message: kind 1 | session 8 | length 1 | the sender's address | bytes of the connection
 //! legacy frame:    tag | the node's frame
 //! announcement:    !tag | the sender's address
@@ -34,7 +35,7 @@ use crate::network::lock;
 /// The first byte of a part. No UTF-8 text has it.
 const PART: u8 = 0xff;
 /// The bytes of a session message in one part. With more, earlier releases would log a warning.
-const PART_BYTES: usize = ADDRESS_BYTES_MAX - 3;
+const PART_BYTES: usize = ADDRESS_BYTES_MAX - 5;
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The most nodes for which an announcement or an unfinished message is remembered.
 const NODES_MAX: usize = 256;
@@ -95,15 +96,15 @@ pub(super) fn split(message: &[u8]) -> Option<(Header, Option<&str>, &[u8])> {
     Some(((kind, u64::from_le_bytes(session)), address, bytes))
 }
 
-/// The parts of each node's unfinished session message, by their numbers. Only a handshake is long
-/// enough to have several, and it is repeated until it is answered.
+/// The parts of the unfinished session messages, by sender, mark and number. Only a handshake is
+/// long enough to have several. It is repeated unchanged until it is answered.
 #[derive(Default)]
-pub(super) struct Parts(BTreeMap<NodeId, BTreeMap<u8, Vec<u8>>>);
+pub(super) struct Parts(BTreeMap<(NodeId, [u8; 2]), BTreeMap<u8, Vec<u8>>>);
 
 impl Parts {
     /// Returns the message that this part completes.
     pub(super) fn join(&mut self, from: NodeId, part: &[u8]) -> Option<Vec<u8>> {
-        let (&[number, count], bytes) = part.split_first_chunk()?;
+        let (&[mark @ .., number, count], bytes) = part.split_first_chunk::<4>()?;
         if count == 1 {
             return Some(bytes.to_vec());
         }
@@ -111,14 +112,11 @@ impl Parts {
         if self.0.len() >= NODES_MAX {
             self.0.clear();
         }
-        // The first part begins a message, so that none of an earlier message is mixed in.
-        let parts = self.0.entry(from).or_default();
-        if number == 0 {
-            parts.clear();
-        }
+        let key = (from, mark);
+        let parts = self.0.entry(key).or_default();
         parts.insert(number, bytes.to_vec());
         parts.keys().copied().eq(0..count).then_some(())?;
-        Some(self.0.remove(&from)?.into_values().flatten().collect())
+        Some(self.0.remove(&key)?.into_values().flatten().collect())
     }
 }
 
@@ -209,8 +207,10 @@ impl Port for Wire {
 
         let parts = message.chunks(PART_BYTES);
         let count = byte(parts.len());
+        let [low, high, ..] = mark(number).to_le_bytes();
         for (position, part) in parts.enumerate() {
-            self.send(remote, !self.tag, &[PART, byte(position), count], part);
+            let head = [PART, low, high, byte(position), count];
+            self.send(remote, !self.tag, &head, part);
         }
     }
 
@@ -242,7 +242,7 @@ fn session_messages_keep_their_bytes_and_survive_reordering() {
     ));
 
     let mut parts = Parts::default();
-    let mut join = |part: &[u8]| match tag.read(&[&[!1, !2, !3, !4, 0xff], part].concat()) {
+    let mut join = |part: &[u8]| match tag.read(&[&[!1, !2, !3, !4, 0xff, 6, 0], part].concat()) {
         Some(Message::Part(part)) => parts.join(NodeId::new(1), part),
         _ => unreachable!(),
     };
