@@ -19,9 +19,9 @@ const CHECKSUM_BYTES: usize = 4;
 const STORED_BYTES: usize = BLOCK_BYTES + CHECKSUM_BYTES;
 /// The number of blocks that are read or written in one system call.
 const BUFFER_BLOCKS: usize = 4;
-/// A writer syncs after this many bytes. One sync of a whole large file would stall the journal's
-/// syncs on the same disk.
-const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
+/// A writer syncs after this many bytes. A sync of the journal on the same disk waits until they
+/// are written.
+const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
 
 type Salt = [u8; 8];
 

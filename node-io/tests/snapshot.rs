@@ -158,6 +158,17 @@ fn a_writer_whose_file_was_removed_keeps_the_good_snapshot() {
 }
 
 #[test]
+fn a_writer_syncs_every_2_mib_so_that_the_journal_never_waits_behind_more() {
+    let mut directory = SimulatedDirectory::new();
+    let mut writer = Writer::new(NAME);
+    writer.write(&mut directory, &vec![7; 5 << 20]).unwrap();
+    directory.sync_names().unwrap();
+    let written = directory.files();
+    directory.power_cycle(0);
+    assert!(directory.files()[NAME].starts_with(&written[NAME][..4 << 20]));
+}
+
+#[test]
 fn a_writer_stays_failed() {
     let mut directory = with(b"good");
     let mut writer = Writer::new("draft");
