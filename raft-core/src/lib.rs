@@ -24,8 +24,8 @@
 //! committed. It is part of Quorate.
 //!
 //! **Most applications should use the `raft-driver` crate**, which adds storage, transport,
-//! snapshots and bootstrap. Use this one when you need your own write-ahead log or event loop, many
-//! groups on one disk, or the smallest firmware.
+//! snapshots and bootstrap. Use this one when you need your own write-ahead log or event loop, or
+//! the smallest firmware. For many groups on one disk, that crate has a `Host`.
 //!
 //! ```
 //! use raft_core::{Committed, Config, RECORD_HEADER_BYTES_MAX, Raft, Ready};
@@ -62,8 +62,8 @@
 //!
 //! Each write has a [`Ticket`], which you return once the write is durable. A vote or an
 //! acknowledgement that depends on the write cannot be built before then, so no order of calls
-//! sends it too early. Before you write an event loop, read "The driver's contract" in the README.
-//! The README also has a complete loop with snapshots.
+//! sends it too early. Before you write an event loop, read [the driver's contract](contract).
+//! The README has a complete loop with snapshots.
 //!
 //! # Main types
 //!
@@ -168,6 +168,10 @@ pub use types::{
 
 // Nearly every call takes a time or a node id, so these crates are re-exported.
 pub use {clocks, quorum};
+
+#[cfg(doc)]
+#[doc = include_str!("../CONTRACT.md")]
+pub mod contract {}
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]
