@@ -147,6 +147,13 @@ fn a_node_that_the_others_contradict_stops_and_keeps_its_writes(protocol: &str) 
         fs::remove_file(node.directory.join("peers")).unwrap();
     }
     nodes[1..].iter_mut().for_each(Node::start);
+    // Logs are compared by their terms. A busy machine may have elected again since the copy, so
+    // these two get beyond that term before they write.
+    for _ in 0..2 {
+        wait_for("a leader", || leader(&nodes[1..]));
+        nodes[1..].iter_mut().for_each(Node::kill);
+        nodes[1..].iter_mut().for_each(Node::start);
+    }
     for _ in 0..5 {
         assert_eq!(ask_leader(&nodes[1..], &["SET", "key", "later"]), "+OK");
     }

@@ -235,12 +235,8 @@ pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
     copy.write(&rolled_back.directory)?;
     cluster.program.start(rolled_back)?;
     cluster.program.start(absent)?;
-    // The new log stays the shorter one, which keeps clear of two limits in docs/disasters.md: a
-    // snapshot beyond the sound node's log hides the conflict, and kv on Paxos may catch up and
-    // serve before it compares. paxos-driver needs the longer one, or the sound node would show
-    // the rolled-back node that it has lost entries, and that node would stop first.
-    let is_longer = cell.column.name == "paxos-driver";
-    cluster.write_many(absent, if is_longer { 70 } else { 40 })?;
+    // The new log becomes the longer one, so that the sound node is offered entries or a snapshot.
+    cluster.write_many(absent, 70)?;
     sound.signal(Signal::CONT)?;
     let watch = Watch {
         node: sound,
