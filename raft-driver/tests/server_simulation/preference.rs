@@ -33,7 +33,9 @@ pub(super) fn start(
 
 /// Node 3 is preferred, and node 1 has the lowest priority.
 fn restart(cluster: &mut Cluster<Counter>, id: u64) {
-    let settings = Settings::new().command_bytes_max(1024).window_bytes(1 << 20);
+    let settings = Settings::new()
+        .command_bytes_max(1024)
+        .window_bytes(1 << 20);
     // Dropping this handle would shut the node down.
     std::mem::forget(start(cluster, id, &settings.priority(id as u8)));
 }

@@ -136,9 +136,7 @@ async fn listed_servers_form_one_cluster_once_all_have_the_same_backup() -> Resu
         let says_why = async || holds(cluster.servers[&id].log().contains("the same backup"));
         cluster.until(says_why).await?;
     }
-    let early = cluster.servers[&1]
-        .client
-        .call("PUT /early", &[], "");
+    let early = cluster.servers[&1].client.call("PUT /early", &[], "");
     refused(early.await, "ServiceUnavailable");
 
     let fixture: Value = serde_json::from_str(include_str!("specimens/restore-1"))?;

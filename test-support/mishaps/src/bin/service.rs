@@ -5,7 +5,6 @@
 //! shuts the node down.
 
 #![allow(deprecated, reason = "this is the column of the released `Member`")]
-
 #![forbid(unsafe_code)]
 
 use std::collections::BTreeMap;
