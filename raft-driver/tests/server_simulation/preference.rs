@@ -88,24 +88,16 @@ fn failover_does_not_wait_for_a_preferred_member_which_leads_again_once_it_is_st
 #[test]
 fn a_preferred_member_that_keeps_failing_causes_no_flapping() {
     let mut cluster = led_by_the_preferred_node();
-    cluster.partition(&[3]);
-    cluster.run_for(5 * SECOND);
-    let before = term(&cluster);
-
-    // It has lost the leadership once, so 15 seconds are too short now.
-    for _ in 0..3 {
-        cluster.heal();
-        cluster.run_for(15 * SECOND);
-        cluster.partition(&[3]);
-        cluster.run_for(5 * SECOND);
-    }
-    cluster.heal();
-    for _ in 0..3 {
+    for wait in [10, 20, 40] {
         cluster.kill(3);
+        cluster.run_for(3 * SECOND);
         restart(&mut cluster, 3);
-        cluster.run_for(8 * SECOND);
+        let before = term(&cluster);
+        cluster.run_for((wait - 1) * SECOND);
+        assert_eq!((cluster.leader(), term(&cluster)), (2, before));
+        cluster.run_for(2 * SECOND);
+        assert_eq!(cluster.leader(), 3);
     }
-    assert_eq!((cluster.leader(), term(&cluster)), (2, before));
 }
 
 #[test]

@@ -5,8 +5,11 @@
 //! priority into its [summaries](super::peers) once it is *steady*, and a leader of lower priority
 //! transfers to it. A transfer loses no command.
 //!
-//! A member is steady when it has been ready for a while. That time doubles whenever the member
-//! loses the leadership against its will, so a member that cannot keep it causes no flapping.
+//! A member is steady when it has been ready for a while. It withdraws its priority after an outage,
+//! and when it loses the leadership against its will. The others double the wait with each further
+//! withdrawal, so a member that keeps failing causes no flapping, even if it restarts each time.
+
+use std::collections::BTreeMap;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -22,14 +25,13 @@ use crate::server::roster::Roster;
 
 /// A member is steady after this many of the longest election timeouts.
 const STEADY_TIMEOUTS: u64 = 10;
-/// How often that time doubles at most.
+/// How often the wait doubles at most.
 const DOUBLINGS_MAX: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct Preference {
     /// When this node started, was last out of service, or lost the leadership.
     disturbed: Instant,
-    doublings: u32,
     last_ready: Instant,
     /// Whether this node led at the last review, and was not handing over.
     was_leader: bool,
@@ -38,6 +40,35 @@ pub(super) struct Preference {
     /// The term and the time of this node's last transfer. One that fails holds up commands, so it
     /// is not repeated soon.
     tried: Option<(Term, Instant)>,
+    offers: BTreeMap<NodeId, Offer>,
+}
+
+/// The course of another voter's priority in its summaries.
+#[derive(Default)]
+struct Offer {
+    /// Since when the summaries have had it.
+    since: Option<Instant>,
+    /// How often it was withdrawn lately.
+    withdrawals: u32,
+}
+
+impl Offer {
+    fn observe(&mut self, env: &Env, is_made: bool) {
+        if is_made {
+            self.since.get_or_insert(env.now);
+        } else if let Some(since) = self.since.take() {
+            let has_lasted = env.since(since) > steady_time(env, DOUBLINGS_MAX + 1);
+            let earlier = if has_lasted { 0 } else { self.withdrawals };
+            self.withdrawals = earlier.min(DOUBLINGS_MAX) + 1;
+        }
+    }
+
+    /// Whether it has stood for long enough. The voter itself has waited before it made the offer.
+    fn is_due(&self, env: &Env) -> bool {
+        let wait = steady_time(env, self.withdrawals.saturating_sub(1));
+        let rest = wait.saturating_sub(steady_time(env, 0));
+        self.since.is_some_and(|since| env.since(since) >= rest)
+    }
 }
 
 fn steady_time(env: &Env, doublings: u32) -> Duration {
@@ -48,7 +79,7 @@ fn steady_time(env: &Env, doublings: u32) -> Duration {
 impl Preference {
     /// This node's priority, if it is steady.
     pub(super) fn offer(&self, env: &Env) -> Option<u8> {
-        let is_steady = env.since(self.disturbed) >= steady_time(env, self.doublings);
+        let is_steady = env.since(self.disturbed) >= steady_time(env, 0);
         (is_steady && !env.is_hosted()).then_some(env.settings.priority)
     }
 
@@ -62,35 +93,38 @@ impl Preference {
         }
 
         if self.was_leader && !raft.is_leader() {
-            let is_repeated = env.since(self.disturbed) < steady_time(env, DOUBLINGS_MAX + 1);
-            self.doublings = if is_repeated {
-                DOUBLINGS_MAX.min(self.doublings + 1)
-            } else {
-                0
-            };
             self.disturbed = env.now;
         }
         self.was_leader = raft.is_leader() && raft.transferring_to().is_none();
+
+        self.offers
+            .retain(|node, _| voters(raft).any(|voter| voter == *node));
+        for voter in voters(raft) {
+            let priority = env.summary(voter).and_then(|summary| summary.priority);
+            let offer = self.offers.entry(voter).or_default();
+            offer.observe(env, priority.is_some());
+        }
     }
-}
 
-/// At the leader: the best voter whose priority is above this node's, and that could lead now.
-fn preferred(env: &Env, raft: &Machine, list: &Roster) -> Option<NodeId> {
-    // The previous leader may have died just now, and still look sound. It lacks this term.
-    let caught_up = env.caught_up_index().max(list.terms.latest_start()?);
-    let rank = |node| {
-        let summary = env.summary(node)?;
-        let priority = summary.priority?;
-        (priority > env.settings.priority).then_some(())?;
+    /// At the leader: the best voter whose priority is above this node's, and that could lead now.
+    fn preferred(&self, env: &Env, raft: &Machine, list: &Roster) -> Option<NodeId> {
+        // The previous leader may have died just now, and still look sound. It lacks this term.
+        let caught_up = env.caught_up_index().max(list.terms.latest_start()?);
+        let rank = |node| {
+            let summary = env.summary(node)?;
+            let priority = summary.priority?;
+            (priority > env.settings.priority && self.offers.get(&node)?.is_due(env))
+                .then_some(())?;
 
-        // A voter that hears fewer voters than this node does would be the worse leader.
-        let heard = voters(raft).filter(|voter| env.is_heard(raft, *voter));
-        let missed = heard.fold(0, |bits, voter| bits | bit_of(raft, voter)) & summary.unheard;
-        let matched = raft.matched(node)?;
-        let can_lead = missed == 0 && matched >= caught_up;
-        (can_lead && is_sound(env, raft, node)).then_some((priority, matched, node))
-    };
-    voters(raft).filter_map(rank).max().map(|(.., node)| node)
+            // A voter that hears fewer voters than this node does would be the worse leader.
+            let heard = voters(raft).filter(|voter| env.is_heard(raft, *voter));
+            let missed = heard.fold(0, |bits, voter| bits | bit_of(raft, voter)) & summary.unheard;
+            let matched = raft.matched(node)?;
+            let can_lead = missed == 0 && matched >= caught_up;
+            (can_lead && is_sound(env, raft, node)).then_some((priority, matched, node))
+        };
+        voters(raft).filter_map(rank).max().map(|(.., node)| node)
+    }
 }
 
 impl Replica {
@@ -123,7 +157,7 @@ impl Replica {
             && !preference.tried.is_some_and(is_recent)
             && let Some(list) = self.membership.current_list(raft)
             && is_settled(raft)
-            && let Some(to) = preferred(env, raft, list)
+            && let Some(to) = preference.preferred(env, raft, list)
             && raft.transfer(env.now, to).is_ok()
         {
             tracing::info!("this leader hands over to node {to}, which has a higher priority");
