@@ -157,7 +157,9 @@ impl Lineage {
     /// Whether a member that announces this address acts as a successor, and may stop the nodes of
     /// the replaced clusters. Otherwise it counts as a member of a harmless copy.
     pub(super) fn is_active_at(&self, address: &str) -> bool {
-        self.is_explicit || self.addresses.iter().any(|listed| listed == address)
+        // A node that announces no address cannot tell. Old members reach it only at one of theirs.
+        let is_listed = self.addresses.iter().any(|listed| listed == address);
+        self.is_explicit || is_listed || address.is_empty()
     }
 
     pub(super) fn replaces(&self, cluster: ClusterId) -> bool {

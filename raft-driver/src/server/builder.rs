@@ -445,7 +445,7 @@ fn prepare(
         data.forget_group()?;
         tracing::warn!(
             "recovering from cluster {}: this node becomes the only member of a new cluster",
-            lost.value()
+            node_io::ClusterId::new(lost.value())
         );
     } else {
         data.note_group(None)?;

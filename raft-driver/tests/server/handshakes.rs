@@ -64,7 +64,9 @@ fn an_old_majority_stops_beside_a_recovered_node() {
     let mut cluster = three();
     (1..=3).for_each(|id| cluster.stop(id));
     let lost = inspect(cluster.site.path(3)).unwrap().group;
-    let recovered = cluster.site.builder(3).recover(lost, Ledger::default());
+    // It is not told its own address.
+    let recovered = cluster.site.builder(3).announce("");
+    let recovered = recovered.recover(lost, Ledger::default());
     cluster.adopt(recovered.unwrap());
     for id in 1..=2 {
         cluster.start(id);

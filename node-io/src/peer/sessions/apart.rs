@@ -64,7 +64,7 @@ impl<P: Port> Sessions<P> {
         session.connection.poll_frames(now).is_some()
     }
 
-    /// Dials a node anew if its handshake waits at another address than the one that it announces.
+    /// Dials a node again if its handshake waits at another address than the one that it announces.
     pub fn redirect(&mut self, node: NodeId, announced: &P::Remote) {
         if let Some(outgoing) = self.outgoing.get_mut(&node) {
             outgoing.session.take_if(|session| {
