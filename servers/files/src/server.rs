@@ -245,7 +245,7 @@ fn start_raft(
         return Ok(Some(raft));
     }
     ensure!(
-        !unknown.is_empty() || options.contact.is_some(),
+        unknown.iter().any(|server| server.raft.is_some()) || options.contact.is_some(),
         "{} was lost, and no other server holds the names; run `files recover` with a backup",
         path.display()
     );
@@ -284,7 +284,15 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
 
     // Addresses on the command line override the stored ones.
     if let Some((id, address)) = &options.contact {
-        contacts.keep_only(*id, address);
+        // A server that has moved may be a copy, which must not dial production's addresses.
+        if options
+            .peer
+            .as_ref()
+            .is_some_and(|peer| *peer != contacts.own.peer)
+        {
+            contacts.forget_addresses(*id);
+        }
+        contacts.set_address(*id, address);
     }
     let own = &mut contacts.own;
     ensure!(

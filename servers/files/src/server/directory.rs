@@ -73,15 +73,21 @@ impl Contacts {
         self.all.iter_mut().for_each(|server| server.peer.clear());
     }
 
-    /// Replaces the known addresses by that of one server, which will tell the others.
-    pub(crate) fn keep_only(&mut self, id: ServerId, peer: &str) {
-        self.all.iter_mut().for_each(|server| server.peer.clear());
+    /// Forgets all addresses for chunks, and the Raft address of `contact`, which may have moved too.
+    pub(crate) fn forget_addresses(&mut self, contact: ServerId) {
+        for server in &mut self.all {
+            server.peer.clear();
+            server.raft.take_if(|_| server.id == contact);
+        }
+    }
+
+    /// Sets the address of one server for chunks.
+    pub(crate) fn set_address(&mut self, id: ServerId, peer: &str) {
         let known = self.all.iter().position(|server| server.id == id);
         let known = known.map(|position| self.all.remove(position));
         self.all.push(Profile {
             id,
             peer: peer.to_owned(),
-            raft: None,
             ..known.unwrap_or_default()
         });
     }
