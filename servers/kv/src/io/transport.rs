@@ -55,6 +55,8 @@ pub struct Link {
     congested: Cell<Option<Clock>>,
     /// How many connections the peer has to this node.
     pub(crate) incoming: Cell<usize>,
+    /// Whether the latest of them has the legacy handshake, which tells the peer no versions.
+    pub(crate) is_incoming_legacy: Cell<bool>,
     pub(crate) is_connected: Cell<bool>,
     /// Wakes the sending task.
     waker: RefCell<Option<Waker>>,

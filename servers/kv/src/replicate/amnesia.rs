@@ -29,7 +29,8 @@ pub(crate) fn stop_contradicted(storage: &Storage, own: NodeId, peer: NodeId) ->
         "this node may hold acknowledged writes that node {peer} and the others have lost, because a \
          member has started from an older copy of its directory; keep this directory, and to get the \
          writes out, run `kv recover --to FILE` on it; then remove \
-         this node with `RAFT.NODE REMOVE {own}`, and let it join again with an empty directory"
+         this node with `RAFT.NODE REMOVE {own}`, and let it join again with an empty directory; \
+         if most members have stopped like this, run `kv recover` at one of them"
     );
     storage.retire(&reason);
     anyhow::anyhow!(reason)

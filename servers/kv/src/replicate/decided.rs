@@ -245,7 +245,10 @@ impl Common {
             }
             Some(Ordering::Greater) | None => {
                 let link = self.links.find(peer);
-                Ok(link.is_some_and(|link| link.is_connected() && !has_history(link)))
+                // A peer that does not know this node's versions sends no history either.
+                Ok(link.is_some_and(|link| {
+                    link.is_connected() && (!has_history(link) || link.is_incoming_legacy.get())
+                }))
             }
         }
     }

@@ -225,7 +225,7 @@ impl Engine {
         let applied = self.applied.number();
         decided.skip_to(applied, &self.common.storage);
 
-        // Slots after a stop never take effect, and the next epoch decides them anew.
+        // Slots after a stop never take effect, and the next epoch decides them again.
         let entry_in = |slot| self.machine.vote(Slot::new(slot)).map(|(_, entry)| entry);
         let follows_stop =
             |slot| slot > applied && matches!(entry_in(slot - 1), Some(Entry::Stop(_)));

@@ -34,6 +34,7 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
     let link = node.link(peer);
     if let Some(link) = &link {
         link.incoming.update(|count| count + 1);
+        link.is_incoming_legacy.set(connection.peer().is_legacy());
     }
     let closed = loop {
         match connection.receive_or_contact().await {
