@@ -10,8 +10,11 @@ use super::preference::Counter;
 fn only_raft_takes_the_setting() {
     let mut cluster = Cluster::unstarted(1, Settings::new().lease_reads(0), 1, |_| Counter(0));
     let refusal = cluster.try_restart(1).err().map(|error| error.to_string());
-    let is_refused = refusal.is_some_and(|why| why.contains("lease reads need Raft"));
-    assert_eq!(is_refused, by_protocol!(false, true));
+    let expected = by_protocol!(
+        None,
+        Some("the settings are wrong: lease reads need Raft; leave them out with Paxos")
+    );
+    assert_eq!(refusal.as_deref(), expected);
 }
 
 raft_only! {
