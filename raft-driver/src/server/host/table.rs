@@ -8,8 +8,7 @@
 
 use std::cell::Cell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io::ErrorKind;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -31,28 +30,6 @@ use crate::server::{Error, Stop, Waiting};
 
 /// How soon a replica retries a link that was busy.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
-
-/// A map by slot or by group id. Each input and each turn looks its replica up several times.
-type NumberMap<V> = HashMap<u32, V, BuildHasherDefault<NumberHasher>>;
-
-/// A multiplicative hash. It needs no random key, because the catalog chooses the numbers, and it
-/// must have none, because simulations depend on the order of iteration.
-#[derive(Default)]
-pub(super) struct NumberHasher(u64);
-
-impl Hasher for NumberHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        bytes.iter().for_each(|byte| self.write_u32((*byte).into()));
-    }
-
-    fn write_u32(&mut self, number: u32) {
-        self.0 = (self.0 ^ u64::from(number)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    }
-
-    fn finish(&self) -> u64 {
-        self.0
-    }
-}
 
 /// One replica, and the host's bookkeeping for it.
 pub(super) struct Entry {
@@ -84,9 +61,9 @@ pub(super) struct Entry {
 
 pub(super) struct Table {
     /// The replicas, by slot.
-    pub(super) entries: NumberMap<Entry>,
+    pub(super) entries: BTreeMap<u32, Entry>,
     /// The slot of each group that has a replica here, by group id.
-    pub(super) slots: NumberMap<u32>,
+    pub(super) slots: BTreeMap<u32, u32>,
     /// The slots of the replicas that are still being opened, and the real time at which that
     /// began.
     pub(super) opening: BTreeMap<u32, Instant>,
@@ -110,8 +87,8 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(frame_bytes: usize, budget: Budget) -> Self {
         Table {
-            entries: NumberMap::default(),
-            slots: NumberMap::default(),
+            entries: BTreeMap::new(),
+            slots: BTreeMap::new(),
             opening: BTreeMap::new(),
             ready: VecDeque::new(),
             timers: BinaryHeap::new(),
