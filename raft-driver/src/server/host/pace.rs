@@ -7,7 +7,7 @@
 //! slowdown that they need, and all follow the slowest host that they hear from: a follower must
 //! not expect heartbeats sooner than its leader sends them.
 //!
-//! Raft's safety depends on no clock, since a server uses no leases. The deadlines of calls and the
+//! Raft's safety depends on no clock, since a host uses no leases. The deadlines of calls and the
 //! timestamps of commands stay on real time.
 
 use std::collections::BTreeMap;

@@ -90,8 +90,8 @@ pub(super) struct Origin {
     /// that they are empty.
     pub(super) prepared: Option<Box<Machine>>,
     /// Whether the state holds the backup, but the node has joined a running cluster. A log that
-    /// begins at index 1 must then not be applied to this state. With a custom transport, no
-    /// handshake has compared the backups.
+    /// begins at index 1 must then not be applied to this state. Without a handshake,
+    /// nothing has compared the backups.
     needs_snapshot: bool,
     /// The backup that the node was first started with.
     backup: Option<Backup>,

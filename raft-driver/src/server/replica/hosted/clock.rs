@@ -4,7 +4,7 @@
 //! It also speeds up the first election. After a restart of several hosts, each member would wait
 //! for an election timeout, a random one would win, and it would then transfer leadership to the
 //! first member of the placement. Instead each member skips the time in which it refuses votes.
-//! That time only protects leases, and a server uses none. The first member also skips its election
+//! That time only protects leases, and a host uses none. The first member also skips its election
 //! timeout, while the clocks of the others are paused.
 
 use clocks::{Duration, Instant};
