@@ -369,6 +369,14 @@ impl Run {
                 "{status:?}\n{seats:?}, may be removed: {removed}"
             ));
         }
+        // The operator cannot check this while no leader says who the voters are.
+        for raft in cluster
+            .running()
+            .into_iter()
+            .filter_map(|id| cluster.raft(id))
+        {
+            self.operator.check_majority(raft.members());
+        }
         Invariant::Recovery.broken(format!("{how}\n{cluster:?}"))
     }
 

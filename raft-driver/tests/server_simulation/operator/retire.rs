@@ -1,7 +1,7 @@
 //! Stops or empties whichever node `ok_to_stop` allows, however many have lost their data before.
 
 use raft_driver::server::SmallGroups;
-use raft_driver::{NodeId, Standing};
+use raft_driver::{NodeId, Seat, Standing};
 
 use super::super::clients::Timed;
 use super::super::run::{FRAME_DELAY_MAX, World};
@@ -56,9 +56,7 @@ impl Operator {
             .leader()
             .into_iter()
             .flat_map(|leader| leader.members());
-        let voters: Vec<_> = members
-            .filter(|it| it.standing != Standing::Learner)
-            .collect();
+        let members: Vec<_> = members.collect();
         self.kill(world, id);
         if self.random.chance(300) {
             return;
@@ -68,6 +66,14 @@ impl Operator {
         self.quiet_at = (self.quiet_at).max(world.cluster.elapsed() + FRAME_DELAY_MAX);
         self.starts.set_origin(id, Origin::Join);
         self.wipe(world, id);
+        self.check_majority(members);
+    }
+
+    /// Checks that a majority of the voters among `members` has its data.
+    pub(in super::super) fn check_majority(&self, members: impl IntoIterator<Item = Seat>) {
+        let voters: Vec<_> = (members.into_iter())
+            .filter(|it| it.standing != Standing::Learner)
+            .collect();
         let with_data = voters.iter().filter(|it| !self.lost.contains(&it.identity));
         if !voters.is_empty() && 2 * with_data.count() <= voters.len() {
             Invariant::Majority.broken(format!("of {voters:?}, {:?} are emptied", self.lost));
