@@ -282,6 +282,7 @@ pub(super) const PIECES: &[Piece] = &[
             "(|survey, now, node| survey.handle_timeout(now, node)) as fn(&mut State, clocks::Instant, &mut Log)",
             "poll_timeout",
             "(|survey, buffer, node| survey.poll_frame(buffer, node).is_ok()) as fn(&mut State, &mut [u8], &Log) -> bool",
+            "multi::is_read_query",
         ],
     )
     .with(LOG),

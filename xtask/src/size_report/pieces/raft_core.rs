@@ -115,6 +115,7 @@ pub(super) const PIECES: &[Piece] = &[
             "reconfigure",
             "cancel_transfer",
             "waive_lease",
+            "revoke_lease",
             "handle_peer_down",
             "capacity",
             "common_capacity",
