@@ -95,7 +95,7 @@ impl Common {
         let mut folder = opened.snapshots.folder();
         let founding = Founding::load(&mut folder)?;
         let snapshot = opened.snapshot.last.index.value();
-        let decided = Decided::load(&mut folder, snapshot, &opened.index);
+        let decided = Decided::load(&mut folder, snapshot, &opened.index)?;
         opened.journal.measure(metrics.sync_time.clone());
         let (storage, reports) = Storage::start(opened.journal, opened.snapshots, &opened.index)?;
 

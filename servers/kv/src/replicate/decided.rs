@@ -26,7 +26,7 @@ mod tests;
 use core::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use node_io::{Directory, file};
+use node_io::{Directory, Error, file};
 use quorum::NodeId;
 use tracing::warn;
 
@@ -100,11 +100,23 @@ fn compare(own: &[Run], other: &[Run]) -> Ordering {
 
 impl Decided {
     /// Restores the history up to the newest cut, for a map from the snapshot as of `snapshot`.
-    pub(super) fn load(directory: &mut dyn Directory, snapshot: u64, index: &Index) -> Self {
-        let stored = file::load(directory, DECIDED).unwrap_or_else(|error| {
-            warn!("this node has forgotten the terms of its older entries: {error}");
-            None
-        });
+    /// A damaged file only leaves a gap.
+    ///
+    /// # Errors
+    /// A newer release wrote the file, which the next snapshot would overwrite.
+    pub(super) fn load(
+        directory: &mut dyn Directory,
+        snapshot: u64,
+        index: &Index,
+    ) -> Result<Self, Error> {
+        let stored = match file::load(directory, DECIDED) {
+            Ok(stored) => stored,
+            Err(error @ Error::NewerFormat { .. }) => return Err(error),
+            Err(error) => {
+                warn!("this node has forgotten the terms of its older entries: {error}");
+                None
+            }
+        };
         let runs = stored.and_then(|bytes| Vec::take(&mut &bytes[..]).ok());
 
         let mut decided = Self::default();
@@ -113,7 +125,7 @@ impl Decided {
         let runs = index.terms(snapshot + 1);
         let runs = runs.map(|(first, last, term)| Run { first, last, term });
         decided.extend(runs, index.last_cut());
-        decided
+        Ok(decided)
     }
 
     /// Starts to replace the file, for a new snapshot. A failure only leaves a gap in the history.

@@ -344,3 +344,27 @@ fn the_first_difference_decides_and_a_gap_is_none() {
     runs(&[7, 7]).put(&mut bytes);
     assert_eq!(bytes, [1, 1, 2, 7].map(u64::to_le_bytes).concat());
 }
+
+#[test]
+fn a_history_of_a_newer_release_is_refused() {
+    let directory = TempDir::new().unwrap();
+    let settings = Settings {
+        id: 1,
+        listen: "127.0.0.1:1".parse().unwrap(),
+        peer_listen: "127.0.0.1:2".parse().unwrap(),
+        announce: None,
+        peer_announce: None,
+        is_moved: false,
+    };
+    setup::init(directory.path(), &settings, Protocol::Paxos).unwrap();
+    fs::write(directory.path().join(DECIDED), "node-io decided 2\n").unwrap();
+
+    let located = setup::locate(directory.path(), &Changes::default()).unwrap();
+    let found = located.open(SMALL_WINDOW_BYTES, Timing::DEFAULT).unwrap();
+    let refusal = Common::start(found.stored, settings, SMALL_WINDOW_BYTES).err();
+    let refusal = refusal.unwrap().to_string();
+    assert!(
+        refusal.contains("decided has format version 2"),
+        "{refusal}"
+    );
+}
