@@ -276,6 +276,8 @@ fn a_node_of_another_cluster_is_refused() {
     nodes[0].await_log("it belongs to another cluster");
     let sum = write_at_each(&mut nodes, sum);
 
+    // Otherwise the two would be a majority of staging, and rightly go on.
+    staging[1].kill();
     nodes[2].start_with_directory_of(&staging[2]);
     nodes[2].await_stop("of another cluster");
     write_at_each(&mut nodes[..2], sum);
