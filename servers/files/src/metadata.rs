@@ -44,7 +44,7 @@ pub const COPIES: usize = 3;
 pub const COPIES_MIN: usize = 2;
 /// The most parts or appends of one object.
 pub const PARTS_MAX: usize = 10_000;
-/// The most members that a cluster of `raft-driver` can have.
+/// The most servers that hold the names. A bootstrap of `raft-driver` can list no more.
 pub const VOTERS_MAX: usize = 7;
 /// The most access keys of a cluster.
 const KEYS_MAX: usize = 1000;
