@@ -1,5 +1,8 @@
 //! The thread of a [`Folder`] that zeroes and frees large files, so that no write waits for that.
 //!
+//! A `Folder` sends it two kinds of jobs: to fill a file with zeros, which becomes the journal's
+//! next segment, and to free the space of a removed file.
+//!
 //! While a file system allocates or frees many blocks, the syncs of other files wait too. So both
 //! are done in steps, each with its own sync. The thread shares nothing but channels. It starts
 //! with its first job, and ends before the directory is unlocked.
@@ -19,7 +22,9 @@ use std::time::{Duration, Instant};
 use crate::journal::BLOCK_BYTES;
 use crate::{Directory, Folder, file};
 
+/// The number of bytes that one step zeroes.
 const ZERO_STEP_BYTES: u64 = 1 << 20;
+/// The number of bytes that one step cuts off the end of a removed file.
 const FREE_STEP_BYTES: u64 = 8 << 20;
 /// The pause between two steps of freeing, which leaves the disk to other writes.
 const FREE_PAUSE: Duration = Duration::from_millis(20);
@@ -32,8 +37,11 @@ const BACKLOG_BYTES: u64 = 128 << 20;
 /// A file of zeros that is being written under a temporary name.
 #[derive(Clone, Debug)]
 pub(crate) struct Zeroing {
+    /// The name that the file gets when it is complete.
     name: String,
+    /// The length of the complete file.
     len: u64,
+    /// The number of bytes that are zeroed so far.
     written: u64,
 }
 
@@ -44,10 +52,10 @@ impl Zeroing {
         Self { name, len, written }
     }
 
-    /// Zeroes the next part of the file, or gives the complete file its final name. Returns `None`
-    /// when the work has ended.
+    /// Zeroes the next part of the file, or gives the complete file its final name. Returns the
+    /// remaining work, or `None` when the work has ended.
     ///
-    /// An error is not reported: the journal gets it again when it zeroes a file by itself.
+    /// Errors are not reported. The journal then zeroes a file itself, and meets the error again.
     pub(crate) fn step(mut self, directory: &mut dyn Directory) -> Option<Self> {
         let temporary = file::temporary(&self.name);
         // The caller may be about to use an existing file, so that is never replaced.
@@ -70,6 +78,7 @@ impl Zeroing {
         })
     }
 
+    /// Abandons the work, and removes the incomplete file.
     pub(crate) fn cancel(self, directory: &mut dyn Directory) {
         if self.written > 0 {
             let _ = directory.remove(&file::temporary(&self.name));
@@ -83,6 +92,7 @@ pub(crate) fn is_unlinked(file: &File) -> Result<bool> {
     Ok(std::os::unix::fs::MetadataExt::nlink(&file.metadata()?) == 0)
 }
 
+/// Always `false`: the number of links is known only on Unix.
 #[cfg(not(unix))]
 pub(crate) fn is_unlinked(file: &File) -> Result<bool> {
     file.metadata().map(|_| false)
@@ -133,13 +143,17 @@ impl Removed {
         // Sync the removal first, or a power cut could bring back the name of a shortened file.
         self.are_durable = self.are_durable || directory.sync_names().is_ok();
         let next = self.files.pop_front();
+        // If the removal is not durable, the file is closed without being shortened.
         let unfinished = next.filter(|file| self.are_durable && shorten(file).unwrap_or(false));
         self.files.extend(unfinished);
     }
 }
 
+/// A request to the background thread.
 pub(crate) enum Job {
+    /// Writes a file of zeros.
     Zero(Zeroing),
+    /// Frees the space of a file that was removed, but is still open.
     Free(File),
     /// Ends all earlier jobs, and then drops this sender, which wakes the caller.
     End(SyncSender<()>),
@@ -153,7 +167,8 @@ type Worker = (SyncSender<Job>, Option<JoinHandle<()>>);
 pub(crate) struct Background(AssertUnwindSafe<OnceLock<Worker>>);
 
 impl Background {
-    /// Queues a job without waiting. It is dropped if there is no thread, or the queue is full.
+    /// Queues a job without waiting. The job is dropped if there is no thread, or the queue is
+    /// full. The first call spawns the thread, and gives it the directory that `folder` returns.
     pub(crate) fn submit(&self, job: Job, folder: impl FnOnce() -> Folder) {
         let (jobs, _) = self.0.get_or_init(|| {
             let (jobs, queue) = sync_channel(REMOVED_MAX);

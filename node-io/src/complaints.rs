@@ -1,4 +1,7 @@
 //! Rate-limited warnings, so that refused peers cannot flood the log.
+//!
+//! The peer connections log refusals and failures through `Complaints`, and so do the drivers and
+//! servers. A suppressed warning is still logged at the debug level.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,7 +18,10 @@ const LINES_MAX: usize = 64;
 /// A refused node retries twice a second, and other programs may retry faster. Logging every
 /// attempt would hide other messages and fill the disk.
 #[derive(Debug, Default)]
-pub struct Complaints(Mutex<BTreeMap<(Option<IpAddr>, String), Instant>>);
+pub struct Complaints(
+    /// When each recent warning was logged, by its remote address, if any, and its text.
+    Mutex<BTreeMap<(Option<IpAddr>, String), Instant>>,
+);
 
 impl Complaints {
     /// Warns that a connection from `address` was refused.
@@ -27,7 +33,8 @@ impl Complaints {
         }
     }
 
-    /// Warns of a local problem, whose text remote senders cannot vary.
+    /// Warns of a local problem. These warnings are not capped, so a remote sender must not be able
+    /// to vary `text`.
     pub fn report(&self, now: Instant, text: &str) {
         if self.should_warn(now, None, text) {
             tracing::warn!("{text}");

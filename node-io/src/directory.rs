@@ -1,5 +1,8 @@
 //! The data directory: a trait for the file operations of a node, and its file system
 //! implementation.
+//!
+//! The journal, snapshots and small files do all their I/O through `Directory`. `Folder` implements
+//! it on the file system, and tests substitute a directory that simulates power loss.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -69,15 +72,19 @@ pub trait Directory {
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    /// The files that are kept open: the one that was written last, and those not synced yet.
+    /// The files that are kept open: the one that was written last, and any with unsynced writes.
     files: BTreeMap<String, Open>,
+    /// `None` for an unlocked folder, which also has no background thread.
     lock: Option<Arc<Lock>>,
+    /// Whether only the owner may access the files that are written.
     is_private: bool,
 }
 
+/// A file that is kept open between calls.
 #[derive(Debug)]
 struct Open {
     file: File,
+    /// Whether the file was synced after its last write.
     is_synced: bool,
 }
 
@@ -86,14 +93,17 @@ struct Open {
 /// The file is unlocked explicitly. Closing it would not be enough: a child process that another
 /// thread is starting holds a copy of the descriptor until it runs its program.
 #[derive(Debug)]
-struct Lock(File, Background);
+struct Lock {
+    file: File,
+    background: Background,
+}
 
 impl Drop for Lock {
     fn drop(&mut self) {
         // The thread must have ended before another process can lock the directory.
-        self.1.stop();
+        self.background.stop();
         // If this fails, the lock ends when the last copy is closed.
-        let _ = self.0.unlock();
+        let _ = self.file.unlock();
     }
 }
 
@@ -122,7 +132,10 @@ impl Folder {
             TryLockError::Error(error) => error,
         })?;
         Ok(Folder {
-            lock: Some(Arc::new(Lock(lock, Background::default()))),
+            lock: Some(Arc::new(Lock {
+                file: lock,
+                background: Background::default(),
+            })),
             ..Self::unlocked(path)
         })
     }
@@ -175,16 +188,17 @@ impl Folder {
     /// Passes a job to the background thread. An unlocked folder has none, and drops the job.
     fn submit(&self, job: Job) {
         if let Some(lock) = &self.lock {
-            // The thread's own folder has no lock, which would keep the thread alive.
-            lock.1.submit(job, || Folder {
+            // The thread's own folder must not share the lock. Otherwise the lock would never be
+            // dropped, and the thread never stopped.
+            lock.background.submit(job, || Folder {
                 lock: None,
                 ..self.clone()
             });
         }
     }
 
-    /// Makes a change. If the disk is full, it ends the background work, which may hold the missing
-    /// space, and tries once more.
+    /// Calls `change`. If the disk is full, it ends the background work, which may hold the missing
+    /// space, and calls `change` once more.
     fn retry_if_full(&mut self, change: impl Fn(&mut Self) -> Result<()>) -> Result<()> {
         match change(self).map_err(|error| (error.kind(), error)) {
             Err((ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _)) if self.lock.is_some() => {
@@ -236,14 +250,16 @@ fn create(path: &Path, mut sync: impl FnMut(&Path) -> Result<()>) -> Result<()> 
     parents.try_for_each(&mut sync)
 }
 
+/// Syncs the directory at `path`, so that its entries are durable. Only Unix supports this.
 fn sync_names(path: &Path) -> Result<()> {
     if cfg!(unix) {
-        let is_here = path.as_os_str().is_empty();
-        File::open(if is_here { Path::new(".") } else { path })?.sync_all()?;
+        let is_current = path.as_os_str().is_empty();
+        File::open(if is_current { Path::new(".") } else { path })?.sync_all()?;
     }
     Ok(())
 }
 
+/// Opens a file with the mode 0600.
 #[cfg(unix)]
 fn open_private(options: &mut fs::OpenOptions, path: &Path) -> Result<File> {
     use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
@@ -357,7 +373,7 @@ impl Directory for Folder {
 
     fn end_background_work(&mut self) {
         if let Some(lock) = &self.lock {
-            lock.1.end_jobs();
+            lock.background.end_jobs();
         }
     }
 }

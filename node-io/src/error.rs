@@ -1,4 +1,6 @@
-//! Storage errors.
+//! The error type of all storage in this crate: the journal, snapshots and small files.
+//!
+//! Each variant says what the caller can do next. It converts to an `io::Error`.
 
 use std::{error, fmt, io};
 
@@ -44,15 +46,17 @@ pub enum Error {
         wanted: String,
     },
     /// A write or a sync of the journal failed, so its contents are unknown. It takes no more
-    /// writes until it is opened again.
+    /// writes until it is opened again. Only the call that failed has the I/O error; later calls
+    /// have `None`.
     Failed(Option<io::Error>),
-    /// The caller broke a documented rule. Nothing changed.
+    /// The caller broke the documented rule that the text states. Nothing changed.
     Misuse(&'static str),
 }
 
 impl Error {
-    /// Returns a function that attaches the file name to the error of an operation that had no
-    /// lasting effect.
+    /// Returns a function for `map_err` that adds the file name to an I/O error. A lack of space
+    /// becomes [`Error::Full`], and any other error [`Error::Io`]. Use it only for an operation
+    /// whose failure has no lasting effect.
     pub fn io(file: &str) -> impl FnOnce(io::Error) -> Self {
         use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
         move |source| {
@@ -128,7 +132,7 @@ impl From<Error> for io::Error {
                 source.kind()
             }
             Error::Damaged { .. } => io::ErrorKind::InvalidData,
-            // A caller that replaces damaged files must leave these alone.
+            // Not `InvalidData`: a caller that replaces damaged files must not replace a newer one.
             Error::NewerFormat { .. } => io::ErrorKind::Unsupported,
             Error::Foreign { .. } | Error::Misuse(_) => io::ErrorKind::InvalidInput,
             Error::Failed(None) => io::ErrorKind::Other,

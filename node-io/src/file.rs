@@ -11,6 +11,7 @@ use crate::{Directory, Error};
 
 /// The format version of every file that this release writes.
 const VERSION: u32 = 1;
+/// The length of a checked file's last line.
 const TRAILER_BYTES: usize = "checksum 00000000\n".len();
 
 /// Replaces a file atomically and durably: after a power cut it has the old or the new contents.
@@ -45,7 +46,7 @@ pub fn publish(directory: &mut dyn Directory, from: &str, to: &str) -> Result<()
     directory.sync_names().map_err(Error::io(to))
 }
 
-/// The bytes of a file, if it exists.
+/// Reads a whole file. Returns `None` if it does not exist.
 ///
 /// # Errors
 ///
@@ -61,7 +62,7 @@ pub fn read(directory: &mut dyn Directory, name: &str) -> Result<Option<Vec<u8>>
     Ok(Some(bytes))
 }
 
-/// [Replaces](replace) a checked file.
+/// Adds the header and the checksum to `contents`, and [replaces](replace) the file with them.
 ///
 /// # Errors
 ///
@@ -72,8 +73,8 @@ pub fn store(directory: &mut dyn Directory, name: &str, contents: &[u8]) -> Resu
     replace(directory, name, &bytes)
 }
 
-/// The contents of a checked file, if it exists. They are durable, even if a process was killed
-/// while it stored them.
+/// Verifies a checked file and returns its contents, or `None` if it does not exist. The contents
+/// are durable, even if a process was killed while it stored them.
 ///
 /// # Errors
 ///
@@ -87,7 +88,7 @@ pub fn load(directory: &mut dyn Directory, name: &str) -> Result<Option<Vec<u8>>
     let (checked, found) = bytes.split_at(bytes.len().saturating_sub(TRAILER_BYTES));
     match checked.get(header(name).len()..) {
         Some(contents) if found == trailer(checked).as_bytes() => {
-            // A process that was killed in `store` may have renamed the file without syncing that.
+            // A process that was killed in `store` may have left the rename unsynced.
             directory.sync_names().map_err(Error::io(name))?;
             Ok(Some(contents.to_vec()))
         }
@@ -95,7 +96,7 @@ pub fn load(directory: &mut dyn Directory, name: &str) -> Result<Option<Vec<u8>>
     }
 }
 
-/// The last line of a checked file that begins with these bytes.
+/// The last line of a checked file, given all the bytes before that line.
 fn trailer(bytes: &[u8]) -> String {
     format!("checksum {:08x}\n", crc32fast::hash(bytes))
 }
@@ -118,12 +119,14 @@ pub(crate) fn write_zeros(
         .try_for_each(|at| directory.write(name, at, &zeros[..step.min(end - at) as usize]))
 }
 
-/// The first line of a file of this kind.
+/// The first line of a file. `kind` names its format: the file's own name for a checked file, or
+/// for example `snapshot`.
 pub(crate) fn header(kind: &str) -> String {
     format!("node-io {kind} {VERSION}\n")
 }
 
-/// The version in the first line of a file of this kind.
+/// Parses the format version in a file's first line. Returns `None` if `bytes` do not begin with a
+/// header of this `kind`.
 fn version(kind: &str, bytes: &[u8]) -> Option<u32> {
     let rest = bytes.strip_prefix(format!("node-io {kind} ").as_bytes())?;
     let digits = rest.get(..rest.iter().position(|byte| *byte == b'\n')?)?;
@@ -162,7 +165,7 @@ pub(crate) fn is_kind(
     Ok(version(kind, &head(directory, name)?).is_some())
 }
 
-/// Takes a fixed number of bytes from the front.
+/// Removes the first `LEN` bytes from `rest` and returns them, or `None` if it is too short.
 pub(crate) fn take<const LEN: usize>(rest: &mut &[u8]) -> Option<[u8; LEN]> {
     let (bytes, tail) = rest.split_first_chunk()?;
     *rest = tail;

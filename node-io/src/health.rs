@@ -1,4 +1,5 @@
-//! The health of a group that decides by majority, with one meaning for all servers.
+//! The health of a group that decides by majority. The servers compute their health checks and
+//! metrics with it, so that these mean the same everywhere.
 //!
 //! A voter is *sound* if its recent progress shows that it stores and applies the log. The caller
 //! judges that, and counts a voter as unsound if it does not know. [`Health`] turns those
@@ -25,10 +26,11 @@ use quorum::NodeId;
 /// commit and lets no node stop.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Health {
+    /// Each voter, and whether it is sound. Sorted by id.
     voters: Vec<(NodeId, bool)>,
 }
 
-/// How to answer for a group of one or two voters, which has no majority without one of them.
+/// Whether a voter may be stopped in a group of one or two voters, whose majority needs them all.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SmallGroups {
     /// None of its voters may be stopped.
@@ -101,7 +103,8 @@ impl Health {
         }
     }
 
-    /// The three answers as the metrics of `node`.
+    /// The metrics that `node` reports: whether the group can commit, its failure tolerance, and
+    /// whether `node` may be stopped.
     #[must_use]
     pub fn gauges(&self, node: NodeId) -> Gauges {
         Gauges {
@@ -163,15 +166,17 @@ impl fmt::Display for Objection {
 
 impl std::error::Error for Objection {}
 
-/// The three answers as metrics, for one group or for the worst of many. They are displayed in the
-/// text format of Prometheus.
+/// [`Health`] as metrics, for one group or for the worst of many. They are displayed in the text
+/// format of Prometheus.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Gauges {
-    /// `raft_can_commit`.
+    /// `raft_can_commit`: whether a leader and a majority of the voters are sound.
     pub can_commit: bool,
-    /// `raft_failure_tolerance`, if there is a group to report on.
+    /// `raft_failure_tolerance`: how many more voters may fail. `None` if there is no group to
+    /// report on.
     pub failure_tolerance: Option<usize>,
-    /// `raft_ok_to_stop`. It is an estimate, because nothing is written to test the voters.
+    /// `raft_ok_to_stop`: whether a majority is sound without this node. It is an estimate, because
+    /// nothing is written to test the voters.
     pub is_ok_to_stop: bool,
 }
 
@@ -210,6 +215,7 @@ impl fmt::Display for Gauges {
 mod tests {
     use super::*;
 
+    /// A group in which voter `id` is sound if bit `id` of `sound_mask` is set.
     fn health(voters: u64, sound_mask: u64) -> Health {
         Health::new((0..voters).map(|id| (NodeId::new(id), sound_mask & (1 << id) != 0)))
     }

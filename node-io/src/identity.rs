@@ -1,4 +1,8 @@
 //! The file `identity`, which records the program, cluster and node that own a directory.
+//!
+//! A node checks it at each start, so that it cannot run on another node's data. The peer handshake
+//! sends the same `Identity`. The file has a checksum (see `crate::file`), and the lines `program
+//! NAME`, `cluster HEX` or `cluster none`, `node DECIMAL` and `incarnation HEX`.
 
 use std::fmt;
 
@@ -39,8 +43,8 @@ pub struct Identity {
     pub cluster: Option<ClusterId>,
     /// The node's id in its cluster.
     pub node: NodeId,
-    /// Chosen at random when the directory is created. It distinguishes a wiped node from its
-    /// predecessor.
+    /// Chosen at random when the directory is created. It distinguishes a wiped node from the
+    /// earlier node with the same id.
     pub incarnation: u64,
 }
 
@@ -81,7 +85,7 @@ impl Identity {
         }
     }
 
-    /// Checks a stored identity against the one that the caller was configured with. The
+    /// Checks this stored identity against `wanted`, which the caller was configured with. The
     /// incarnations are not compared, and the clusters only if both are known.
     ///
     /// # Errors
@@ -128,6 +132,7 @@ impl Identity {
         file::store(directory, FILE, text.as_bytes())
     }
 
+    /// Parses the lines that `store` writes. Returns `None` if one is missing or malformed.
     fn parse(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.lines();
         let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');

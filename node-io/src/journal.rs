@@ -64,6 +64,7 @@ pub struct Position {
     sequence: u64,
     /// The number of the segment that holds it.
     generation: u64,
+    /// The byte offset in that segment.
     offset: u64,
 }
 
@@ -78,13 +79,14 @@ pub struct Journal<D = Folder> {
     manifest: Manifest,
     /// The lengths of the segments, from the first on.
     segments: Vec<u64>,
-    /// Where the next batch belongs, and the name of that segment.
+    /// The position of the next batch.
     end: Position,
+    /// The file name of the segment that `end` is in.
     name: String,
-    /// The number of the first batch, according to the header of the newest batch. `None` if the
-    /// newest batch is a replacement, which takes effect only through the manifest.
+    /// The `oldest` field in the header of the newest batch: the journal's first batch at that
+    /// time. `None` if the newest batch is a replacement, which only the manifest records.
     recorded_oldest: Option<u64>,
-    /// Whether `look_ahead` has done its work for the current segment.
+    /// Whether `look_ahead` has already tried to request the segment after the current one.
     has_looked_ahead: bool,
 }
 
@@ -97,6 +99,7 @@ enum State {
     Failed,
 }
 
+/// The position of a new journal's first batch. The first block of a segment stays empty.
 const START: Position = Position {
     sequence: 0,
     generation: 1,
@@ -207,17 +210,16 @@ impl<D: Directory> Journal<D> {
         self.state = State::Closed;
         self.manifest = Manifest::load(&mut self.directory)?;
         let scan = recovery::scan(&mut self.directory, &self.manifest, &mut each)?;
-        let found = scan.report(&self.manifest);
-        self.recorded_oldest = scan
-            .last
-            .map_or(Some(0), |last| (!last.replaces).then_some(last.oldest));
+        let outcome = scan.report(&self.manifest);
+        let oldest = |last: Header| (!last.replaces).then_some(last.oldest);
+        self.recorded_oldest = scan.last.map_or(Some(0), oldest);
         self.segments = scan.segments;
         self.end = scan.end;
         self.name = segments::name(self.end.generation);
 
         // The scan has found no damage, so from here on files may be changed.
         if self.manifest.revision == 0 {
-            // Creation was interrupted, perhaps by a failed sync, which no later one repairs.
+            // Creation was interrupted, perhaps by a failed sync. Only a new rename repairs that.
             self.manifest.publish(&mut self.directory)?;
         }
         // File names that a killed process created may exist only in the page cache.
@@ -229,14 +231,13 @@ impl<D: Directory> Journal<D> {
         self.state = State::Open;
 
         // Unless the manifest covers the last batch, it may exist only in the page cache.
-        let unsure = scan
-            .last
-            .filter(|last| last.position.sequence >= self.manifest.durable);
+        let durable = self.manifest.durable;
+        let unsure = scan.last.filter(|last| last.position.sequence >= durable);
         let repeated = unsure.map_or(Ok(()), |last| self.repeat(last));
         repeated.inspect_err(|_| self.state = State::Failed)?;
         self.store_manifest()?;
         self.tidy();
-        Ok(found)
+        Ok(outcome)
     }
 
     /// Makes a batch durable, and empties it. After an error the batch keeps its records.
@@ -276,7 +277,7 @@ impl<D: Directory> Journal<D> {
         if position.sequence >= self.end.sequence {
             return Err(Error::Misuse("the position is not one of this journal"));
         }
-        // Verify the batch, which is about to become the only record of all that precedes it.
+        // Verify the batch first: once the earlier batches are gone, nothing can replace it.
         self.read(position)?;
         self.begin_at(position)
     }
@@ -388,7 +389,7 @@ impl<D: Directory> Journal<D> {
         updated.map_err(|source| self.fail(source))
     }
 
-    /// Moves the end to a new segment with room for `bytes`.
+    /// Prepares the segment `generation` with room for `bytes`, and moves the end there.
     fn add_segment(&mut self, generation: u64, bytes: u64) -> Result<(), Error> {
         let sizes = (BLOCK_BYTES + bytes, self.segment_bytes_after(self.bytes()));
         let generations = (self.manifest.first.generation, generation);
@@ -422,6 +423,7 @@ impl<D: Directory> Journal<D> {
         Ok(position)
     }
 
+    /// Fills in the batch's header, writes the batch at `position` in the file `name`, and syncs.
     fn write_at(
         &mut self,
         position: Position,
@@ -437,9 +439,8 @@ impl<D: Directory> Journal<D> {
         };
         batch.bytes[..HEADER_BYTES].copy_from_slice(&header.encode(self.manifest.salt));
         // Pad to whole blocks, or the kernel would first read the rest of the last one.
-        batch
-            .bytes
-            .resize(batch::stored_bytes(header.len) as usize, 0);
+        let padded = batch::stored_bytes(header.len) as usize;
+        batch.bytes.resize(padded, 0);
         let written = self
             .directory
             .write(&self.name, position.offset, &batch.bytes);
@@ -448,9 +449,10 @@ impl<D: Directory> Journal<D> {
         synced.map_err(|source| self.fail(source))
     }
 
-    /// Removes the header of a dropped batch, so that no later start reports it or revives it.
+    /// Zeroes the first block of a torn batch, so that no later start reports or revives it.
     fn erase(&mut self, torn: Position) -> Result<(), Error> {
-        let (name, zeros) = (segments::name(torn.generation), [0; BLOCK_BYTES as usize]);
+        let name = segments::name(torn.generation);
+        let zeros = [0; BLOCK_BYTES as usize];
         let written = self.directory.write(&name, torn.offset, &zeros);
         let synced = written.and_then(|()| self.directory.sync(&name));
         synced.map_err(|source| self.fail(source))
@@ -463,7 +465,7 @@ impl<D: Directory> Journal<D> {
     /// in place. If a power cut tears that write, the batch is lost as the last one after a crash.
     fn repeat(&mut self, last: Header) -> Result<(), Error> {
         let mut batch = self.read(last.position)?;
-        self.end.sequence -= 1;
+        self.end.sequence -= 1; // The copy reuses the original's number.
         match self.append(&mut batch) {
             Err(error) if error.is_full() => {
                 self.name = segments::name(last.position.generation);

@@ -8,6 +8,10 @@
 //! [`Connection`] is one end of one connection, and [`Dialer`] says when to dial again. The modules
 //! `tcp`, [`udp`] and `tokio` drive them over sockets.
 //!
+//! A *frame* is one message of the program. The end that opens a connection is the *dialer*, and
+//! the other the *acceptor*. A *member* is a node that the program has named in
+//! [`Peers::set_members`].
+//!
 //! # Slow links
 //!
 //! Over TCP, urgent frames overtake all others, also in the middle of a long one. The sender knows
@@ -31,7 +35,7 @@
 //!
 //! # Rollback detection
 //!
-//! Each start of a node draws a random start number, and so does each hour that it runs. The node
+//! A node draws a random *start number* at each start, and again after each hour that it runs. It
 //! stores all of its numbers before it announces one, and its peers store the latest that they have
 //! seen. A directory that was put back from a copy lacks that number, so the node stops at its
 //! first handshake with a peer that has seen it.

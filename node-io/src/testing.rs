@@ -1,7 +1,8 @@
 //! An in-memory directory for tests, with power loss, I/O errors, a full disk and corruption.
 //!
-//! Like a real file system, it keeps the contents and names that reads see apart from those that
-//! are durable. A sync copies the former to the latter, and a power cut loses or tears the rest.
+//! Like a real file system, it has two versions of all contents and names: the *visible* one, which
+//! reads return, and the *durable* one. A sync makes the visible version durable, and a power cut
+//! loses or tears the changes that were not synced.
 //!
 //! ```
 //! use node_io::file;
@@ -42,7 +43,8 @@ pub enum Fault {
     /// Only this operation fails. As on Linux, a failed sync leaves its data visible, and no later
     /// sync stores it.
     Error,
-    /// As [`Error`](Self::Error), and a failed sync of the names treats them in the same way.
+    /// Like [`Error`](Self::Error). In addition, a failed sync of the directory leaves its changes
+    /// of names visible, and no later sync stores them.
     ErrorLosingNames,
 }
 
@@ -66,15 +68,21 @@ struct State {
     files: BTreeMap<usize, File>,
     /// The number of files created so far, and so the id of the newest.
     created: usize,
+    /// The file id of each visible name.
     names: BTreeMap<String, usize>,
+    /// The file id of each name on the disk.
     durable_names: BTreeMap<String, usize>,
+    /// The changes of names since the directory was last synced, the oldest first.
     unsynced_names: Vec<NameChange>,
+    /// The number of writes, syncs, renames and removals so far.
     operations: u64,
-    /// The injected fault, and the number of the operation that it strikes.
+    /// The number of the operation that is to fail, and the injected fault.
     fault: Option<(u64, Fault)>,
     /// The power is cut, so every operation fails.
     is_off: bool,
+    /// The limit on the total length of all files, in bytes.
     capacity: Option<u64>,
+    /// The background work that `step_background` advances.
     zeroing: Option<Zeroing>,
 }
 
@@ -149,6 +157,7 @@ impl SimulatedDirectory {
                 let range = (block * BLOCK).min(len)..((block + 1) * BLOCK).min(len);
                 let new = &file.visible[range.clone()];
                 let stored = &mut file.durable[range];
+                // Of 8 outcomes, 2 keep the old block, 1 zeroes it, 1 tears it, and 4 store it.
                 match draw(8) {
                     0 | 1 => {}
                     2 => stored.fill(0),
@@ -217,6 +226,7 @@ fn injected() -> Error {
     Error::other("an injected fault")
 }
 
+/// Applies a change to the visible or to the durable names.
 fn apply(names: &mut BTreeMap<String, usize>, (removed, added): NameChange) {
     if let Some(name) = removed {
         names.remove(&name);
@@ -237,11 +247,13 @@ impl State {
         fault.map(|(_, fault)| fault)
     }
 
+    /// Applies a change to the visible names, and queues it for the next sync of the directory.
     fn change(&mut self, change: NameChange) {
         apply(&mut self.names, change.clone());
         self.unsynced_names.push(change);
     }
 
+    /// The id of the file with this name, or a `NotFound` error.
     fn find(&self, name: &str) -> Result<usize> {
         Ok(*self.names.get(name).ok_or(ErrorKind::NotFound)?)
     }
@@ -283,7 +295,7 @@ impl Directory for SimulatedDirectory {
         let fault = state.begin_operation();
         let id = state.open(name);
         let others = state.names.values().filter(|other| **other != id);
-        let others: usize = others.map(|other| state.files[other].visible.len()).sum();
+        let other_bytes: usize = others.map(|other| state.files[other].visible.len()).sum();
         let file = state.files.entry(id).or_default();
         // As `Directory::write` specifies, a write at offset zero empties the file first.
         if offset == 0 {
@@ -295,7 +307,7 @@ impl Directory for SimulatedDirectory {
         if end > file.visible.len() {
             if state
                 .capacity
-                .is_some_and(|max| (others + end) as u64 > max)
+                .is_some_and(|max| (other_bytes + end) as u64 > max)
             {
                 return Err(ErrorKind::StorageFull.into());
             }
@@ -320,6 +332,7 @@ impl Directory for SimulatedDirectory {
         if fault.is_some() {
             return Err(injected());
         }
+
         let len = file.visible.len();
         set_len(&mut file.durable, len);
         for block in std::mem::take(&mut file.dirty_blocks) {

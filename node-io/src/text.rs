@@ -42,6 +42,7 @@ pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
         return Err(refuse(ErrorKind::InvalidData, "it is longer than 4 MiB"));
     }
 
+    // Recognise other encodings, first by their byte order marks.
     let encoding = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",

@@ -58,6 +58,7 @@ pub struct Files<'a> {
 #[derive(Clone)]
 pub struct Tls {
     shared: Arc<Shared>,
+    /// The configuration that `for_clients` returns.
     clients: Arc<ServerConfig>,
 }
 
@@ -129,8 +130,9 @@ impl Tls {
         Arc::clone(&self.clients)
     }
 
-    /// The configurations of both ends of mutual TLS, for a protocol of the program's own. The
-    /// acceptor takes any certificate of the authority, so the program has to check its name.
+    /// Returns the acceptor's and the dialer's configuration for mutual TLS, for a protocol of the
+    /// program's own. The acceptor takes any certificate of the authority, so the program has to
+    /// check the name in it.
     ///
     /// They do not follow a renewal, so call this for each connection.
     pub fn for_nodes(&self) -> (Arc<ServerConfig>, Arc<ClientConfig>) {
@@ -151,6 +153,7 @@ struct Source {
 }
 
 impl Source {
+    /// Reads the three files, without validating them.
     fn read(&self) -> Result<Contents> {
         Ok(Contents {
             authority: Pem::read(&self.authority)?,
@@ -170,6 +173,7 @@ struct Shared {
 }
 
 impl Shared {
+    /// The version of the files that is in use now.
     fn loaded(&self) -> Arc<Loaded> {
         Arc::clone(&self.loaded.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -187,7 +191,7 @@ impl ResolvesServerCert for Shared {
     }
 }
 
-/// Reads the certificates of an authority.
+/// Reads the certificates of a certificate authority into a trust store.
 ///
 /// # Errors
 ///
@@ -227,7 +231,7 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// The name that a node's certificate has to carry.
+/// The name that a node's certificate has to carry: `node-ID.PROGRAM`.
 fn name(program: &str, node: NodeId) -> Result<ServerName<'static>> {
     ServerName::try_from(format!("node-{}.{program}", node.value())).map_err(Error::other)
 }

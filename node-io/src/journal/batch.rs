@@ -1,14 +1,17 @@
 //! A batch: the records that share one write and one sync.
 //!
+//! This is the unit that the journal appends and recovers. On disk it begins at a block boundary of
+//! a segment file, and has a header followed by its records:
+//!
 //! ```text
 //! header:  "btch" | replaces u32 | sequence u64 | oldest u64 | length u32 | records' CRC u32 | seal u32
 //! record:  stream u32 | length u32 | bytes
 //! ```
 //!
-//! Numbers are little endian, and zeros fill the last block. The seal is the CRC-32 of the
-//! journal's random salt, the segment's generation, the offset and the rest of the header. So
-//! neither the old contents of a recycled segment nor a record that imitates a header is taken for
-//! a batch.
+//! Numbers are little endian, and zeros fill the last block. The *seal* is the header's own CRC-32.
+//! It also covers the journal's random salt and the batch's location: the segment's generation,
+//! which is its number, and the offset. So neither the old contents of a recycled segment nor a
+//! record that imitates a header is taken for a batch.
 
 use super::{BLOCK_BYTES, Position};
 use crate::file::take;
@@ -95,17 +98,21 @@ pub(super) fn records(mut rest: &[u8]) -> impl Iterator<Item = Record<'_>> {
     })
 }
 
-/// The bytes on disk of a batch whose records have this size.
+/// The size on disk of a batch with `len` bytes of records, including its header and padding.
 pub(super) fn stored_bytes(len: usize) -> u64 {
     ((HEADER_BYTES + len) as u64).next_multiple_of(BLOCK_BYTES)
 }
 
+/// The header of a stored batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Header {
-    /// The batch takes effect only once the manifest names it as the first of the journal.
+    /// Whether the batch replaces all earlier ones. Such a batch takes effect only once the
+    /// manifest names it as the first of the journal.
     pub(super) replaces: bool,
+    /// Only the sequence number is stored. The generation and the offset are covered by the seal.
     pub(super) position: Position,
-    /// The number of the journal's first batch at the time. It exposes an outdated manifest.
+    /// The sequence number of the journal's first batch when this batch was written. A manifest
+    /// that begins earlier is outdated.
     pub(super) oldest: u64,
     /// The size of the records in bytes, without padding.
     pub(super) len: usize,

@@ -1,4 +1,5 @@
-//! The manifest, which says where the journal begins and how far it reaches at least.
+//! The manifest: the file `journal`, which records the journal's first batch, its newest segment,
+//! and how many batches are known to be durable. Recovery checks the segments against it.
 //!
 //! Its first block is the line `node-io journal 1`. The next two each hold a copy of the manifest:
 //! nine little-endian `u64` in the order of [`Manifest::words`], and their CRC-32. The copies are
@@ -17,22 +18,24 @@ pub(super) const FILE: &str = "journal";
 /// The manifest of a journal that is being created.
 pub(super) const DRAFT: &str = "journal.tmp";
 const BLOCK: usize = BLOCK_BYTES as usize;
+/// The number of `u64` in one copy.
 const WORDS: usize = 9;
 
+/// The contents of one copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Manifest {
     /// Incremented with each write of a copy; the copy with the higher revision wins. It is zero
     /// until the file's name is known to be durable.
     pub(super) revision: u64,
-    /// A random number, chosen at creation, that is part of the seal of every batch.
+    /// A random number, chosen at creation, that goes into the checksum of every batch header.
     pub(super) salt: u64,
     /// The oldest batch that was not dropped.
     pub(super) first: Position,
-    /// The generation and the length of the newest segment.
+    /// The newest segment: its generation, and its length in bytes.
     pub(super) last: (u64, u64),
     /// Every batch with a lower sequence number is durable.
     pub(super) durable: u64,
-    /// Nothing was appended after `durable`.
+    /// Whether the journal was closed cleanly, so that no batch follows the durable ones.
     pub(super) is_closed: bool,
     /// The copy, 1 or 2, that is overwritten first, because the other one is known to be whole.
     /// Subtracting it from 3 gives the other one. This field is not stored.
@@ -40,6 +43,7 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
+    /// The stored fields, in the order of the file.
     fn words(&self) -> [u64; WORDS] {
         [
             self.revision,
@@ -54,6 +58,7 @@ impl Manifest {
         ]
     }
 
+    /// Encodes one copy, padded to a block.
     fn encode(&self) -> Vec<u8> {
         let words = self.words().into_iter();
         let mut block: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
@@ -62,6 +67,8 @@ impl Manifest {
         block
     }
 
+    /// Decodes the copy at the front of `block`, which is copy number `unsure_copy`. Returns `None`
+    /// if its checksum is wrong or its values are impossible.
     fn decode(block: &[u8], unsure_copy: u64) -> Option<Self> {
         let (mut rest, mut trailer) = block.split_at_checked(WORDS * 8)?;
         if crc32fast::hash(rest) != u32::from_le_bytes(take(&mut trailer)?) {
@@ -102,6 +109,8 @@ impl Manifest {
             return Err(Error::damaged(FILE, 0, "its length is wrong"));
         }
 
+        // Each decoded copy names itself as `unsure_copy`. That is right for the newer of two whole
+        // copies. If one is damaged, the next update has to begin with the damaged one.
         match [1, 2].map(|copy| Self::decode(&bytes[copy * BLOCK..], copy as u64)) {
             [Some(one), Some(two)] => Ok(std::cmp::max_by_key(one, two, |copy| copy.revision)),
             [Some(whole), None] | [None, Some(whole)] => Ok(Self {
@@ -115,8 +124,8 @@ impl Manifest {
         }
     }
 
-    /// Writes the whole file as the draft, and gives that its final name. After an error the draft
-    /// stays, because it may be all that marks the segments as incomplete.
+    /// Writes the whole file under the name `DRAFT`, and renames it to `FILE`. After an error the
+    /// draft stays, because it may be all that marks the segments as incomplete.
     pub(super) fn publish(&self, directory: &mut dyn Directory) -> Result<(), Error> {
         let mut bytes = file::header(FILE).into_bytes();
         bytes.resize(BLOCK, 0);

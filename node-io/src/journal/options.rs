@@ -1,4 +1,8 @@
 //! The settings of a journal.
+//!
+//! They size the *segments*, which are the files that hold the batches; the *spares*, which are
+//! dropped segments kept for reuse; and the *reserve*, a file that is removed when the disk is
+//! full.
 
 use super::Journal;
 
@@ -33,8 +37,9 @@ impl Default for Options {
 }
 
 impl<D> Journal<D> {
-    /// Changes [`Options::spare_bytes`] from the next drop on. If it is at least the size of one
-    /// drop, no segment has to be zeroed again.
+    /// Changes [`Options::spare_bytes`], from the next time that batches are dropped. If it is at
+    /// least the size of the segments that are dropped at once, all are reused, and no new segment
+    /// has to be zeroed.
     pub const fn set_spare_bytes(&mut self, bytes: u64) {
         self.options.spare_bytes = bytes;
     }

@@ -1,11 +1,14 @@
 //! Reads single batches from an open journal, or from a clone of it.
+//!
+//! A driver uses this to send old entries to a member that lags. A clone lets another thread read
+//! while the writer appends.
 
 use super::manifest::Manifest;
 use super::{Batch, Journal, Position, recovery};
 use crate::{Directory, Error};
 
 impl<D: Directory> Journal<D> {
-    /// Reads a batch again, for example to serve a member that lags.
+    /// Reads and verifies the batch at a position that an append or the recovery has reported.
     ///
     /// # Errors
     ///

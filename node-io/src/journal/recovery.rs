@@ -1,5 +1,9 @@
 //! Reading a journal, and telling a torn write from damage. Nothing here changes a file.
 //!
+//! `Journal::recover` calls `scan` with the manifest, the file that records the first batch and the
+//! newest segment. Segment files are numbered by their *generation*, and batches by their
+//! *sequence* number.
+//!
 //! A block that does not begin a valid batch proves nothing by itself: it may be unused, torn or
 //! damaged. So the scan goes on to the end of the last segment. Batches are numbered without gaps,
 //! and one is written only when all before it are durable. The journal is therefore damaged if a
@@ -21,12 +25,12 @@ const READ_BYTES: u64 = 256 << 10;
 pub enum Recovery {
     /// There was no journal, so an empty one was created.
     Created,
-    /// It was closed, and is whole.
+    /// The journal was closed cleanly, and is complete.
     Closed,
-    /// It was not closed, and no torn batch is visible. If the disk has damaged the first block of
-    /// the last batch, that batch is gone.
+    /// The journal was not closed, and no torn batch is visible. If the disk has damaged the first
+    /// block of the last batch, that batch is gone.
     Crashed,
-    /// It was not closed, and an incomplete last batch was dropped.
+    /// The journal was not closed, and an incomplete last batch was dropped.
     Torn,
 }
 
@@ -34,16 +38,16 @@ pub enum Recovery {
 pub(super) struct Scan {
     /// The lengths of the segments, from the first on.
     pub(super) segments: Vec<u64>,
-    /// Where the next batch belongs.
+    /// The position of the next batch.
     pub(super) end: Position,
     /// The header of the last complete batch.
     pub(super) last: Option<Header>,
-    /// Incomplete batches after the last one. There are several if recovery was interrupted while
-    /// it copied one.
+    /// The incomplete batches after the last complete one. There are several if an earlier recovery
+    /// was interrupted while it appended its copy of the last batch.
     pub(super) torn: Vec<Position>,
 }
 
-/// Buffered reads of one segment.
+/// A read buffer that slides over one segment at a time.
 struct Window {
     /// The segment's file name, and its length.
     name: String,
@@ -69,6 +73,7 @@ impl Window {
         }
     }
 
+    /// A window that is not on any segment yet.
     fn new(read_bytes: u64) -> Self {
         Self {
             name: String::new(),
@@ -122,7 +127,7 @@ impl Window {
         Ok(bytes.and_then(|bytes| Header::decode(bytes, salt, generation, offset)))
     }
 
-    /// The records of a batch, if they are whole.
+    /// The encoded records of a batch, or `None` if they are cut off or fail their checksum.
     fn records(
         &mut self,
         directory: &mut dyn Directory,
@@ -145,6 +150,7 @@ pub(super) fn scan(
     manifest: &Manifest,
     each: &mut dyn FnMut(Position, Record<'_>),
 ) -> Result<Scan, Error> {
+    // `last.0` is the generation of the newest segment, and `last.1` its length.
     let Manifest { first, last, .. } = *manifest;
     // Segments beyond the manifest's last one are left from failed attempts to add one. They hold
     // no batch, unless the manifest is an older copy.
@@ -196,11 +202,14 @@ pub(super) fn scan(
     if scan.end.sequence < manifest.durable {
         return Err(scan.gap("a batch that was durable is wrong or missing"));
     }
+
     // The manifest's newest segment has no batch yet, so the next batch goes to its start.
     if scan.end.generation < last.0 {
         scan.end.generation = last.0;
         scan.end.offset = BLOCK_BYTES;
     }
+
+    // Forget the empty segments that the manifest does not know.
     let used = scan.end.generation - first.generation + 1;
     scan.segments.truncate(used as usize);
     Ok(scan)
@@ -229,13 +238,16 @@ impl Scan {
         Recovery::Crashed
     }
 
-    /// Reports damage where the next batch should be.
+    /// The error for a missing batch. It points to where that batch should be.
     fn gap(&self, cause: &'static str) -> Error {
         damaged(self.torn.first().copied().unwrap_or(self.end), cause)
     }
 
-    /// Checks a batch whose header is valid, and returns whether it belongs to the journal.
-    /// `records` is `None` if they are incomplete or fail their checksum.
+    /// Checks a batch whose header is valid, and passes its records to `each` if it is the next
+    /// batch. Returns whether it belongs to the journal.
+    ///
+    /// `first` is the manifest's first batch. `records` is `None` if the records are incomplete or
+    /// fail their checksum.
     fn take(
         &mut self,
         first: Position,
@@ -255,8 +267,8 @@ impl Scan {
 
         let is_next = position.sequence == self.end.sequence;
         // A replacement that the manifest does not name was interrupted, and is treated as torn.
-        let counts = !header.replaces || position == first;
-        let Some(records) = records.filter(|_| counts) else {
+        let is_effective = !header.replaces || position == first;
+        let Some(records) = records.filter(|_| is_effective) else {
             self.torn.extend(is_next.then_some(position));
             return Ok(false);
         };

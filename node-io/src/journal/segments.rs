@@ -1,7 +1,11 @@
-//! Segment files and the reserve: their names, and how they are created, recycled and removed.
+//! The journal's segment files and its reserve: how they are named, created, recycled and removed.
 //!
-//! A segment is named after its generation. One that precedes the journal's first segment is a
-//! spare. The first block of a segment stays empty, because a write at offset zero empties a file.
+//! A *segment* holds batches, and is named after its *generation*, a number that rises by one for
+//! each new segment. The parameter `first` is the generation of the journal's first segment.
+//! Segments before that one are *spares*, which wait to be reused. The first block of a segment
+//! stays empty, because a write at offset zero empties a file.
+//!
+//! The *reserve* is a file of zeros that is removed to make room when the disk is full.
 //!
 //! While there are no spares, the directory zeroes [`NEXT`] in the background. That name has no
 //! generation, so every release ignores it in recovery. It exists only while the journal is open.
@@ -14,9 +18,11 @@ use crate::{Directory, Error, file};
 const PREFIX: &str = "segment-";
 /// The temporary name of a segment that the writer zeroes by itself.
 const NEW_SEGMENT: &str = "segment.tmp";
+/// The name of the segment that was zeroed in the background, until it is given a generation.
 const NEXT: &str = "segment.next";
 pub(super) const RESERVE: &str = "reserve";
 
+/// The file name of a segment.
 pub(super) fn name(generation: u64) -> String {
     format!("{PREFIX}{generation:010}")
 }
@@ -58,7 +64,8 @@ fn spares(directory: &mut dyn Directory, first: u64) -> Result<Vec<(String, u64)
     Ok(spares)
 }
 
-/// Has the next segment zeroed in the background, unless a spare of a useful length exists.
+/// Asks the directory to zero a next segment of `wanted` bytes in the background, unless a spare or
+/// a next segment of at least a quarter of that length exists.
 pub(super) fn request_next(directory: &mut dyn Directory, first: u64, wanted: u64) {
     let is_useful = |len: u64| len >= wanted / 4;
     let spares = spares(directory, first).unwrap_or_default();
@@ -97,9 +104,12 @@ pub(super) fn prepare(
     remove(directory, generation)?;
     let name = name(generation);
 
-    // The next segment may be renamed at any moment, so its temporary name is looked up first.
+    // The background thread may rename its file at any moment. Looking up the temporary name first
+    // ensures that the file is seen under at least one of its names.
     let is_next_late = matches!(directory.len(&file::temporary(NEXT)), Ok(Some(_)));
     let next = directory.len(NEXT).map_err(Error::io(NEXT))?;
+
+    // Prefer the longest spare, and then the segment that was zeroed in the background.
     let longest = spares(directory, first)?.into_iter().take(1);
     let mut ready = longest.chain(next.map(|len| (NEXT.to_owned(), len)));
     let fits = |(_, len): &(String, u64)| *len >= needed && len.is_multiple_of(BLOCK_BYTES);
@@ -124,9 +134,11 @@ pub(super) fn prepare(
     }
 }
 
-/// Writes zeros, so that the blocks are allocated and a later sync changes no metadata. Segments
-/// are written block by block: after larger writes, Linux caches the file in larger units, and
-/// then handles a whole unit for each small append.
+/// Durably creates the file `name` with `len` zeros, in writes of `step` bytes under a temporary
+/// name. Its blocks are then allocated, so that a later sync changes no metadata.
+///
+/// Segments are written block by block: after larger writes, Linux caches the file in larger units,
+/// and then handles a whole unit for each small append.
 fn zero(
     directory: &mut dyn Directory,
     temporary: &str,
@@ -142,7 +154,7 @@ fn zero(
     published
 }
 
-/// Keeps spares of at most `bytes_max` in all. A removal that fails is retried by the next call.
+/// Removes spares until they total at most `bytes_max`. The next call retries a failed removal.
 pub(super) fn trim_spares(directory: &mut dyn Directory, first: u64, bytes_max: u64) {
     let mut left = bytes_max;
     for (name, len) in spares(directory, first).unwrap_or_default() {
@@ -172,7 +184,7 @@ pub(super) fn restore_reserve(directory: &mut dyn Directory, len: u64) -> Result
         &file::temporary(RESERVE),
         RESERVE,
         len,
-        256 << 10,
+        256 << 10, // Nothing is appended to the reserve, so large writes do no harm.
     )
 }
 

@@ -1,4 +1,4 @@
-//! The disk space that a journal keeps ready.
+//! When a journal prepares and releases disk space. The file operations are in `segments`.
 //!
 //! *Spares* are dropped segments that wait to be reused. Without a spare, the next segment is
 //! zeroed in the background. The *reserve* is a file that is removed when the disk is full, to make
@@ -8,8 +8,9 @@ use super::{BLOCK_BYTES, Journal, Position, SEGMENT_BYTES_MIN, State, segments};
 use crate::{Directory, Error};
 
 impl<D: Directory> Journal<D> {
-    /// Tells a clone the position that the writer's [`replace`](Self::replace) returned, so that
-    /// the clone's [`release_space`](Self::release_space) frees the earlier segments.
+    /// Tells a clone that the journal now begins at `first`, the position that the writer's
+    /// [`replace`](Self::replace) returned. The clone's [`release_space`](Self::release_space) then
+    /// frees the earlier segments.
     pub fn note_first(&mut self, first: Position) {
         self.manifest.first = self.manifest.first.max(first);
     }
@@ -20,14 +21,15 @@ impl<D: Directory> Journal<D> {
         segments::restore_reserve(&mut self.directory, self.options.reserve_bytes).is_ok()
     }
 
-    /// The length of a new segment that follows this many bytes of journal.
+    /// The length for a new segment if the journal holds `bytes`: twice as much, up to the
+    /// configured size.
     pub(super) fn segment_bytes_after(&self, bytes: u64) -> u64 {
         let grown = bytes.max(SEGMENT_BYTES_MIN).saturating_mul(2);
         let wanted = grown.min(self.options.segment_bytes);
         wanted.next_multiple_of(BLOCK_BYTES)
     }
 
-    /// Asks for the next segment, once, when the current one is half full.
+    /// Requests the zeroing of the next segment, once, when the current one is half full.
     pub(super) fn look_ahead(&mut self) {
         let len = self.segments.last().copied().unwrap_or(0);
         if self.has_looked_ahead || self.end.offset <= len / 2 || self.state != State::Open {
@@ -37,6 +39,7 @@ impl<D: Directory> Journal<D> {
 
         // A missing reserve means that the disk is full. The last space is needed for a compaction.
         if self.options.reserve_bytes == 0 || matches!(self.has(segments::RESERVE), Ok(true)) {
+            // Size it for the journal as it will be when the current segment is full.
             let wanted = self.segment_bytes_after(self.bytes() + len - self.end.offset);
             segments::request_next(&mut self.directory, self.manifest.first.generation, wanted);
         }

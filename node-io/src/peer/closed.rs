@@ -1,4 +1,8 @@
 //! Why a connection ends, and why a node has to stop.
+//!
+//! Every `Connection` ends with a `Closed`. That may hold a `Refusal`, if this node rejects the
+//! other end, or a `Stop`, if the handshake has shown that this node itself must not run. Their
+//! `Display` texts tell the operator what to do.
 
 use std::{error, fmt, io};
 
@@ -10,7 +14,8 @@ use crate::ClusterId;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Stop {
-    /// The data directory is an older copy: a peer remembers a start of this node that it lacks.
+    /// The data directory is an older copy: a peer remembers a [start
+    /// number](super#rollback-detection) of this node that the directory lacks.
     RolledBack {
         /// The peer that remembers that start.
         peer: NodeId,
@@ -31,9 +36,9 @@ pub enum Stop {
     /// A restored or recovered cluster has replaced this node's cluster. The stop is stored, until
     /// [`resume`](super::resume) undoes it.
     Replaced {
-        /// A member of the successor.
+        /// A member of the new cluster.
         peer: NodeId,
-        /// The successor.
+        /// The new cluster.
         cluster: ClusterId,
     },
     /// This node was to restore a [backup](super::Settings::backup) at the address of a member of a
@@ -89,7 +94,8 @@ impl fmt::Display for Stop {
 
 impl error::Error for Stop {}
 
-/// Why this node refuses the other end of a connection.
+/// Why this node refuses the other end of a connection. In the variants and their messages, "it" is
+/// that other end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Refusal {
@@ -99,9 +105,9 @@ pub enum Refusal {
     LegacyEnded,
     /// It did not finish the handshake in time.
     Slow,
-    /// It speaks this newer version of the protocol.
+    /// It speaks the given, newer version of the protocol.
     Version(u8),
-    /// It is a node of this other program. A program name `cluster-NAME` denotes a named cluster.
+    /// It is a node of the given other program. A name `cluster-NAME` denotes a named cluster.
     Program(String),
     /// It belongs to another cluster.
     Cluster {
@@ -136,9 +142,9 @@ pub enum Refusal {
     UnexpectedTls,
     /// TLS failed, or its certificate is not that of its id.
     Tls(String),
-    /// It sent a frame that is too long or makes no sense.
+    /// It sent a frame that is too long or malformed.
     Frame,
-    /// The program refuses it for this reason.
+    /// The program refuses it, for the given reason.
     Application(String),
 }
 
@@ -208,11 +214,12 @@ impl fmt::Display for Refusal {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Closed {
-    /// The other end closed it or could not be reached.
+    /// The other end closed the connection, or could not be reached.
     Lost(io::ErrorKind),
     /// The other end sent nothing, or read nothing, for too long.
     Silent,
-    /// A newer connection takes its place.
+    /// The connection is no longer needed: a newer one takes its place, a new handshake is
+    /// required, or it was a probe that has been answered.
     Replaced,
     /// The other end does not know the handshake. It may be of an earlier release.
     Unanswered,

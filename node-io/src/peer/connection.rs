@@ -4,6 +4,10 @@
 //! dialer to the acceptor. Pings go both ways: they show that an end is alive, and carry the facts
 //! that can change after the handshake, such as its cluster. A periodic tick sends the pings and
 //! enforces the timeouts.
+//!
+//! The `tcp`, `tokio` and `udp` transports drive it. The submodules have the handshake, the parsing
+//! of input, the buffers with TLS, and the sending of long frames. A *legacy* connection uses the
+//! handshake of an earlier release, and has no pings.
 
 mod bulk;
 mod channel;
@@ -23,7 +27,8 @@ use super::{Closed, Greeting, Legacy, Peers, Refusal};
 use bulk::{Receiving, Sending};
 use channel::Channel;
 
-/// Timeouts count the ticks that this node has handled, so its own stall closes no connection.
+/// The time limit for a handshake. All limits count the ticks that this node has handled, so a
+/// stall of its own closes no connection.
 const HANDSHAKE_TICKS: u32 = 2 * TICKS_PER_TIMEOUT;
 /// A peer that reads nothing for this long counts as dead, even if it still sends.
 const STALL_TICKS: u32 = 4 * TICKS_PER_TIMEOUT;
@@ -45,12 +50,13 @@ pub enum Phase {
     Closed,
 }
 
+/// Which end of the connection this is.
 #[derive(Debug)]
 enum Role {
     /// `own` is the hello that this end has sent.
     Dialer { own: Box<Greeting> },
-    /// The ticket identifies this as the peer's current connection. It is `None` until the hello
-    /// has passed all checks.
+    /// `ticket` is the number under which this connection holds the peer's id in `Speakers`. It is
+    /// `None` until the hello has passed all checks.
     Acceptor { ticket: Option<u64> },
 }
 
@@ -68,20 +74,23 @@ pub struct Connection {
     phase: Phase,
     closed: Option<Closed>,
     channel: Channel,
+    /// The dialer's state for the frames of `send_bulk`.
     sending: Sending,
+    /// The acceptor's state for those frames.
     receiving: Receiving,
     /// Whether bytes have got from the dialer to the acceptor since the last `poll_contact`.
     has_advanced: bool,
     /// Set if this connection uses the handshake of an earlier release.
     legacy: Option<Arc<dyn Legacy>>,
+    /// The other end's hello or answer. Its pings update the cluster and the start number in it.
     peer: Option<Greeting>,
     /// A probe ends after the acceptor's greeting, and its failures do not count as refusals.
     is_probe: bool,
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
     /// after a tick counts as a ping, since a dialer that sends frames leaves its pings out.
     is_heard: bool,
-    /// This node's cluster when the peer was heard last.
-    heard_in: Option<crate::ClusterId>,
+    /// This node's cluster at the time of the last `note_activity`.
+    last_cluster: Option<crate::ClusterId>,
     /// Whether frames were sent since the last tick.
     has_sent: bool,
     /// The latest ping that was sent.
@@ -104,7 +113,8 @@ impl Connection {
         connection
     }
 
-    /// The dialer's end of a connection to `remote`, with its hello already in the output.
+    /// The dialer's end of a connection to the node `to` at `remote`, with its hello already in the
+    /// output. `application` is the program's own part of the hello.
     pub(super) fn dial(
         now: Instant,
         peers: &Peers,
@@ -132,6 +142,7 @@ impl Connection {
         connection
     }
 
+    /// Turns TLS on if it is configured, and queues the hello. A failure closes the connection.
     fn send_hello(&mut self, now: Instant, hello: &Greeting) {
         let peers = self.peers.clone();
         // A node that has stopped sends no hello.
@@ -140,7 +151,7 @@ impl Connection {
             .and_then(|()| Ok(self.channel.secure(&peers, Some(hello.to))?))
             .and_then(|()| self.send_greeting(hello))
             // A legacy handshake may have no answer, and then it is complete already.
-            .and_then(|()| self.shake_hands());
+            .and_then(|()| self.advance_handshake());
         self.close_on_error(now, begun);
     }
 
@@ -159,7 +170,7 @@ impl Connection {
             peer: None,
             is_probe: false,
             is_heard: false,
-            heard_in: None,
+            last_cluster: None,
             has_sent: false,
             pinged: None,
             challenge: 0,
@@ -202,7 +213,7 @@ impl Connection {
         self.receiving.arrived += bytes.len() as u64;
         self.send_receipt_if_due();
         let received = self.channel.receive(bytes).map_err(Closed::from);
-        let handled = received.and_then(|()| self.shake_hands());
+        let handled = received.and_then(|()| self.advance_handshake());
         self.close_on_error(now, handled);
     }
 
@@ -271,18 +282,18 @@ impl Connection {
         matches!(self.role, Role::Dialer { .. })
     }
 
-    /// Whether another connection has taken its place.
+    /// Whether another connection has taken the place of this one.
     pub(super) fn is_replaced(&self) -> bool {
         self.check() == Err(Closed::Replaced)
     }
 
-    /// Makes the next [`send`](Self::send) begin with a ping, for a transport that loses some.
+    /// Makes the next [`send`](Self::send) begin with a ping, for a transport that may lose pings.
     pub(super) fn forget_ping(&mut self) {
         self.pinged = None;
     }
 
-    /// Handles a ping, or a frame that stands in for one. Either shows that the peer has accepted
-    /// this node.
+    /// Handles a ping, or with `None` a frame that stands in for one. Either shows that the peer
+    /// has accepted this node, so the peer is recorded in the history.
     fn note_activity(&mut self, ping: Option<Ping>) -> Result<(), Closed> {
         self.is_heard = true;
         if let (Some(peer), Some(ping)) = (&mut self.peer, ping) {
@@ -290,7 +301,7 @@ impl Connection {
             peer.start = ping.start;
             self.challenge = self.challenge.max(ping.challenge);
         }
-        self.heard_in = self.check()?.cluster;
+        self.last_cluster = self.check()?.cluster;
         let Some(peer) = &self.peer else {
             return Ok(());
         };
@@ -344,10 +355,12 @@ impl Connection {
         Ok(ping)
     }
 
+    /// Checks the connection, and sends a ping.
     fn ping(&mut self) -> Result<(), Closed> {
         self.check().map(|ping| self.send_ping(ping))
     }
 
+    /// Checks the connection, and sends a ping if its contents differ from those of the last one.
     fn ping_if_changed(&mut self) -> Result<(), Closed> {
         let ping = self.check()?;
         let is_unchanged = self.pinged == Some(ping);
@@ -368,7 +381,9 @@ impl Connection {
     fn tick(&mut self) -> Result<(), Closed> {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
         self.stalled_ticks += u32::from(!self.poll_output().is_empty());
+
         let is_dialer = self.is_dialer();
+        // `None` means no limit: without pings, the silence of a legacy peer proves nothing.
         let silent_ticks_max = match (self.phase, &self.peer) {
             (Phase::Open, Some(peer)) if peer.is_legacy() => {
                 let is_member = self.peers.state().members.contains(&peer.node());
@@ -386,7 +401,8 @@ impl Connection {
         }
 
         self.is_heard = false;
-        // Frames show the acceptor that the dialer runs. The dialer has only the acceptor's pings.
+        // A dialer that is sending frames needs no ping to show that it runs. An acceptor sends no
+        // frames, so it pings at each tick.
         let is_sending = std::mem::take(&mut self.has_sent) || !self.poll_output().is_empty();
         self.flush_receipt();
         match self.phase {

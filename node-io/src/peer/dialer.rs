@@ -1,4 +1,8 @@
 //! When to dial a peer again, and with which handshake.
+//!
+//! A transport keeps one `Dialer` for each peer, and reports how each attempt has ended. The dialer
+//! does no I/O. It computes the backoff, and falls back to the *legacy* handshake, that of the
+//! program's earlier releases, if the peer hangs up on the current one.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,12 +12,13 @@ use quorum::NodeId;
 use super::{Closed, Connection, Peers};
 
 /// The first backoff is the longest one divided by this.
-const PAUSE_STEPS: u32 = 32;
+const BACKOFF_RATIO: u32 = 32;
 
 /// Creates successive connections to one peer, with backoff between attempts.
 #[derive(Debug)]
 pub struct Dialer {
     peers: Peers,
+    /// The node to reach, or `None` for whichever node is at the address.
     to: Option<NodeId>,
     /// The attempts and connections that have ended since a handshake last succeeded.
     failures: u32,
@@ -29,10 +34,13 @@ pub struct Dialer {
 /// Which handshake the latest attempt uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Attempt {
+    /// No handshake has begun since the last backoff.
     None,
+    /// The handshake of this release.
     Current,
     /// The peer hung up on the current handshake, so the next attempt uses the legacy one.
     FallingBack,
+    /// The handshake of earlier releases.
     Legacy,
 }
 
@@ -115,7 +123,7 @@ impl Dialer {
             | Closed::Unanswered
             | Closed::Deferred => {
                 // The backoff doubles with each failure, up to `longest`.
-                longest / PAUSE_STEPS * (1 << (self.failures - 1).min(PAUSE_STEPS.ilog2()))
+                longest / BACKOFF_RATIO * (1 << (self.failures - 1).min(BACKOFF_RATIO.ilog2()))
             }
         }
     }
@@ -133,8 +141,8 @@ impl Dialer {
         self.unreachable(now, remote, error)
     }
 
-    /// No socket could connect to `address`. This is logged only after several attempts, because
-    /// it is normal while a peer starts.
+    /// Logs that no socket could connect to `address`, and returns the reason for closing. The
+    /// first few failures are not logged, because they are normal while a peer starts.
     #[cfg(any(feature = "tcp", feature = "tokio"))]
     pub(super) fn unreachable(
         &self,

@@ -1,4 +1,7 @@
 //! The handshake message, with which each end of a connection identifies itself.
+//!
+//! The dialer's hello and the acceptor's answer are both a `Greeting`. It also tells the receiver
+//! what the sender remembers of it, as a `Sighting`. `peer::wire` has the encoding.
 
 use quorum::NodeId;
 
@@ -14,6 +17,7 @@ pub struct Greeting {
     /// The sender's latest start number, for [rollback detection](super#rollback-detection).
     pub start: Option<u64>,
     /// Random for each run of the sender. It distinguishes two processes with the same directory.
+    /// `None` marks a legacy handshake.
     pub process: Option<u64>,
     /// Where the sender wants to be reached.
     pub address: String,
@@ -23,9 +27,9 @@ pub struct Greeting {
     pub remembers: Option<Sighting>,
     /// The program's own part, of at most 8 KiB.
     pub application: Vec<u8>,
-    /// Whether the sender joins frames that come in pieces, and sends receipts.
+    /// Whether the sender accepts long frames in pieces, and acknowledges the bytes that arrive.
     pub(super) takes_pieces: bool,
-    /// The backup that the sender's cluster has begun with, or is to begin with.
+    /// Identifies the backup that the sender's cluster was restored from, or is about to be.
     pub(super) backup: Option<u64>,
     /// The origin of the sender's cluster, if it was restored or recovered.
     pub(super) lineage: Option<Lineage>,
@@ -37,9 +41,9 @@ pub struct Greeting {
 pub struct Sighting {
     /// The other node's incarnation.
     pub incarnation: u64,
-    /// The latest start number that it announced.
+    /// The latest [start number](super#rollback-detection) that the other node announced.
     pub start: u64,
-    /// The address that it announced; empty if that is not known.
+    /// The address that the other node announced; empty if it is not known.
     pub address: String,
 }
 

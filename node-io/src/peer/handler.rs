@@ -1,4 +1,7 @@
 //! The callbacks from a transport to the program.
+//!
+//! The `tcp` and `udp` transports call the program's `Handler` to look up addresses, to admit peers
+//! and to deliver frames. The limits that the transports share are here too.
 
 use std::net::SocketAddr;
 
@@ -19,7 +22,8 @@ pub(super) const HANDSHAKES_MAX: usize = 64;
 pub enum Contact {
     /// More of an unfinished frame has arrived from the peer.
     Sending,
-    /// More of this node's backlog has arrived at the peer, and some is left.
+    /// More of the frames that this node has sent have arrived at the peer, and some are still in
+    /// flight.
     Receiving,
 }
 

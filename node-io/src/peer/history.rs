@@ -1,6 +1,10 @@
 //! The file `peers`: what a node remembers of its own starts and of its peers.
 //!
-//! It is the basis of rollback detection. Start numbers are hexadecimal, and the lines are:
+//! It is the basis of rollback detection. A node draws a random *start number* at each start and
+//! each hour, and its peers record the latest in a *sighting*. If a peer shows a number that this
+//! file lacks, the directory is an older copy.
+//!
+//! Start numbers are hexadecimal, and the lines are:
 //!
 //! - `own START`, for each start of this node.
 //! - `node ID INCARNATION START ADDRESS`, for each peer.
@@ -19,7 +23,7 @@ use super::greeting::is_plain;
 use crate::{Directory, Error, file};
 
 const FILE: &str = "peers";
-/// More than a year of running, at one number for each hour.
+/// The most start numbers that are kept: more than a year of running, at one for each hour.
 const STARTS_MAX: usize = 10_000;
 const SIGHTINGS_MAX: usize = 1024;
 
@@ -30,14 +34,15 @@ pub struct History {
     pub(super) starts: Vec<u64>,
     /// The start number that each member saw last. It is kept however many starts follow.
     pub(super) start_seen_by: BTreeMap<NodeId, u64>,
-    /// One for each incarnation of a peer, the most recent last.
+    /// The latest sighting of each incarnation of each peer, the most recent last.
     sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
     pub(super) settled: Option<String>,
     /// Every member has used the current protocol.
     pub(super) is_upgraded: bool,
-    /// The peer that has shown this directory to be an older copy, and the node's cluster then, or
-    /// zero. A new cluster that is recovered from the directory is not affected.
+    /// The peer that has shown this directory to be an older copy, and the id of this node's
+    /// cluster at that time (zero if it had none). A new cluster that is recovered from the
+    /// directory is not affected.
     pub(super) rolled_back: Option<(NodeId, u64)>,
 }
 
@@ -90,8 +95,8 @@ impl History {
         file::store(directory, FILE, text.as_bytes())
     }
 
-    /// Parses the file's contents, without its header and checksum. kv's file `lives` has the same
-    /// lines.
+    /// Parses the file's contents, without its header and checksum. Returns `None` if a line is
+    /// invalid. The `kv` server's file `lives` has the same lines.
     pub fn parse(text: &str) -> Option<Self> {
         let mut history = Self::default();
         let hexadecimal = |digits| u64::from_str_radix(digits, 16).ok();
@@ -126,9 +131,9 @@ impl History {
         self.starts.push(start.max(1));
 
         // A number that a member remembers must stay, or that member would report a rollback.
-        let is_told = |start: &u64| self.start_seen_by.values().any(|told| told == start);
+        let is_remembered = |start: &u64| self.start_seen_by.values().any(|seen| seen == start);
         if self.starts.len() > STARTS_MAX
-            && let Some(oldest) = self.starts.iter().position(|start| !is_told(start))
+            && let Some(oldest) = self.starts.iter().position(|start| !is_remembered(start))
         {
             self.starts.remove(oldest);
         }
@@ -147,7 +152,7 @@ impl History {
         self.settled.as_deref()
     }
 
-    /// The latest sighting of a node, in this incarnation or in any.
+    /// The latest sighting of a node in the given incarnation, or with `None` in any.
     pub(super) fn sighting(&self, node: NodeId, incarnation: Option<u64>) -> Option<&Sighting> {
         let of_node = self.sightings.iter().filter(|(other, _)| *other == node);
         let mut sightings = of_node.map(|(_, sighting)| sighting);

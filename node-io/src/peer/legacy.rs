@@ -1,4 +1,7 @@
 //! The handshake of a program's earlier releases, for a rolling upgrade.
+//!
+//! A program that had its own handshake before it used this crate implements `Legacy`, and puts it
+//! into its `Settings`. Its nodes can then talk to those that are not upgraded yet.
 
 use std::fmt::Debug;
 
@@ -28,11 +31,12 @@ pub trait Legacy: Debug + Send + Sync {
     /// Parses a dialer's hello. The greeting's `process` has to stay `None`.
     fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting>;
 
-    /// The answer that accepts a dialer, or refuses it for a reason. It may be empty.
+    /// Encodes the answer that accepts a dialer with this node's greeting (`Ok`), or refuses it
+    /// with a reason (`Err`). It may be empty.
     fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8>;
 
-    /// Reads the answer to the hello `own`. It is first called with no bytes, for a handshake that
-    /// has no answer.
+    /// Parses the answer to the hello `own`: the acceptor's greeting, or its reason for refusing.
+    /// This is first called with no bytes, for a handshake that has no answer.
     fn read_answer(&self, own: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>>;
 
     /// The bytes that a dialer sends after it has accepted the answer. They may be an empty frame,

@@ -1,4 +1,5 @@
-//! The origin of a restored or recovered cluster, which decides the clusters that must stop for it.
+//! The *lineage* of a restored or recovered cluster: where its data comes from, and so which other
+//! clusters must stop when they meet it.
 //!
 //! The new cluster is the *successor* of the one that its data comes from, the *predecessor*. Two
 //! successors of the same cluster are *siblings*, and only one of them may go on. The `peer` module
@@ -12,8 +13,8 @@
 //! | created MICROSECONDS | explicit | grown
 //! ```
 //!
-//! The file `replaced` keeps a node stopped. It has the node's cluster, the successor, and the
-//! successor's node that said so.
+//! The file `replaced` keeps a node stopped. It has three ids: the node's cluster, the successor,
+//! and the node of the successor that this node has met.
 
 use std::time::UNIX_EPOCH;
 
@@ -36,7 +37,7 @@ pub struct Predecessor {
     pub cluster: ClusterId,
     /// The addresses that its members announced.
     pub addresses: Vec<String>,
-    /// The term and the index of the last entry that the new cluster has of it.
+    /// The term and the index of the last entry that the new cluster has from the predecessor.
     pub last: (u64, u64),
 }
 
@@ -121,7 +122,8 @@ impl Lineage {
     pub fn store(mut self, directory: &mut dyn Directory) -> Result<(), Error> {
         // A damaged file must not prevent a recovery.
         if let Ok(Some(earlier)) = Self::load(directory) {
-            // A copy for staging has replaced nothing, so its successor must not claim that either.
+            // Inherit the predecessor's claims only if it really replaced a cluster. A copy for
+            // staging has a lineage too, but has replaced nothing.
             let has_taken_over = self
                 .addresses
                 .iter()
@@ -162,11 +164,12 @@ impl Lineage {
         self.is_explicit || is_listed || address.is_empty()
     }
 
+    /// Whether `cluster` is the predecessor, or one of the clusters that the predecessor replaced.
     pub(super) fn replaces(&self, cluster: ClusterId) -> bool {
         self.replaced.contains(&cluster)
     }
 
-    /// Whether another cluster has to stop when it meets this one.
+    /// Whether `cluster`, which has the given lineage if any, has to stop when it meets this one.
     pub(super) fn supersedes(&self, cluster: ClusterId, lineage: Option<&Self>) -> bool {
         let is_weaker_sibling =
             |other: &Self| self.is_sibling_of(other) && other.rank() < self.rank();
@@ -180,10 +183,12 @@ impl Lineage {
     }
 
     /// Orders the successors of one cluster: the higher rank wins. A rank never falls, so two nodes
-    /// cannot stop each other.
+    /// cannot stop each other. The fields are compared in this order:
     ///
-    /// The first field is 2 for an explicit replacement, 1 for a cluster that has grown, and 0 for
-    /// a single node. The log, the time of creation and the id break ties.
+    /// 1. 2 for an explicit replacement, 1 for a cluster that has grown, and 0 for a single node.
+    /// 2. For a single node, the term and the index of its last inherited entry.
+    /// 3. The time of creation. It is inverted for a single node, so that the earlier one wins.
+    /// 4. The cluster's id, to break a tie.
     pub(super) fn rank(&self) -> (u8, (u64, u64), u64, ClusterId) {
         if self.is_explicit || self.has_grown {
             // An operator has completed both, so the later one is a correction of the earlier one.
@@ -216,6 +221,7 @@ impl Lineage {
         lines.join("\n") + "\n"
     }
 
+    /// Parses a lineage's lines. Returns `None` if the cluster is missing or a number is invalid.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.lines();
         let cluster = parse_hex(lines.next()?.strip_prefix("cluster ")?)?;
@@ -280,7 +286,8 @@ pub(super) fn load_stop(
     Ok((own == Some(ClusterId::new(stopped))).then_some(stop))
 }
 
-/// Records that the cluster `own` was replaced, so that the node stays stopped after a restart.
+/// Records that the cluster `own` was replaced by `successor`, to which `peer` belongs, so that the
+/// node stays stopped after a restart.
 pub(super) fn store_stop(
     directory: &mut dyn Directory,
     own: ClusterId,

@@ -51,6 +51,7 @@ struct Shared {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) identity: Identity,
+    /// The address at which peers reach this node.
     announce: String,
     /// Differs between runs, so that peers can tell two processes with the same node id apart.
     process: u64,
@@ -64,16 +65,19 @@ pub(super) struct State {
     pub(super) members_version: u64,
     /// The nodes whose latest handshake used the current protocol.
     pub(super) upgraded: BTreeSet<NodeId>,
+    /// The process that is connected under each peer's id.
     pub(super) speakers: Speakers,
+    /// The number of connections that either end has refused.
     pub(super) refusals: u64,
     /// Why this node has to stop. The first reason is kept.
     stop: Option<Stop>,
     /// The cluster from whose backup this node's cluster was restored.
     predecessor: Option<ClusterId>,
-    /// As [`Settings::backup`].
+    /// The backup that this node is about to restore; see [`Settings::backup`].
     backup: Option<u64>,
     lineage: Option<Lineage>,
-    /// How many probes each node of an earlier successor of the same cluster has answered.
+    /// How many probes each node has answered, for the clusters that replaced the same cluster as
+    /// this one, but earlier. This node stops after enough answers from one of them.
     rival_answers: BTreeMap<(ClusterId, NodeId), u8>,
     /// The lineage was set while the node ran, so earlier handshakes lack it.
     pub(super) is_lineage_late: bool,
@@ -110,16 +114,18 @@ impl Peers {
             state.stop = succession.stop.or(state.stop);
         }
 
-        // The first start number is stored here, so that the first handshake can announce it.
+        // The thread that sends probes is started only if the node turns out to need it.
         let probes_over_tcp = shared.settings.probes_over_tcp;
         let mut prober = probes_over_tcp.then(|| shared.without_directory());
+
+        // The first start number is stored here, so that the first handshake can announce it.
         let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
         let mut renewed = is_stored.then(Instant::now);
 
         let keep = move || {
             loop {
                 // The lineage may be learned later, so this is checked after every change.
-                if let Some(peers) = prober.take_if(|peers| peers.state().has_rivals()) {
+                if let Some(peers) = prober.take_if(|peers| peers.state().may_probe()) {
                     let thread = thread::Builder::new().name("probes".into());
                     if let Err(error) = thread.spawn(move || probe::run(&peers)) {
                         tracing::warn!("this node cannot look for a second successor: {error}");
@@ -154,8 +160,9 @@ impl Peers {
         Ok(Self(Arc::new(shared)))
     }
 
-    /// A node that does no I/O, for a simulation or a node without a directory. The last start
-    /// number in `history` is announced, and `process` has to differ from one run to the next.
+    /// Creates a node that does no I/O, for a simulation or a node without a directory. The last
+    /// start number in `history` is announced, and `process` has to differ from one run to the
+    /// next.
     ///
     /// # Errors
     ///
@@ -258,7 +265,7 @@ impl Peers {
             .filter(|_| !self.is_upgraded())
     }
 
-    /// The refusal for bytes that are no handshake.
+    /// The refusal for a sender whose bytes are not a valid handshake.
     pub(super) fn no_handshake(&self) -> Refusal {
         if self.settings().legacy.is_some() && self.is_upgraded() {
             Refusal::LegacyEnded
@@ -343,7 +350,7 @@ impl State {
     fn new(identity: Identity, announce: &str, history: History, process: u64) -> Self {
         // A stored rollback does not stop a new cluster that was recovered from this directory.
         let cluster = identity.cluster.map_or(0, ClusterId::value);
-        let rolled_back = history.rolled_back.filter(|(_, then)| *then == cluster);
+        let rolled_back = history.rolled_back.filter(|(_, stored)| *stored == cluster);
         Self {
             identity,
             announce: announce.to_owned(),
@@ -408,7 +415,8 @@ impl State {
         Ok(())
     }
 
-    /// Checks what can change while a connection lasts: either end may learn its cluster.
+    /// Checks the conditions that can change while a connection lasts: this node may have stopped,
+    /// the legacy protocol may have ended, and either end may have learned its cluster.
     pub(super) fn check(&mut self, peer: &Greeting) -> Result<(), Closed> {
         if let Some(stop) = self.stop {
             return Err(Closed::Stop(stop));
@@ -463,7 +471,7 @@ impl State {
         }
     }
 
-    /// Has the keeper thread store the state, without waiting for it.
+    /// Asks the keeper thread to store the state, without waiting for it.
     fn note_change(&self) {
         // If one notice is waiting, the thread will see this change too.
         let _ = self.changed.as_ref().map(|changed| changed.try_send(()));

@@ -1,9 +1,10 @@
 //! The thread with which a restored or recovered node looks for rivals: other clusters that have
 //! replaced the same predecessor, and run at its addresses.
 //!
-//! Two successors of one cluster have no members in common, so no ordinary connection would bring
-//! them together. A probe is one handshake that opens no connection. The thread has its own
-//! sockets, so that every transport has the same behaviour.
+//! Two such clusters have no members in common, so no ordinary connection would bring them
+//! together. A *probe* is a handshake that only exchanges greetings, from which the losing node
+//! learns that it has to stop. `Peers::open` starts the thread. It has its own sockets, so that
+//! every transport has the same behaviour.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
@@ -23,6 +24,7 @@ const PARALLEL_PROBES_MAX: usize = 16;
 
 /// Probes in rounds, until the node is dropped.
 pub(super) fn run(peers: &Peers) {
+    // The addresses of other programs and earlier releases, each with the time of its last probe.
     let mut paused: BTreeMap<String, Instant> = BTreeMap::new();
     while peers.state().is_open() {
         paused.retain(|_, since| since.elapsed() < FOREIGN_INTERVAL);

@@ -1,8 +1,12 @@
-//! Connections over a carrier of single messages, which may lose, duplicate and reorder them: UDP,
-//! or a transport of the application. It is no stable API.
+//! Peer connections over a *carrier* of single messages, which may lose, duplicate and reorder
+//! them: UDP, or a transport of the application. This is not a stable API.
 //!
 //! A *session* stands in for a TCP connection. The dialer picks its number, and each message
 //! carries it. Only the hello and its answer are repeated when they are lost.
+//!
+//! Each session wraps a `Connection`, which does the handshake and the pings. `Sessions` does no
+//! I/O: the carrier feeds it messages and the time, and sends through its `Port`. A *legacy* peer
+//! runs an earlier release, and exchanges bare frames without a session.
 
 mod apart;
 
@@ -19,13 +23,17 @@ use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame};
 /// The limit on frames that wait for the handshake with one node.
 const WAITING_FRAMES_MAX: usize = 16;
 
-/// The kinds that a dialer sends: its hello, later data, and the end of its session.
+/// The dialer's hello. This and the next five constants are the kinds of messages.
 const HELLO: u8 = 0;
+/// The dialer's frames and pings.
 const FRAMES: u8 = 1;
+/// The dialer ends its session.
 const BYE: u8 = 2;
-/// The kinds that an acceptor sends: its answer, later data, and "unknown session".
+/// The acceptor's answer to a hello.
 const ANSWER: u8 = 3;
+/// The acceptor's pings.
 const PINGS: u8 = 4;
+/// The acceptor does not know the session.
 const UNKNOWN: u8 = 5;
 
 /// What a received message means for the program.
@@ -33,7 +41,7 @@ const UNKNOWN: u8 = 5;
 pub enum Arrived {
     /// The program has nothing to do.
     Nothing,
-    /// The dialer of this session waits for the program's [answer](Sessions::answer).
+    /// The dialer of the session with this number waits for an [answer](Sessions::answer).
     Hello(u64, Box<Greeting>),
     /// Any frames from this node are in the caller's buffer.
     Frames(NodeId),
@@ -43,13 +51,12 @@ pub enum Arrived {
 pub trait Port {
     /// The destination of a message.
     type Remote: Clone + PartialEq;
-    /// Whether frames travel outside the connection's bytes, through
-    /// [`send_apart`](Self::send_apart).
+    /// Whether frames bypass the connection, and go through [`send_apart`](Self::send_apart).
     const SENDS_APART: bool = false;
 
     /// The address under which a destination appears in the log.
     fn shown(remote: &Self::Remote) -> SocketAddr;
-    /// Sends a message of a session.
+    /// Sends a message of this `kind` in the session `number`.
     fn send_in_session(&mut self, remote: &Self::Remote, kind: u8, number: u64, bytes: &[u8]);
     /// Sends a frame to a node of an earlier release, which has no sessions.
     fn send_legacy(&mut self, remote: &Self::Remote, frame: &[u8]);
@@ -192,7 +199,7 @@ pub struct Sessions<P: Port> {
 }
 
 impl<P: Port> Sessions<P> {
-    /// No sessions yet. `random` has to differ from one process to the next.
+    /// Starts without sessions. `random` has to differ from one process to the next.
     pub fn new(peers: &Peers, port: P, random: u64) -> Self {
         Self {
             peers: peers.clone(),
@@ -217,12 +224,13 @@ impl<P: Port> Sessions<P> {
         }
     }
 
-    /// Sends or queues a frame. Returns whether the node is new, so that
-    /// [`handle_timeout`](Self::handle_timeout) is due.
+    /// Sends or queues a frame. Returns `true` if the node has to be dialled first, for which the
+    /// caller should run [`handle_timeout`](Self::handle_timeout) now.
     pub fn send(&mut self, now: Instant, to: NodeId, frame: &[u8]) -> bool {
         let is_new = !self.outgoing.contains_key(&to);
         if is_new {
             if self.outgoing.len() >= self.peers.state().members.len() + HANDSHAKES_MAX {
+                // Too many non-members are being dialled, so the frame is dropped.
                 return false;
             }
             self.keep_outgoing(now, to);
@@ -308,13 +316,10 @@ impl<P: Port> Sessions<P> {
         let Some(outgoing) = self.outgoing.get_mut(&node) else {
             return;
         };
-        let Some(remote) = addresses
-            .iter()
-            .cycle()
-            .nth(outgoing.attempts % addresses.len().max(1))
-        else {
+        let Some(remote) = addresses.get(outgoing.attempts % addresses.len().max(1)) else {
             outgoing.next_dial = now + outgoing.dialer.pause(&Closed::Lost(ErrorKind::NotFound));
-            return outgoing.waiting.clear();
+            outgoing.waiting.clear();
+            return;
         };
 
         outgoing.attempts = outgoing.attempts.wrapping_add(1);
@@ -325,7 +330,8 @@ impl<P: Port> Sessions<P> {
         session.send_greeting(&mut self.port, HELLO);
     }
 
-    /// Handles a message of a session. The frames that it carries are appended to `frames`.
+    /// Handles a message of this `kind` in the session `number`, whose contents are `rest`. The
+    /// frames that it carries are appended to `frames`.
     pub fn handle_message(
         &mut self,
         now: Instant,
@@ -351,6 +357,7 @@ impl<P: Port> Sessions<P> {
         Arrived::Nothing
     }
 
+    /// Begins an incoming session, and keeps it if its hello passes the checks.
     fn handle_hello(
         &mut self,
         now: Instant,

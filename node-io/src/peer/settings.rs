@@ -1,4 +1,6 @@
 //! The settings of a node's connections: its address, authentication, timeout and frame limit.
+//!
+//! The program passes them to `Peers::open`, and all transports read them from there.
 
 use std::io;
 use std::net::SocketAddr;
@@ -64,9 +66,9 @@ pub struct Settings {
     pub frame_bytes_max: usize,
     /// The handshake of the program's earlier releases, for a rolling upgrade.
     pub legacy: Option<Arc<dyn Legacy>>,
-    /// Identifies the backup from which this node, which has no cluster yet, is to restore one. It
-    /// then refuses nodes with another backup or none, and stops if a running cluster that has not
-    /// begun with this backup knows its address.
+    /// Set on a node that has no cluster yet, and is about to restore one from the backup with this
+    /// id. The node then refuses nodes with another backup or none. It stops if its address is
+    /// known to a running cluster that was not restored from this backup.
     pub backup: Option<u64>,
     /// Whether a node from [`Peers::open`](super::Peers::open) makes its
     /// [probes](super::Connection::probe) by itself, over TCP. That is the default.

@@ -1,5 +1,9 @@
 //! Tracks which process holds each node id, so that a second is refused while the first responds.
 //!
+//! An acceptor claims the dialer's id here during the handshake. The process that holds an id is
+//! its *speaker*, and another process that wants the id is a *contender*. A *challenge* is a
+//! counter that the acceptor sends in its pings, and that the speaker echoes.
+//!
 //! A crashed process may leave a half-open connection behind, or frames in flight. So only the
 //! answer to a challenge that was issued after the second process appeared proves that both are
 //! running. The second one is deferred until that answer arrives or the old connection times out.
@@ -26,7 +30,7 @@ struct Speaker {
     challenge: u64,
     /// The highest challenge that the process has echoed.
     answered: u64,
-    /// Other processes with this id, each with the challenge that was raised for it.
+    /// For each contender: its process number, and the challenge that was raised for it.
     contenders: Vec<(u64, u64)>,
 }
 
@@ -34,8 +38,7 @@ struct Speaker {
 #[derive(Debug, Default)]
 pub(super) struct Speakers {
     speakers: BTreeMap<NodeId, Speaker>,
-    /// The last ticket that was issued.
-    tickets: u64,
+    last_ticket: u64,
 }
 
 impl Speakers {
@@ -55,9 +58,9 @@ impl Speakers {
             return Err(process.map_or(Refusal::Busy, |process| speaker.contend(process)));
         }
 
-        self.tickets += 1;
+        self.last_ticket += 1;
         let speaker = Speaker {
-            ticket: self.tickets,
+            ticket: self.last_ticket,
             process,
             challenge: 0,
             answered: 0,
@@ -72,7 +75,7 @@ impl Speakers {
         {
             self.speakers.remove(&oldest);
         }
-        Ok(self.tickets)
+        Ok(self.last_ticket)
     }
 
     /// Whether the node has a connection to this one.

@@ -102,8 +102,8 @@ impl Sender {
     }
 }
 
-/// The transport's thread. It moves the senders' frames to the reactor and drives that, until the
-/// node stops or the transport is dropped.
+/// The transport's thread. It moves the queued frames to the reactor and runs the reactor, until
+/// the node stops or the transport is dropped.
 fn run(peers: &Peers, mut reactor: Reactor, queues: &Mutex<Queues>, handler: &mut dyn Handler) {
     let tick = peers.settings().tick();
     while !reactor.is_stopped() {

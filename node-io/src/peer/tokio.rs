@@ -206,6 +206,7 @@ impl Listener {
         Poll::Pending
     }
 
+    /// Runs the handshake of an accepted socket as a task, unless the connection is diverted.
     fn spawn_handshake(&mut self, stream: TcpStream, remote: SocketAddr) {
         // Evict the oldest handshake, so that silent clients can neither use up the descriptors nor
         // lock the peers out.
@@ -229,6 +230,7 @@ impl Listener {
                 let _ = timeout(wait, link.stream.peek(&mut first)).await;
                 if first == [DIVERTED] {
                     let _ = diversion.try_send(link.stream);
+                    // The socket has a new owner, so this task yields no link.
                     return Err(Closed::Replaced);
                 }
             }
@@ -244,7 +246,9 @@ impl Listener {
 pub struct Link {
     stream: TcpStream,
     connection: Connection,
+    /// Fires at the connection's next timeout.
     timer: Pin<Box<Sleep>>,
+    /// The buffer for reads from the socket.
     buffer: Vec<u8>,
 }
 
@@ -304,6 +308,7 @@ impl Link {
     ///
     /// The connection has ended.
     pub async fn receive_or_contact(&mut self) -> Result<Option<&[u8]>, Closed> {
+        // The outer `Some` ends the wait. The inner option is the length of the whole frames.
         let arrival = |connection: &mut Connection, now| match connection.ready_frames(now) {
             Some(len) => Some(Some(len)),
             None => connection.poll_contact().map(|_| None),
@@ -334,7 +339,7 @@ impl Link {
     }
 
     /// Sends until the link has become flushed, its backlog has changed, or the transfer has made
-    /// progress that counts as a [`Contact`].
+    /// progress that counts as a [`Contact`]. Returns that contact, if there is one.
     ///
     /// # Errors
     ///
@@ -375,6 +380,7 @@ impl Link {
         closed
     }
 
+    /// Drives the connection until it leaves the phase `Handshake`.
     async fn run_handshake(&mut self) -> Result<(), Closed> {
         let is_over =
             |connection: &mut Connection, _| (connection.phase() != Phase::Handshake).then_some(());
@@ -430,6 +436,7 @@ impl Link {
         Poll::Ready(())
     }
 
+    /// Writes the connection's output until it is empty or the socket would block.
     fn write(&mut self, context: &mut Context<'_>, now: Instant) {
         while !self.connection.poll_output().is_empty() {
             let output = self.connection.poll_output();

@@ -6,10 +6,14 @@
 //! legacy:   sender's id u64 | frame
 //! ```
 //!
-//! A dialer draws a session number and repeats its hello until it is answered. Each frame travels
-//! with a ping, which makes 54 bytes beside the frame. Frames may be lost, duplicated and
-//! reordered. There is no TLS. If the settings have a [legacy](super::Legacy) handshake, its
-//! methods are not used: a node that does not answer the hello is sent legacy datagrams.
+//! A *session* stands in for a TCP connection: the dialer draws its number, and repeats its hello
+//! until it is answered. The `sessions` module has that logic, and this one the socket and its
+//! thread.
+//!
+//! Each frame travels with a ping, for an overhead of 54 bytes in all. Frames may be lost,
+//! duplicated and reordered. There is no TLS. If the settings have a [legacy](super::Legacy)
+//! handshake, its methods are not used: a node that does not answer the hello is sent legacy
+//! datagrams.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
@@ -45,6 +49,7 @@ impl sessions::Port for Port {
 
     fn send_in_session(&mut self, remote: &SocketAddr, kind: u8, number: u64, bytes: &[u8]) {
         let message = [MARKER, &[kind], &number.to_le_bytes(), bytes].concat();
+        // Both forms begin with the sender's id, which `send_legacy` adds.
         self.send_legacy(remote, &message);
     }
 
@@ -62,7 +67,7 @@ pub struct Transport {
     thread: Option<JoinHandle<()>>,
 }
 
-/// Sends frames from any thread.
+/// Sends frames from any thread. It drops them once the transport is dropped.
 #[derive(Clone, Debug)]
 pub struct Sender(Arc<Mutex<Option<Sessions>>>);
 
@@ -157,7 +162,8 @@ fn wake(socket: &UdpSocket) {
     }
 }
 
-/// The transport's thread. It returns when the node stops or the transport is dropped.
+/// The transport's thread. It returns when the node stops or the transport is dropped. The result
+/// is always `None`; the `Option` only lets `?` end the loop.
 ///
 /// The handler is called without the lock on the sessions, so that it can send.
 fn run(
@@ -171,6 +177,7 @@ fn run(
     let program = peers.identity().program;
     let is_ipv4 = socket.local_addr().ok()?.is_ipv4();
     loop {
+        // Run the timers, and dial the nodes that are due.
         for node in shared.with(|sessions| sessions.handle_timeout(Instant::now()))? {
             let found = handler
                 .address(node)
@@ -211,6 +218,8 @@ fn run(
             }
             continue;
         };
+
+        // The marker is followed by the kind (1 byte) and the session's number (8 bytes).
         let Some([kind, number @ ..]) = take::<9>(&mut rest) else {
             continue;
         };

@@ -1,8 +1,12 @@
-//! The wire format of peer connections. Numbers are little endian, and zero stands for "none".
+//! The wire format of peer connections. Numbers are little endian, and a start number of zero
+//! stands for "none".
 //!
 //! Each end begins with one handshake message. After that, pings keep the connection alive, and the
 //! dialer sends frames. It may split a long frame into *pieces*, which urgent frames overtake, and
 //! the acceptor then acknowledges the received bytes with *receipts*.
+//!
+//! The `kind` of a handshake message is 0 for a greeting, 1 for a refusal with a text, 2 for
+//! "busy", 3 for "duplicate" with a node id, and 4 for a probe; see `Message`.
 //!
 //! ```text
 //! handshake: "node-io\n" | version u8 | ff ff ff | length u32 | kind u8 | greeting or text
@@ -23,8 +27,9 @@
 //! Only restored and recovered clusters send the part in brackets, and only they send probes. The
 //! release at commit 639d299d ignores that part, and hangs up on a probe.
 //!
-//! A text follows its length, which takes one byte. A later release may append to a greeting or a
-//! ping. The earlier handshakes of our programs all hang up on the first twelve bytes.
+//! A program name or an address follows its length, which takes one byte. A later release may
+//! append to a greeting or a ping. The releases of Quorate's programs that had handshakes of their
+//! own all hang up on the first twelve bytes.
 
 use quorum::NodeId;
 
@@ -36,16 +41,21 @@ use crate::identity::check_program;
 
 pub(super) const MAGIC: &[u8] = b"node-io\n";
 const VERSION: u8 = 1;
+/// The padding after the version. The receiver ignores it.
 const FILLER: [u8; 3] = [0xff; 3];
 /// The most that a connection buffers before the handshake has identified the peer.
 pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
+/// The limit on the program's own part of a greeting.
 pub(super) const APPLICATION_BYTES_MAX: usize = 8 << 10;
+/// The size of the *head* of each message after the handshake: its length, and two flag bits.
 pub(super) const LENGTH_BYTES: usize = 4;
 /// Set in the length of every message that is not a frame.
-const PING_FLAG: u32 = 1 << 31;
+const CONTROL_FLAG: u32 = 1 << 31;
+/// The limit on a ping's body. It leaves room for the fields of later releases.
 pub(super) const PING_BYTES_MAX: usize = 256;
-/// Set together with [`PING_FLAG`] for a piece from the dialer, or a receipt from the acceptor.
+/// Set together with [`CONTROL_FLAG`] for a piece from the dialer, or a receipt from the acceptor.
 const PIECE_FLAG: u32 = 1 << 30;
+/// The limit on a piece's body.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Bit 0 of a greeting's `features`.
 const TAKES_PIECES: u8 = 1;
@@ -61,18 +71,18 @@ pub(super) enum Kind {
 /// Splits the first four bytes of a message into its kind and the length of its body.
 pub(super) fn read_head(head: [u8; LENGTH_BYTES]) -> (Kind, usize) {
     match u32::from_le_bytes(head) {
-        head if head & PING_FLAG == 0 => (Kind::Frame, head as usize),
-        head if head & PIECE_FLAG == 0 => (Kind::Ping, (head ^ PING_FLAG) as usize),
+        head if head & CONTROL_FLAG == 0 => (Kind::Frame, head as usize),
+        head if head & PIECE_FLAG == 0 => (Kind::Ping, (head ^ CONTROL_FLAG) as usize),
         head => (
             Kind::PieceOrReceipt,
-            (head ^ PING_FLAG ^ PIECE_FLAG) as usize,
+            (head ^ CONTROL_FLAG ^ PIECE_FLAG) as usize,
         ),
     }
 }
 
 /// The head of a piece or a receipt.
 pub(super) fn piece_head(len: usize) -> [u8; LENGTH_BYTES] {
-    (PING_FLAG | PIECE_FLAG | len as u32).to_le_bytes()
+    (CONTROL_FLAG | PIECE_FLAG | len as u32).to_le_bytes()
 }
 
 /// Appends one frame, which consists of these parts, to a queue of frames. In a queue, each frame
@@ -81,7 +91,7 @@ pub fn push_frame(frames: &mut Vec<u8>, parts: &[&[u8]]) {
     let len: usize = parts.iter().map(|part| part.len()).sum();
     // The length must not run into the flag bits. No receiver takes a frame of the clamped length,
     // so a longer frame ends the connection.
-    let len = len.min(PING_FLAG as usize - 1) as u32;
+    let len = len.min(CONTROL_FLAG as usize - 1) as u32;
     frames.extend(len.to_le_bytes());
     parts.iter().for_each(|part| frames.extend_from_slice(part));
 }
@@ -176,21 +186,25 @@ impl Message {
 /// Keeps a connection alive, and carries what may change after the handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Ping {
+    /// The sender's cluster, once it has one.
     pub(super) cluster: Option<ClusterId>,
+    /// The sender's latest start number, for rollback detection.
     pub(super) start: Option<u64>,
     /// The acceptor raises this number to ask whether the dialer still runs. The dialer echoes it.
     pub(super) challenge: u64,
 }
 
 impl Ping {
+    /// Encodes the ping, including its head.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut body = Vec::new();
         put_option(&mut body, self.cluster.map(ClusterId::value));
         body.extend(self.start.unwrap_or(0).to_le_bytes());
         body.extend(self.challenge.to_le_bytes());
-        [&(PING_FLAG | body.len() as u32).to_le_bytes()[..], &body].concat()
+        [&(CONTROL_FLAG | body.len() as u32).to_le_bytes()[..], &body].concat()
     }
 
+    /// Decodes a ping's body, which follows the head. Returns `None` if it is too short.
     pub(super) fn decode(mut body: &[u8]) -> Option<Self> {
         Some(Self {
             cluster: take_option(&mut body)?.map(ClusterId::new),
@@ -230,6 +244,7 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     }
 }
 
+/// Decodes a greeting. Returns `None` if it is too short, or has an invalid name or address.
 fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     let rest = &mut body;
     let program = take_text(rest).filter(|name| check_program(name).is_ok())?;
@@ -269,6 +284,7 @@ fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     take(rest).map(u64::from_le_bytes)
 }
 
+/// Writes an optional number: a byte that says whether it is present, and always 8 bytes of value.
 fn put_option(out: &mut Vec<u8>, value: Option<u64>) {
     out.push(value.is_some().into());
     out.extend(value.unwrap_or(0).to_le_bytes());

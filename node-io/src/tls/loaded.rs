@@ -1,4 +1,7 @@
 //! Validates one version of a node's certificate files, and builds the TLS configurations from it.
+//!
+//! `Tls::load` builds the first `Loaded`, and the watcher thread builds another after each renewal.
+//! The checks catch the mistakes that would otherwise show only as failing handshakes.
 
 use std::io::{Error, Result};
 use std::sync::Arc;
@@ -35,19 +38,24 @@ pub(super) struct Contents {
 
 /// One validated version of the files, and the TLS configurations that use it.
 pub(super) struct Loaded {
+    /// The files as they were read, so that the watcher can notice a change.
     pub(super) contents: Contents,
+    /// The node's certificate chain and its private key.
     pub(super) certified: Arc<CertifiedKey>,
+    /// The configuration for a connection that this node accepts.
     pub(super) acceptor: Arc<ServerConfig>,
+    /// The configuration for dialling a node whose id is known.
     pub(super) dialer: Arc<ClientConfig>,
     /// The configuration for dialling a node whose id is known only from its answer.
     pub(super) joiner: Arc<ClientConfig>,
     /// The earliest expiry in the node's certificate chain.
     pub(super) chain_expiry: SystemTime,
-    /// The latest expiry among the authorities that have signed the chain.
+    /// The latest expiry among the authorities that have signed the chain, if there is one.
     pub(super) authority_expiry: Option<SystemTime>,
 }
 
 impl Loaded {
+    /// Validates `contents`, and builds the configurations. An error names the file that is wrong.
     pub(super) fn new(source: &Source, contents: Contents) -> Result<Self> {
         let provider = Arc::new(provider());
         let authorities = contents.authority.certificates()?;
@@ -71,6 +79,7 @@ impl Loaded {
             WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
         let client_verifier = client_verifier.build().map_err(Error::other)?;
         let server_verifier = server_verifier.build().map_err(Error::other)?;
+
         let now = UnixTime::now();
         // Verify the node's own certificate as its peers will, in both roles. A mistake is then
         // reported here, with the file's name, and not by failing handshakes.
@@ -116,7 +125,10 @@ impl Loaded {
         dialer.resumption = Resumption::disabled();
 
         let mut joiner = dialer.clone();
-        let any_node = Arc::new(AnyNode(roots, server_verifier));
+        let any_node = Arc::new(AnyNode {
+            roots,
+            inner: server_verifier,
+        });
         joiner.dangerous().set_certificate_verifier(any_node);
 
         Ok(Self {
@@ -130,16 +142,19 @@ impl Loaded {
         })
     }
 
+    /// The earlier of the chain's and the authority's expiry.
     pub(super) fn expiry(&self) -> SystemTime {
         self.authority_expiry
             .map_or(self.chain_expiry, |expiry| expiry.min(self.chain_expiry))
     }
 }
 
-/// Why peers would refuse the node's certificate. The message does not depend on the current time.
+/// Explains why peers would refuse the node's certificate. The message does not contain the current
+/// time, so that the watcher can recognise a repeated error.
 fn unusable(source: &Source, node: NodeId, error: &rustls::Error) -> Error {
     use CertificateError as Cause;
-    let (program, authority) = (&source.program, source.authority.display());
+    let program = &source.program;
+    let authority = source.authority.display();
     let cause = match error {
         rustls::Error::InvalidCertificate(cause) => Some(cause),
         _ => None,
@@ -172,14 +187,14 @@ fn unusable(source: &Source, node: NodeId, error: &rustls::Error) -> Error {
 
 /// Checks that one of `roots` has signed a chain, whatever name it carries.
 fn verify(
-    own: &CertificateDer<'_>,
+    leaf: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
     roots: &RootCertStore,
     now: UnixTime,
 ) -> Verified<()> {
-    let own = ParsedCertificate::try_from(own)?;
+    let leaf = ParsedCertificate::try_from(leaf)?;
     let algorithms = provider().signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, algorithms)
+    verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, now, algorithms)
 }
 
 /// When a certificate expires, or `None` if it is unreadable, as an X.509 version 1 certificate is.
@@ -200,20 +215,24 @@ fn expiry(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
 /// Accepts a certificate of the authority whatever its name. The handshake of the connection checks
 /// the name once the peer has said which node it is.
 #[derive(Debug)]
-struct AnyNode(Arc<RootCertStore>, Arc<WebPkiServerVerifier>);
+struct AnyNode {
+    roots: Arc<RootCertStore>,
+    /// The ordinary verifier, which checks the signatures of the handshake.
+    inner: Arc<WebPkiServerVerifier>,
+}
 
 type Verified<T> = std::result::Result<T, rustls::Error>;
 
 impl ServerCertVerifier for AnyNode {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Verified<ServerCertVerified> {
-        verify(own, intermediates, &self.0, now)?;
+        verify(leaf, intermediates, &self.roots, now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -223,7 +242,7 @@ impl ServerCertVerifier for AnyNode {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Verified<HandshakeSignatureValid> {
-        self.1
+        self.inner
             .verify_tls12_signature(message, certificate, signature)
     }
 
@@ -233,11 +252,11 @@ impl ServerCertVerifier for AnyNode {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Verified<HandshakeSignatureValid> {
-        self.1
+        self.inner
             .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.1.supported_verify_schemes()
+        self.inner.supported_verify_schemes()
     }
 }

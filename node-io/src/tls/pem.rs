@@ -12,6 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::invalid;
 use crate::text;
 
+/// The beginnings of the two marker lines that enclose a section.
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 
@@ -20,11 +21,12 @@ const END: &str = "-----END ";
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {
     /// The file's path, for error messages.
-    shown: String,
+    path: String,
     text: String,
 }
 
 impl Pem {
+    /// Reads a file, and normalises its line breaks. The sections are not parsed yet.
     pub(super) fn read(path: &Path) -> Result<Self> {
         // Files that were joined with `cat` may have a byte order mark before each part.
         let saved = String::from_utf8_lossy(&text::read(path)?).replace('\u{feff}', "");
@@ -38,8 +40,8 @@ impl Pem {
                 _ => text.extend([line, "\n"]),
             }
         }
-        let shown = path.display().to_string();
-        Ok(Self { shown, text })
+        let path = path.display().to_string();
+        Ok(Self { path, text })
     }
 
     /// The certificates in the file. It is an error if there is none.
@@ -49,7 +51,7 @@ impl Pem {
             Err(invalid(format!(
                 "there is no certificate in {}; it has to be in PEM, and begin with \
                  {BEGIN}CERTIFICATE-----",
-                self.shown
+                self.path
             )))
         } else {
             Ok(found)
@@ -58,7 +60,7 @@ impl Pem {
 
     /// The first private key in the file.
     pub(super) fn private_key(&self) -> Result<PrivateKeyDer<'static>> {
-        let shown = &self.shown;
+        let shown = &self.path;
         match self.parse(|text| PrivateKeyDer::pem_slice_iter(text).next().transpose()) {
             Ok(Some(key)) => Ok(key),
             // These are the markers of an encrypted key in PKCS #8 and in OpenSSL's older format.
@@ -94,6 +96,6 @@ impl Pem {
             }
             Err(_) => "the text between BEGIN and END is not base64",
         };
-        Err(invalid(format!("cannot read {}: {cause}", self.shown)))
+        Err(invalid(format!("cannot read {}: {cause}", self.path)))
     }
 }

@@ -1,4 +1,7 @@
 //! The certificate of a port for clients, which need not come from the cluster's authority.
+//!
+//! It wraps a `Tls` for the loading and the renewal of its files, and exposes only the methods that
+//! a server for clients needs.
 
 use std::io::Result;
 use std::path::Path;
@@ -40,17 +43,17 @@ impl ServerCertificate {
         Tls::watch(files, "", None).map(Self)
     }
 
-    /// As [`Tls::reload`].
+    /// Asks for the files to be read again now; see [`Tls::reload`].
     pub fn reload(&self) {
         self.0.reload();
     }
 
-    /// As [`Tls::expiry`].
+    /// When the first of the certificates in use expires; see [`Tls::expiry`].
     pub fn expiry(&self) -> SystemTime {
         self.0.expiry()
     }
 
-    /// As [`Tls::for_clients`].
+    /// The configuration for the port; see [`Tls::for_clients`].
     pub fn for_clients(&self) -> Arc<ServerConfig> {
         self.0.for_clients()
     }
@@ -58,12 +61,12 @@ impl ServerCertificate {
     /// Whether the certificate in use has this host name, or a wildcard that matches it.
     pub fn has_name(&self, host: &str) -> bool {
         let loaded = self.0.shared.loaded();
-        let own = loaded
+        let leaf = loaded
             .certified
             .end_entity_cert()
             .and_then(ParsedCertificate::try_from);
-        own.ok()
+        leaf.ok()
             .zip(ServerName::try_from(host).ok())
-            .is_some_and(|(own, name)| verify_server_name(&own, &name).is_ok())
+            .is_some_and(|(leaf, name)| verify_server_name(&leaf, &name).is_ok())
     }
 }

@@ -1,4 +1,7 @@
-//! The TLS layer of one connection. Its errors are sentences for a log.
+//! The TLS layer of one peer connection. It does no I/O: the connection's `Channel` passes bytes
+//! through it in both directions.
+//!
+//! Errors are sentences for a log, in which "it" is the other end of the connection.
 
 use std::io::{Read as _, Write as _};
 use std::net::Ipv4Addr;
@@ -13,7 +16,7 @@ use rustls::{
 
 use super::{Tls, name};
 
-/// Encrypts and decrypts the bytes of one connection. It does no I/O.
+/// Encrypts and decrypts the bytes of one connection.
 #[derive(Debug)]
 pub(crate) struct Session {
     connection: Connection,
@@ -36,8 +39,8 @@ impl Tls {
                 &loaded.dialer,
                 name(&self.shared.source.program, to).map_err(|error| error.to_string())?,
             ),
-            // rustls needs some name. An IP address is not sent to the server, and the joiner's
-            // verifier ignores it.
+            // rustls needs some name. An IP address is not sent to the server, and the verifier
+            // of this configuration accepts any name.
             None => (&loaded.joiner, ServerName::from(Ipv4Addr::UNSPECIFIED)),
         };
         let connection = ClientConnection::new(config.clone(), name);
@@ -60,7 +63,8 @@ impl Session {
         self.connection.is_handshaking()
     }
 
-    /// Decrypts `bytes` into `input`. TLS's own messages, also after an error, go to `output`.
+    /// Decrypts `bytes`, and appends the plaintext to `input`. Handshake messages and alerts for
+    /// the peer are appended to `output`, even after an error.
     pub(crate) fn receive(
         &mut self,
         mut bytes: &[u8],
@@ -92,6 +96,7 @@ impl Session {
         self.flush(output);
     }
 
+    /// Moves all pending TLS records to `output`.
     fn flush(&mut self, output: &mut Vec<u8>) {
         while self.connection.wants_write() && self.connection.write_tls(output).is_ok() {}
     }

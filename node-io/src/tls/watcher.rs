@@ -1,4 +1,5 @@
-//! The thread that reloads renewed files, and warns before a certificate expires.
+//! The thread that reloads a node's certificate files after a renewal, and warns before a
+//! certificate expires. `Tls::load` starts it, and it publishes each valid version in `Shared`.
 //!
 //! It compares contents, because copies and swapped symbolic links make modification times
 //! unreliable. Only this thread reads the files, so handshakes never wait for a disk.
@@ -48,6 +49,7 @@ pub(super) fn start(shared: &Arc<Shared>, woken: Receiver<()>) -> Result<()> {
 /// The contents of the files, or why they cannot be read.
 type Reading = std::result::Result<Contents, String>;
 
+/// The state that the thread keeps between two polls.
 #[derive(Default)]
 struct Watcher {
     /// The result of the previous poll.
@@ -104,6 +106,7 @@ impl Watcher {
         }
     }
 
+    /// Logs a warning if one is due, and names the file whose certificate expires first.
     fn warn_of_expiry(&mut self, shared: &Shared, now: SystemTime) {
         let loaded = shared.loaded();
         let source = &shared.source;
@@ -125,6 +128,7 @@ impl Watcher {
     }
 }
 
+/// Reads the three files, unless one of them is not a regular file.
 fn read(shared: &Shared) -> Reading {
     let source = &shared.source;
     // Opening a pipe again would block this thread, and with it the warnings.
@@ -135,6 +139,7 @@ fn read(shared: &Shared) -> Reading {
     }
 }
 
+/// Whether to warn now: daily from `WARNING_TIME` before the expiry, and hourly from the last day.
 fn is_warning_due(expiry: SystemTime, warned_at: Option<SystemTime>, now: SystemTime) -> bool {
     let left = expiry.duration_since(now).unwrap_or_default();
     let interval = if left < DAY { HOUR } else { DAY };

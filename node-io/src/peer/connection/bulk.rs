@@ -1,7 +1,9 @@
-//! Bulk frames, which urgent ones may overtake, and the receipts that acknowledge their bytes.
+//! The part of `Connection` that keeps long frames from delaying urgent ones, such as heartbeats.
 //!
-//! The dialer holds bulk frames back until its output is nearly empty, and splits long ones into
-//! pieces. So an urgent frame waits for little more than one piece.
+//! Frames from `send_bulk` are *bulk frames*. The dialer holds them back until its output is nearly
+//! empty, and splits long ones into *pieces* of 64 KiB. So an urgent frame, from `send`, waits for
+//! little more than one piece. The acceptor joins the pieces, and sends *receipts* with the number
+//! of bytes that have arrived. From those the dialer knows its backlog.
 //!
 //! A peer of an earlier release accepts no pieces and sends no receipts. Urgent frames then
 //! overtake only between whole frames, and bytes count as delivered once they are written to the
@@ -27,13 +29,14 @@ pub(super) struct Sending {
     /// The frames that are not in the output yet.
     waiting: Queue,
     /// The bytes left of the first waiting frame while it is sent in pieces, and zero otherwise.
-    rest: usize,
+    frame_left: usize,
     /// Whether the acceptor was asked for receipts.
     has_receipts: bool,
-    /// The bytes of the connection that the socket has taken.
+    /// The number of bytes that the socket has taken since the connection began.
     written: u64,
-    /// For each batch in flight: its end offset in the stream, and its length.
-    batches: VecDeque<(u64, usize)>,
+    /// One item for each piece or run of whole frames in flight: the offset in the stream at which
+    /// it ends, and its share of `backlog`.
+    in_flight: VecDeque<(u64, usize)>,
     /// The bytes of bulk frames that are waiting or in flight.
     backlog: usize,
 }
@@ -43,7 +46,7 @@ pub(super) struct Sending {
 pub(super) struct Receiving {
     /// The frame that is being joined from its pieces, with its length prefix.
     pub(super) joined: Queue,
-    /// The bytes of the connection that have arrived.
+    /// The number of bytes that have arrived since the connection began.
     pub(super) arrived: u64,
     /// The value of `arrived` in the last receipt. `None` until the dialer asks for receipts.
     confirmed: Option<u64>,
@@ -51,7 +54,7 @@ pub(super) struct Receiving {
 
 /// The length of the first frame in a queue, including its length prefix. `None` if the prefix
 /// itself is incomplete.
-fn first_len(frames: &[u8]) -> Option<usize> {
+fn first_frame_len(frames: &[u8]) -> Option<usize> {
     let head = u32::from_le_bytes(*frames.first_chunk()?);
     Some(LENGTH_BYTES.saturating_add(head as usize))
 }
@@ -60,7 +63,7 @@ impl Receiving {
     /// The length of the joined frame, if it is whole.
     pub(super) fn complete_len(&self) -> Option<usize> {
         let joined = self.joined.front();
-        first_len(joined).filter(|len| *len == joined.len())
+        first_frame_len(joined).filter(|len| *len == joined.len())
     }
 
     /// Appends a piece to the joined frame. It fails if that frame is longer than `bytes_max`, or
@@ -70,7 +73,7 @@ impl Receiving {
         self.confirmed.get_or_insert(0);
         self.joined.back().extend_from_slice(piece);
         let joined = self.joined.front();
-        match first_len(joined) {
+        match first_frame_len(joined) {
             Some(len) if len < joined.len() || len - LENGTH_BYTES > bytes_max => {
                 Err(Refusal::Frame)
             }
@@ -106,7 +109,7 @@ impl Connection {
         self.sending.backlog
     }
 
-    /// Whether a long transfer has advanced since the last call. Call it after
+    /// Returns a [`Contact`] if a long transfer has advanced since the last call. Call it after
     /// [`poll_frames`](Self::poll_frames).
     pub fn poll_contact(&mut self) -> Option<Contact> {
         if !take(&mut self.has_advanced) || self.phase != Phase::Open {
@@ -125,6 +128,7 @@ impl Connection {
     pub(super) fn note_written(&mut self, len: usize) {
         self.sending.written += len as u64;
         if !self.sending.has_receipts {
+            // Without receipts, bytes count as delivered once they are written.
             self.handle_receipt(self.sending.written);
         }
         self.refill();
@@ -133,8 +137,8 @@ impl Connection {
     /// Handles a receipt: the peer has received the first `arrived` bytes of the stream.
     pub(super) fn handle_receipt(&mut self, arrived: u64) {
         let sending = &mut self.sending;
-        self.has_advanced |= !sending.batches.is_empty();
-        while let Some((_, len)) = sending.batches.pop_front_if(|(end, _)| *end <= arrived) {
+        self.has_advanced |= !sending.in_flight.is_empty();
+        while let Some((_, len)) = sending.in_flight.pop_front_if(|(end, _)| *end <= arrived) {
             sending.backlog -= len;
         }
     }
@@ -149,6 +153,7 @@ impl Connection {
         self.send_receipt(1);
     }
 
+    /// Sends a receipt if the dialer has asked for them, and `bytes_min` bytes are unconfirmed.
     fn send_receipt(&mut self, bytes_min: u64) {
         let arrived = self.receiving.arrived;
         if let Some(confirmed) = &mut self.receiving.confirmed
@@ -173,32 +178,34 @@ impl Connection {
             && let waiting @ [_, ..] = sending.waiting.front()
         {
             let mut len = 0;
-            if sending.rest == 0 {
+            if sending.frame_left == 0 {
                 len = whole_frames(waiting);
                 // Only a single frame can be this long. Split it if the peer can join pieces.
                 if len > PIECE_BYTES && sending.has_receipts {
-                    sending.rest = len;
+                    sending.frame_left = len;
                 }
             }
-            if sending.rest > 0 {
-                len = sending.rest.min(PIECE_BYTES);
-                sending.rest -= len;
+            if sending.frame_left > 0 {
+                len = sending.frame_left.min(PIECE_BYTES);
+                sending.frame_left -= len;
                 channel.send(&piece_head(len));
             }
             channel.send(sending.waiting.take(len));
 
             // Receipts count bytes on the wire, so the offset is taken after encryption.
             let end = sending.written + channel.output.front().len() as u64;
-            sending.batches.push_back((end, len));
+            sending.in_flight.push_back((end, len));
         }
     }
 }
 
-/// The length of the frames at the front of a queue that fit into a piece, or else of the first.
+/// The total length of the frames at the front of `queue` that fit into one piece. If the first
+/// frame alone is longer, this returns its length.
 fn whole_frames(queue: &[u8]) -> usize {
     let mut len = 0;
     while len < queue.len() {
-        let end = first_len(&queue[len..]).map_or(queue.len(), |next| len.saturating_add(next));
+        let end =
+            first_frame_len(&queue[len..]).map_or(queue.len(), |next| len.saturating_add(next));
         if len > 0 && end > PIECE_BYTES {
             break;
         }

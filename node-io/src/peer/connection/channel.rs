@@ -1,4 +1,7 @@
-//! The bytes of one connection in both directions, encrypted or not.
+//! The byte buffers of a `Connection`, with TLS between them and the socket if it is configured.
+//!
+//! The connection reads and writes only plaintext here, and the transport only the bytes on the
+//! wire. Without the feature `tls`, stubs replace the methods for TLS.
 
 use quorum::NodeId;
 
@@ -23,6 +26,7 @@ impl Queue {
         &self.bytes[self.taken..]
     }
 
+    /// Removes up to `len` bytes from the front, and returns them.
     pub(super) fn take(&mut self, len: usize) -> &[u8] {
         let start = self.taken;
         self.taken = start.saturating_add(len).min(self.bytes.len());
@@ -61,6 +65,8 @@ pub(super) struct Channel {
 }
 
 impl Channel {
+    /// Adds bytes from the socket to `input`. With TLS they are decrypted, and may also cause
+    /// output.
     pub(super) fn receive(&mut self, bytes: &[u8]) -> Result<(), Refusal> {
         #[cfg(feature = "tls")]
         if let Some(session) = &mut self.session {
@@ -71,6 +77,7 @@ impl Channel {
         Ok(())
     }
 
+    /// Adds plaintext to `output`. With TLS it is encrypted.
     pub(super) fn send(&mut self, bytes: &[u8]) {
         #[cfg(feature = "tls")]
         if let Some(session) = &mut self.session {

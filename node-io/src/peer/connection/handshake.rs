@@ -3,6 +3,10 @@
 //! The hello is a [`Greeting`], and so is an answer that accepts it. Each end checks the other's
 //! greeting by the rules of the `peer` module. An acceptor that refuses the dialer answers with the
 //! reason, so that both ends can log it.
+//!
+//! A *probe* is a hello that only asks for the acceptor's greeting. Restored clusters send probes
+//! to find each other. A *successor* is a cluster that was restored or recovered in place of
+//! another. A *legacy* handshake is that of the program's earlier releases.
 
 use std::time::Instant;
 
@@ -50,7 +54,7 @@ impl Connection {
     }
 
     /// Reads as much of the handshake as has arrived.
-    pub(super) fn shake_hands(&mut self) -> Result<(), Closed> {
+    pub(super) fn advance_handshake(&mut self) -> Result<(), Closed> {
         match (self.phase, &self.role) {
             (Phase::Handshake, Role::Dialer { .. }) => self.read_answer()?,
             (Phase::Handshake, Role::Acceptor { .. }) => self.read_hello()?,
@@ -75,6 +79,7 @@ impl Connection {
             Parsed::Done(Message::Version(version), _) => {
                 return Err(Refusal::Version(version).into());
             }
+            // Only an acceptor sends these messages.
             Parsed::Done(Message::Refused(_) | Message::Busy | Message::Duplicate(_), _) => {
                 return Err(Refusal::NotAPeer.into());
             }
@@ -133,7 +138,7 @@ impl Connection {
     }
 
     /// Answers a probe with this node's greeting. It always returns an error, to end the
-    /// connection.
+    /// connection: `Closed::Replaced` if all went well.
     fn answer_probe(&mut self, hello: &Greeting) -> Result<(), Closed> {
         self.is_probe = true;
         self.channel.verify_node(hello.node())?;
@@ -141,18 +146,19 @@ impl Connection {
         if let Some(stop) = self.peers.stop() {
             return Err(Closed::Stop(stop));
         }
-        self.channel.send(&self.introduction());
+        self.channel.send(&self.unaddressed_greeting());
         Err(Closed::Replaced)
     }
 
-    /// A greeting for a node of another cluster. It names no receiver and no sighting, from which
-    /// an earlier release could conclude that it was displaced.
-    fn introduction(&self) -> Vec<u8> {
+    /// Encodes a greeting for a node of another cluster. It names no receiver, and omits what this
+    /// node remembers of it. From those, an earlier release could conclude that it was displaced.
+    fn unaddressed_greeting(&self) -> Vec<u8> {
         Message::Greeting(self.peers.state().greeting(None, None, &[])).encode()
     }
 
     /// The dialer's part: reads and checks the answer, and opens the connection if it passes.
     fn read_answer(&mut self) -> Result<(), Closed> {
+        // No answer can arrive before the TLS handshake is complete.
         let (Role::Dialer { own }, false) = (&self.role, self.channel.is_securing()) else {
             return Ok(());
         };
@@ -209,6 +215,7 @@ impl Connection {
             self.peers.state().check_successor(&answer, source)?;
         }
         if self.is_probe {
+            // The probe has its answer, and ends here.
             return Err(Closed::Replaced);
         }
 
@@ -226,6 +233,7 @@ impl Connection {
         self.ping()
     }
 
+    /// Enters the phase `Open`, and checks that the connection is still valid.
     fn open(&mut self) -> Result<(), Closed> {
         self.phase = Phase::Open;
         self.silent_ticks = 0;
@@ -249,7 +257,7 @@ impl Connection {
         let bytes = match (&self.legacy, closed) {
             (Some(legacy), _) => legacy.answer(Err(&why)),
             // The greeting carries the lineage, from which the dialer learns that it was replaced.
-            (None, Closed::Refused(Refusal::Replaced(_))) => self.introduction(),
+            (None, Closed::Refused(Refusal::Replaced(_))) => self.unaddressed_greeting(),
             (None, Closed::Refused(Refusal::Busy)) => Message::Busy.encode(),
             (None, Closed::Refused(Refusal::Duplicate)) => Message::Duplicate(own).encode(),
             (None, _) => Message::Refused(why).encode(),

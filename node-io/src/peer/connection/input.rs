@@ -1,7 +1,9 @@
 //! Parses the input of an open connection.
 //!
-//! Frames are returned to the caller, as many at once as follow each other in the buffer. The
-//! messages between them, which are pings, pieces and receipts, are handled here.
+//! The program's frames are returned to the caller, as many at once as follow each other in the
+//! buffer. The control messages between them are handled here: pings, the *pieces* into which a
+//! long frame is split, and the *receipts* that acknowledge received bytes. `peer::wire` has their
+//! format.
 
 use std::time::Instant;
 
@@ -41,8 +43,9 @@ impl Connection {
         !self.channel.input.front().is_empty()
     }
 
-    /// Handles the pings, pieces and receipts at the front of the input. Returns the length of the
-    /// frame that the pieces have completed, or else of the whole frames that follow.
+    /// Handles the control messages at the front of the input. Returns the number of bytes that are
+    /// ready for the caller: the frame that the pieces have completed, or else the whole frames at
+    /// the front of the input. Zero means that there are none.
     fn find_frames(&mut self) -> Result<usize, Closed> {
         let frame_bytes_max = self.peers.settings().frame_bytes_max;
         let is_legacy = self.legacy.is_some();
@@ -61,6 +64,7 @@ impl Connection {
                 Kind::Ping => size <= PING_BYTES_MAX && !is_legacy,
                 Kind::PieceOrReceipt => size <= PIECE_BYTES && !is_legacy,
             };
+
             let body = match rest.get(..size) {
                 // Deliver the frames before this message first. The next call handles it.
                 _ if len > 0 && (is_control || !is_valid) => break,
@@ -68,11 +72,13 @@ impl Connection {
                 None => break,
                 Some(body) => body,
             };
+
             match kind {
                 Kind::Frame if !is_control => {
                     len += LENGTH_BYTES + size;
                     continue;
                 }
+                // An empty frame on a legacy connection only confirms the handshake.
                 Kind::Frame => self.note_activity(None)?,
                 Kind::Ping => {
                     let ping = Ping::decode(body).ok_or(Refusal::Frame)?;
@@ -90,7 +96,7 @@ impl Connection {
         let len = self.receiving.complete_len().unwrap_or(len);
         // The first frame after a tick stands in for a ping. So does the first after this node has
         // joined a cluster, because it has to remember the peer before it acts on a frame.
-        if len > 0 && !(self.is_heard && self.check()?.cluster == self.heard_in) {
+        if len > 0 && !(self.is_heard && self.check()?.cluster == self.last_cluster) {
             self.note_activity(None)?;
         }
         Ok(len)

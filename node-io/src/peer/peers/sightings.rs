@@ -1,7 +1,8 @@
 //! Builds this node's greeting, and records the peers that it has met.
 //!
-//! A *sighting* is a peer's start number and address, as this node last saw them. Each greeting
-//! carries the sighting of its receiver, which can thus tell that its directory was rolled back.
+//! A *sighting* is a peer's address and its latest *start number*, a random number that a node
+//! draws at each start. Each greeting carries the sighting of its receiver. A receiver that does
+//! not know that number has had its directory rolled back.
 
 use quorum::NodeId;
 
@@ -33,9 +34,10 @@ impl State {
 
     /// Records a peer that has passed all checks, if it is in this node's cluster.
     ///
-    /// Only an acceptor passes the peer's `start`. That number may replace this node's sighting of
-    /// the peer only once the peer has checked the sighting, or a rollback would go unnoticed. A
-    /// dialer makes that check before it sends anything after the hello.
+    /// `start` is the peer's start number on an acceptor, and `None` on a dialer. The number may
+    /// replace this node's sighting only once the peer has checked the old sighting, or a rollback
+    /// would go unnoticed. An acceptor knows that the peer has, because a dialer makes the check
+    /// before it sends anything after the hello.
     pub(in crate::peer) fn record_peer(&mut self, peer: &Greeting, start: Option<u64>) {
         if peer.identity.cluster.is_none() || peer.identity.cluster != self.identity.cluster {
             return;
@@ -46,9 +48,9 @@ impl State {
 
         // A dialer notes which of its own starts this member has seen. That number is kept however
         // many starts follow, so that a member that was away for long reports no false rollback.
-        if let Some(own) = self
-            .start
-            .filter(|_| start.is_none() && self.members.contains(&peer.node()))
+        if start.is_none()
+            && self.members.contains(&peer.node())
+            && let Some(own) = self.start
             && self.history.start_seen_by.insert(peer.node(), own) != Some(own)
         {
             self.history

@@ -1,9 +1,11 @@
-//! The handshake's rules for restored and recovered clusters. The [module](crate::peer) states
-//! them.
+//! The handshake's checks for restored and recovered clusters. [`crate::peer`] states the rules.
 //!
 //! Such a cluster is a *successor* of the one that it replaces. Two successors of the same cluster
 //! are *siblings*, or rivals, and only one of them may go on. A cluster has *grown* once a second
 //! node has joined it. A *drill* is a trial restore, which must not stop the real cluster.
+//!
+//! The cluster's *lineage* records its origin. A *probe* is a handshake with an address of the
+//! replaced cluster, which a successor makes to find siblings.
 
 use quorum::NodeId;
 
@@ -82,8 +84,9 @@ impl State {
         self.own_lineage().map_or(self.backup, |own| own.backup)
     }
 
-    /// Stops this node if the peer's cluster has replaced its own. Unless the operator has asked
-    /// for that, only an answer counts: it proves that the peer is at the address that was dialled.
+    /// Stops this node if the peer's cluster has replaced this node's. Unless the operator has
+    /// asked for the replacement explicitly, only the answer to a dial counts, because it proves
+    /// that the peer is at the address that was dialled.
     pub(in crate::peer) fn check_successor(
         &mut self,
         peer: &Greeting,
@@ -99,6 +102,7 @@ impl State {
             return Ok(());
         }
 
+        // `supersedes` covers both a successor of this cluster and a sibling of higher rank.
         let is_superseded = theirs.supersedes(own, self.own_lineage());
         let must_stop = match source {
             _ if theirs.is_explicit => is_superseded,
@@ -127,6 +131,8 @@ impl State {
             return false;
         };
         if own.is_explicit || !own.has_grown {
+            // The special rule is only for grown clusters that are not explicit, so the rank
+            // decides.
             return own.rank() < theirs.rank();
         }
 
@@ -155,7 +161,8 @@ impl State {
         Ok(())
     }
 
-    /// A node that is about to restore a backup talks only to nodes of the same backup.
+    /// Refuses the peer if one of the two nodes is about to restore a backup, and the other does
+    /// not come from the same backup. Stops this node if a running cluster knows its address.
     pub(super) fn check_backup(&mut self, peer: &Greeting) -> Result<(), Closed> {
         if self.backup() == peer.backup {
             return Ok(());
@@ -181,7 +188,8 @@ impl State {
     }
 
     /// Marks the cluster as grown, because this node has met another member. A node without a
-    /// lineage adopts that member's.
+    /// lineage adopts that member's. `has_met_this_node` says that the member has already accepted
+    /// this node.
     ///
     /// A new member must not count the cluster as grown before the bootstrap node does. Otherwise a
     /// rival could stop the bootstrap node, and be stopped by the new member.
@@ -201,7 +209,7 @@ impl State {
     }
 
     /// Whether this node may have to probe, now or once it has created its cluster.
-    pub(super) fn has_rivals(&self) -> bool {
+    pub(super) fn may_probe(&self) -> bool {
         self.lineage
             .as_ref()
             .is_some_and(|lineage| lineage.is_active_at(&self.announce))

@@ -1,8 +1,11 @@
-//! The parts of sessions that only a transport of the application needs.
+//! The methods of `Sessions` that an application's own transport needs, and UDP does not.
 //!
-//! Its frames travel *apart* from the connection, which then carries only the handshake and the
-//! pings. So a frame is not copied, and can be as long as without a session. Such a transport also
-//! carries the probes, and may know that a peer is down.
+//! On such a transport, frames travel *apart*: they bypass the session's `Connection`, which
+//! carries only the handshake and the pings. Each frame has a short *mark* that ties it to its
+//! session. So a frame is not copied, and can be as long as without a session.
+//!
+//! Such a transport also carries the probes with which a restored cluster looks for rivals, and may
+//! know that a peer is down.
 
 use std::time::Instant;
 
@@ -13,6 +16,7 @@ use crate::peer::wire::LENGTH_BYTES;
 use crate::peer::{Connection, Greeting, Phase};
 
 impl<Remote> Session<Remote> {
+    /// Sends a frame outside the connection, if the connection is still open.
     pub(super) fn send_apart(
         &mut self,
         now: Instant,
@@ -27,6 +31,7 @@ impl<Remote> Session<Remote> {
         }
     }
 
+    /// Whether `node` is at the other end of this session.
     fn is_with(&self, node: NodeId) -> bool {
         self.connection.peer().map(Greeting::node) == Some(node)
     }
@@ -56,10 +61,11 @@ impl<P: Port> Sessions<P> {
         let mut sessions = self.incoming.values_mut();
         let found = sessions.find(|session| is_marked(session.number) && session.is_with(from));
         let Some(session) = found else {
+            // The session may have timed out only because its pings waited behind this frame.
             let timed_out = self.timed_out.get(&from).copied();
             return timed_out.is_some_and(is_marked) && self.peers.stop().is_none();
         };
-        // An empty frame takes its place in the connection, and passes the same checks.
+        // Feed the connection an empty frame in place of the real one, so that its checks run.
         session.connection.handle_input(now, &[0; LENGTH_BYTES]);
         session.connection.poll_frames(now).is_some()
     }

@@ -1,5 +1,7 @@
 //! The outgoing connection to one peer: name resolution, dialling, sending and redial.
 //!
+//! The reactor has one `Outgoing` for each peer that it sends to, and calls `serve` in every turn.
+//!
 //! An *attempt* resolves the peer's name, and dials its addresses one after the other. When all
 //! have failed, or an open connection ends, the queued frames are dropped and a backoff begins.
 
@@ -42,6 +44,7 @@ pub(super) struct Outgoing {
     frames: Vec<u8>,
     /// The frames that overtake those in `frames`.
     urgent: Vec<u8>,
+    /// Whether the peer is a member, whose connection is kept even while it is unused.
     pub(super) is_member: bool,
     /// Since when no frame has been queued. A non-member's connection is dropped after a while.
     unused_since: Option<Instant>,
@@ -69,6 +72,7 @@ impl Outgoing {
         }
     }
 
+    /// When `serve` has to be called even if the socket has no event.
     pub(super) fn poll_timeout(&self) -> Instant {
         match &self.step {
             Step::Connected(_, connection) => connection.poll_timeout(),
@@ -76,13 +80,14 @@ impl Outgoing {
         }
     }
 
-    /// Dials at once. The peer has dialled this node, so it is up.
+    /// Ends the backoff. The reactor calls this when the peer has dialled this node, and so is up.
     pub(super) fn skip_backoff(&mut self, now: Instant) {
         if matches!(self.step, Step::Waiting) {
             self.deadline = now;
         }
     }
 
+    /// Queues an ordinary frame, or drops it if the queue is full.
     pub(super) fn push(&mut self, frame: &[u8]) {
         self.unused_since = None;
         if self.frames.len() < QUEUE_BYTES_MAX {
@@ -90,6 +95,7 @@ impl Outgoing {
         }
     }
 
+    /// Queues an urgent frame, or drops it if the queue of those is full.
     pub(super) fn push_urgent(&mut self, frame: &[u8]) {
         self.unused_since = None;
         if self.urgent.len() < QUEUE_BYTES_MAX {
@@ -97,6 +103,7 @@ impl Outgoing {
         }
     }
 
+    /// The bytes of ordinary frames that are queued here or in flight.
     pub(super) fn backlog(&self) -> usize {
         match &self.step {
             Step::Connected(_, connection) => self.frames.len() + connection.backlog(),
@@ -119,6 +126,7 @@ impl Outgoing {
         }
     }
 
+    /// Whether the queue is half full, so that the caller should hold back further frames.
     pub(super) fn is_busy(&self) -> bool {
         self.frames.len() >= BUSY_BYTES
     }
@@ -131,6 +139,7 @@ impl Outgoing {
         now.saturating_duration_since(*self.unused_since.get_or_insert(now))
     }
 
+    /// Writes the queued frames, if there are any, as far as the socket takes them.
     pub(super) fn flush(&mut self, context: &mut Context) {
         if !self.frames.is_empty() || !self.urgent.is_empty() {
             let now = Instant::now();
@@ -299,6 +308,7 @@ impl Outgoing {
         Ok(())
     }
 
+    /// Begins a non-blocking connect to the last of `addresses`.
     fn connect(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
         let remote = *self
             .addresses
@@ -311,6 +321,7 @@ impl Outgoing {
         Ok(())
     }
 
+    /// Moves from `Connecting` to `Connected`, with the hello in the connection's output.
     fn begin_handshake(&mut self, now: Instant) {
         if let Step::Connecting(socket, remote) = std::mem::replace(&mut self.step, Step::Waiting) {
             self.step = Step::Connected(socket, Box::new(self.dialer.connect(now, remote, &[])));
@@ -331,6 +342,7 @@ impl Outgoing {
         self.addresses.pop();
         if self.addresses.is_empty() {
             self.deadline += self.dialer.handle_closed(closed);
+            // The caller may be waiting for room in the queue, which is about to be emptied.
             context.must_return |= self.is_busy();
             // Drop the queued frames, which would be stale by the next connection.
             self.frames = Vec::new();

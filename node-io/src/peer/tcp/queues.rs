@@ -1,6 +1,7 @@
 //! The frames that other threads have queued for the transport's thread.
 //!
-//! Only the first sender since the thread last visited the queues has to wake it.
+//! `Sender::send` pushes frames under a mutex, and the transport's thread *visits* the queues to
+//! move them to its reactor. Only the first sender since the last visit has to wake the thread.
 
 use std::collections::BTreeMap;
 
@@ -48,6 +49,7 @@ impl Queues {
         self.frames.retain(|node, frames| visit(*node, frames));
     }
 
+    /// The nodes whose queue is at least half full.
     pub(super) fn busy(&self) -> Vec<NodeId> {
         self.frames
             .iter()

@@ -1,4 +1,5 @@
-//! The event loop over all sockets of a node.
+//! The `mio` event loop over all TCP sockets of a node. The program runs it, directly or through a
+//! `Transport`, and it calls the program's `Handler`.
 //!
 //! Each *turn* waits once for the sockets or the next timer, accepts new connections, reads from
 //! the incoming ones, and then serves the outgoing ones. Its work for each socket is bounded, so
@@ -40,12 +41,14 @@ pub struct Reactor {
     listener: mio::net::TcpListener,
     /// When to try `accept`; `None` until the listener is readable again.
     next_accept: Option<Instant>,
-    /// Ordered by age, oldest first.
+    /// The accepted connections, the oldest first.
     incoming: Vec<(Socket, Connection)>,
     outgoing: BTreeMap<NodeId, Outgoing>,
     /// The version of the member set that `outgoing` follows.
     members_version: u64,
+    /// Whether the handler was told to stop.
     is_stopped: bool,
+    /// Keeps `Sync` out of the public API: a reactor is used by one thread at a time.
     _not_sync: PhantomData<Cell<()>>,
 }
 
@@ -141,10 +144,11 @@ impl Reactor {
         }
     }
 
-    /// Flushes, and serves all connections until the timeout has passed. It returns early after it
-    /// has given `handler` frames, a peer that is down or a stop, when it is [woken](Waker), and
-    /// when a busy node has room again. One call delivers at most 2 MiB from each peer, plus the
-    /// frame that those complete.
+    /// Flushes, and serves all connections until the timeout has passed.
+    ///
+    /// It returns early when it has reported frames, a peer that is down or a stop to `handler`,
+    /// when it is [woken](Waker), and when a busy node has room again. One call reads at most 2 MiB
+    /// from each peer, and delivers the frames that those bytes complete.
     ///
     /// # Errors
     ///
@@ -193,7 +197,9 @@ impl Reactor {
         self.serve_incoming(now, handler);
         self.serve_outgoing(now, handler);
 
-        if let (false, Some(stop)) = (self.is_stopped, self.context.peers.stop()) {
+        if !self.is_stopped
+            && let Some(stop) = self.context.peers.stop()
+        {
             self.is_stopped = true;
             self.context.must_return = true;
             handler.handle_stop(stop);
@@ -201,7 +207,8 @@ impl Reactor {
         Ok(std::mem::take(&mut self.context.must_return))
     }
 
-    /// The connection to a node, which is added if there is room.
+    /// The connection to a node, which is added if necessary. Returns `None` for this node itself,
+    /// and for a non-member if there are too many.
     fn outgoing(&mut self, to: NodeId) -> Option<&mut Outgoing> {
         if !self.outgoing.contains_key(&to) {
             let state = self.context.peers.state();
@@ -215,8 +222,8 @@ impl Reactor {
         self.outgoing.get_mut(&to)
     }
 
-    /// Adds an outgoing connection for each new member. That of a former member is only marked, and
-    /// is dropped once it has been unused for long enough.
+    /// Adds an outgoing connection for each new member. A former member's connection is only
+    /// marked, and is dropped once it has been unused for long enough.
     fn follow_members(&mut self) {
         let peers = &self.context.peers;
         let state = peers.state();
@@ -278,6 +285,7 @@ impl Reactor {
         Ok(())
     }
 
+    /// Accepts up to `ACCEPTS_MAX` waiting connections, and begins their handshakes.
     fn accept(&mut self, now: Instant) {
         for _ in 0..ACCEPTS_MAX {
             if self.next_accept.is_none_or(|at| at > now) {

@@ -1,4 +1,7 @@
 //! A non-blocking socket, which moves bytes between the kernel and a `Connection`.
+//!
+//! The reactor has one for each accepted or dialled connection. It passes `mio`'s events to
+//! `handle_event`, and then calls `read` and `write`.
 
 #![allow(unexpected_cfgs, reason = "one of them is `mio`'s")]
 
@@ -42,6 +45,7 @@ pub(super) struct Socket {
 }
 
 impl Socket {
+    /// Registers the stream with the reactor's `Poll`, under a new token.
     pub(super) fn new(mut stream: TcpStream, context: &mut Context) -> io::Result<Self> {
         // On overflow, skip the tokens of the waker and the listener.
         context.last_token = context.last_token.checked_add(1).unwrap_or(LISTENER.0 + 1);
