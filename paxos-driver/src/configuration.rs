@@ -1,4 +1,6 @@
-//! The members of an epoch, which is a period of fixed membership.
+//! A configuration: the members of an *epoch*, which is a period of fixed membership. A membership
+//! change commits the configuration of the next epoch. The types come from `raft_core`: a `Seat` is
+//! a member's identity and its `Standing`, which is voter or learner.
 //!
 //! Log entries, journal records and snapshot chunks all carry a configuration in this encoding. The
 //! numbers are sizes in bytes:
@@ -43,16 +45,20 @@ impl<const N: usize> AsRef<[u8]> for Encoded<N> {
 }
 
 impl<const N: usize> Configuration<N> {
+    /// The length of the longest encoding: the epoch, and `N` members.
     pub(crate) const BYTES_MAX: usize = 2 + N * MEMBER_BYTES;
 
-    /// Returns `None` if the bytes are malformed, or name more than `N` members.
+    /// Decodes a configuration. Returns `None` if the bytes are malformed, or name more than `N`
+    /// members.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut from = Reader(bytes);
-        let epoch = from.u16()?;
+        let mut reader = Reader(bytes);
+        let epoch = reader.u16()?;
         let mut members = Vec::<Seat, N>::new();
-        while !from.0.is_empty() {
-            let identity = Identity::new(NodeId::new(from.u64()?), Incarnation::new(from.u32()?));
-            let standing = *[Standing::Learner, Standing::Voter].get(usize::from(from.u8()?))?;
+        while !reader.0.is_empty() {
+            let identity =
+                Identity::new(NodeId::new(reader.u64()?), Incarnation::new(reader.u32()?));
+            // The stored byte is the index into this array, and any other value is malformed.
+            let standing = *[Standing::Learner, Standing::Voter].get(usize::from(reader.u8()?))?;
             // All nodes have to agree on each member's position, so the order is strict.
             if members
                 .last()
@@ -88,7 +94,7 @@ impl<const N: usize> Configuration<N> {
             .position(|seat| seat.identity.node == node)
     }
 
-    /// The member with this node id and this incarnation.
+    /// The Multi-Paxos member with this node id and this incarnation, if there is one.
     pub(crate) fn member(&self, identity: Identity) -> Option<Member> {
         Member::new(
             self.members
@@ -152,6 +158,7 @@ impl<const N: usize> Configuration<N> {
         }
     }
 
+    /// Adds a member at its sorted position.
     fn add(&mut self, identity: Identity, standing: Standing) -> Result<(), ReconfigureError> {
         if self.position(identity.node).is_some() {
             return Err(ReconfigureError::AlreadyMember(identity.node));
@@ -172,6 +179,7 @@ impl<const N: usize> Configuration<N> {
             .map_err(|_| ReconfigureError::TooManyMembers { members_max: N })
     }
 
+    /// Promotes or demotes a member. It is an error if the member already has that role.
     fn set_standing(&mut self, node: NodeId, standing: Standing) -> Result<(), ReconfigureError> {
         let seat = self
             .members

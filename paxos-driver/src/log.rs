@@ -8,6 +8,9 @@
 //! - A leader proposes commands only after its marker is chosen, and writes that term into them.
 //! - A command that is chosen in another term is an empty entry, and so is a slot without a value.
 //!
+//! A *stop* is the value that ends an epoch, which is a period of fixed membership. The values are
+//! encoded as follows, with sizes in bytes:
+//!
 //! ```text
 //! value of a command: term 4, never zero | payload
 //! value of a marker:  term 4, zero
@@ -39,7 +42,7 @@ pub(crate) fn value_bytes<V: Value>(decision: &Decision<V>) -> usize {
     }
 }
 
-/// The log entry for the decision that follows the entry `last`.
+/// Converts a chosen value to the log entry that follows the entry `last`, by the rules above.
 pub(crate) fn entry_of<V: Value>(last: EntryId, decision: &Decision<V>) -> Entry<'_> {
     let (term, kind, payload) = match decision {
         Decision::Noop => (last.term, EntryKind::NoOp, &[][..]),
@@ -65,7 +68,8 @@ pub(crate) fn entry_of<V: Value>(last: EntryId, decision: &Decision<V>) -> Entry
 }
 
 /// Whether a decision is a command of a later term than that of the entry `last`. A term's marker
-/// is chosen before its commands, so the log that ends with `last` is not the leader's.
+/// is chosen before its commands, so a log that ends with `last` has then diverged from the
+/// leader's.
 pub(crate) fn skips_marker<V: Value>(last: EntryId, decision: &Decision<V>) -> bool {
     match decision {
         Decision::Command(value) => Reader(value.as_ref()).u32() > Some(last.term.value()),
@@ -113,6 +117,7 @@ pub(crate) struct Log<B, const N: usize> {
     pub(crate) written: Cursor,
     /// The end of the entries that have been passed to the state machine.
     pub(crate) delivered: Cursor,
+    /// The end of the log, whose index is the commit index.
     pub(crate) end: Cursor,
     /// Where the last `seek` ended, so that the next can continue from there.
     hint: Cell<Cursor>,
@@ -122,7 +127,7 @@ pub(crate) struct Log<B, const N: usize> {
     pub(crate) base_configuration: Configuration<N>,
     /// The configuration at `end`.
     pub(crate) configuration: Configuration<N>,
-    /// The index of the entry with that configuration, or of the snapshot that brought it.
+    /// The index of the entry that holds `configuration`, or of the snapshot that brought it.
     pub(crate) configuration_index: LogIndex,
 }
 
@@ -184,6 +189,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
                 let next = Configuration::decode(entry.payload).filter(is_next);
                 Some(next.ok_or(Refusal::Unreadable)?)
             }
+            // Only Raft's witnesses have entries without their payloads.
             EntryKind::Hollow => return Err(Refusal::Unreadable),
         };
 
@@ -249,6 +255,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
         (found.id.index == index).then_some(found)
     }
 
+    /// The entry at `index`, if it is after the base and committed.
     pub(crate) fn entry(&self, index: LogIndex) -> Option<Entry<'_>> {
         let before = self.seek(index.previous())?;
         let (entry, _) = self.after(before).next()?;
@@ -267,7 +274,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
             .unwrap_or_default()
     }
 
-    /// Advances the base to a new snapshot.
+    /// Advances the base to a new snapshot with this size and checksum. The memory of the dropped
+    /// entries stays in use until `reclaim`.
     pub(crate) fn compact(&mut self, base: Cursor, size: u64, checksum: u32) {
         // The last configuration among the dropped entries becomes that of the base.
         let dropped = self
@@ -290,7 +298,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
         };
     }
 
-    /// Frees the memory before the base, once a full record has all entries after it.
+    /// Frees the memory before the base, by moving the later entries to the front. Call it once a
+    /// full record has been built with all those entries.
     pub(crate) fn reclaim(&mut self) {
         let freed = self.base.offset;
         let used = self.memory.as_mut().get_mut(..self.end.offset);

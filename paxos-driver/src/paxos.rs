@@ -1,8 +1,15 @@
 //! The Multi-Paxos node, with the log, membership and catch-up that the driver needs.
 //!
-//! `paxos_core::multi` decides the slots of one epoch, which is a period of fixed membership. This
-//! module moves its decisions to the committed log. Members also send each other a `Status` as a
-//! heartbeat, from which they learn the leader, who is behind, and whether a disk has lost data.
+//! `paxos_core::multi` decides the slots of one *epoch*, which is a period of fixed membership.
+//! This module moves its decisions to the committed log. A *vote* is a value that this node has
+//! accepted for a slot. A *marker* is a new leader's first value, which begins a term (see
+//! `crate::log`).
+//!
+//! Members also send each other a `Status` as a heartbeat. From it they learn which node leads,
+//! which members are behind, and whether a disk has lost data.
+//!
+//! This file has the state, and the steps that follow every input. The submodules add the methods
+//! for one concern each, and `protocol` is the driver's entry point.
 
 mod catch_up;
 mod epochs;
@@ -53,21 +60,24 @@ struct Peer {
     heard: Instant,
     /// Like `heard`, but counts only the frames that it sent while it could hear this node.
     contact: Instant,
+    /// Whether a status has to be sent to the member.
     is_status_due: bool,
     /// The member's latest catch-up request, and when that arrived.
     request: Option<(CatchUpRequest, Instant)>,
-    /// That request has not been answered yet.
+    /// Whether `request` still has to be answered.
     is_answer_due: bool,
 }
 
 /// The state that events have reported so far. A difference from the current state is an event.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reported {
+    /// `None` until the first event.
     role: Option<(Role, Term)>,
     leader: (Option<NodeId>, Term),
     /// The index of the configuration, and whether its change was still joint.
     configuration: (LogIndex, bool),
     is_removed: bool,
+    /// Whether a write of this node has exceeded its timeout.
     is_stalled: bool,
 }
 
@@ -97,6 +107,7 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     log: Log<B, N>,
     /// The configuration that `acceptor` and `peers` belong to. It follows that of the log at once.
     configuration: Configuration<N>,
+    /// `None` while this node is not a member of `configuration`.
     acceptor: Option<Acceptor<V, N, W>>,
     /// Indexed by the member's position in the configuration.
     peers: [Peer; N],
@@ -104,6 +115,7 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     non_members: Vec<NodeId, N>,
     /// A majority of this epoch's voters is not yet known to have stored its configuration.
     is_joint: bool,
+    /// This node was a member, and a completed change has removed it.
     is_removed: bool,
     /// This node has stopped for good, because its disk or another member's has lost stored state.
     has_amnesia: bool,
@@ -121,10 +133,12 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     storage: Storage,
     catch_up: CatchUp<N>,
     reads: Reads,
-    /// An upper bound on the total size of the votes.
+    /// An estimate of the total size of the votes, for limiting their memory while this node lags.
     vote_bytes: usize,
+    /// The latest time that the driver has passed in.
     clock: Latest,
     next_heartbeat: Instant,
+    /// The random number generator, for ids and seeds.
     jitter: Jitter,
     reported: Reported,
     /// A pending event that cannot be derived from the node's state.
@@ -170,6 +184,7 @@ where
             .map(|(_, peer)| peer)
     }
 
+    /// The time that has passed since `earlier`.
     fn since(&self, earlier: Instant) -> Duration {
         self.clock.now().saturating_since(earlier)
     }
@@ -179,7 +194,7 @@ where
         self.since(earlier) < self.settings.election_timeout_max
     }
 
-    /// Whether frames have lately passed between this node and that member in both directions.
+    /// Whether frames have recently passed between this node and `peer` in both directions.
     fn is_responsive(&self, peer: &Peer) -> bool {
         peer.status.is_some_and(|status| status.hears_you) && self.is_recent(peer.contact)
     }
@@ -201,8 +216,8 @@ where
             }
             self.next_heartbeat = now;
             self.leader_heard = now;
-            self.leading.restart_waits(now);
-            self.catch_up.restart_waits(now);
+            self.leading.restart_timers(now);
+            self.catch_up.restart_timers(now);
         }
     }
 
@@ -239,6 +254,10 @@ where
             // The successor is told to campaign once nothing is in flight. Servers answer a read
             // only when they know that its node has their term.
             if self.leading.successor().is_some() || (cfg!(feature = "std") && begins_term) {
+                // Two things cannot wait for the next heartbeat. The target of a leadership
+                // transfer is told to campaign as soon as nothing is in flight. And on servers,
+                // other members answer this node's reads only once they know that its log has the
+                // new term.
                 self.schedule_statuses();
             }
         }
@@ -271,6 +290,7 @@ where
         }
     }
 
+    /// Reports a full log window to the driver, if that is why the log has refused an entry.
     fn note_refusal(&mut self, refusal: Refusal) {
         if refusal == Refusal::NoRoom {
             self.event = Some(Event::WindowFull);

@@ -1,4 +1,5 @@
-//! The journal records, and recovery from them. Numbers are little endian.
+//! The journal records, and their replay at a restart. In the layout, the first byte is
+//! hexadecimal, and the other numbers are sizes in bytes. Integers are little endian.
 //!
 //! ```text
 //! f1 | after 8 | length 4 | committed entries | votes
@@ -7,9 +8,11 @@
 //! ```
 //!
 //! The first kind is an incremental record, which continues the log after the index `after`. The
-//! second is a full record, which needs no earlier one. The votes are a record of
-//! `paxos_core::multi`, or nothing. Each record has all committed entries that no earlier one has,
-//! so a vote is never dropped from the disk before its entry is there.
+//! second is a full record, which needs no earlier one.
+//!
+//! The *votes* are the values that this node has accepted in Multi-Paxos, as a record of
+//! `paxos_core::multi`. They may be absent. Each record has all committed entries that no earlier
+//! one has, so a vote is never dropped from the disk before its entry is there.
 
 use paxos_core::multi::{self, Entry as Decision};
 use quorum::NodeId;
@@ -24,7 +27,7 @@ use crate::log::{Log, Refusal, entry_of, slot_after};
 use crate::wire::{Reader, Writer};
 
 /// The first byte of an incremental record.
-const FOLLOWING: u8 = 0xf1;
+const INCREMENTAL: u8 = 0xf1;
 /// The first byte of a full record.
 const FULL: u8 = 0xf2;
 /// The length of a full record's head: the fields before the configuration.
@@ -39,7 +42,8 @@ pub(crate) struct Owner {
     pub(crate) was_member: bool,
 }
 
-/// Writes a record's head to the front of `buffer`, and returns it.
+/// Writes a record's head, the fields before the configuration and the entries, to the front of
+/// `buffer`. Returns those bytes, or `None` if they do not fit.
 pub(crate) fn head<'b>(
     owner: Owner,
     record: &Record<'_>,
@@ -47,7 +51,7 @@ pub(crate) fn head<'b>(
 ) -> Option<&'b [u8]> {
     let mut out = Writer::new(buffer);
     let len = match &record.snapshot {
-        None => out.put([FOLLOWING]).index(record.after),
+        None => out.put([INCREMENTAL]).index(record.after),
         Some(snapshot) => out
             .put([FULL])
             .put(owner.group.value().to_le_bytes())
@@ -69,7 +73,7 @@ pub(crate) fn head<'b>(
 pub(crate) fn decode(bytes: &[u8]) -> Option<(Record<'_>, Option<Owner>, &[u8])> {
     let mut reader = Reader(bytes);
     let (owner, snapshot, configuration, after) = match reader.u8()? {
-        FOLLOWING => (None, None, &[][..], reader.index()?),
+        INCREMENTAL => (None, None, &[][..], reader.index()?),
         FULL => {
             let owner = Owner {
                 group: GroupId::new(reader.u64()?),
@@ -108,6 +112,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Record<'_>, Option<Owner>, &[u8])>
 /// The state that is recovered from the journal of a [`Paxos`](crate::Paxos).
 #[derive(Clone, Debug)]
 pub struct Recovered<B, V, const N: usize, const W: usize> {
+    /// `None` until a full record has been replayed.
     pub(crate) owner: Option<Owner>,
     pub(crate) log: Log<B, N>,
     pub(crate) votes: multi::Recovered<V, W>,
@@ -136,7 +141,7 @@ where
         (ballot.epoch().number() == u32::from(epoch)).then_some(decision)
     }
 
-    /// Where the log would end if the votes of its epoch were chosen.
+    /// The id of the entry with which the log would end if the votes of its epoch were chosen.
     ///
     /// It stops at the first slot without a vote. Taking later votes would skip commands that other
     /// members may have acknowledged.
@@ -189,7 +194,7 @@ where
 {
     fn replay(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let (record, owner, votes) = decode(bytes).ok_or(match bytes.first() {
-            Some(&(FOLLOWING | FULL)) | None => RestoreError::DamagedRecord,
+            Some(&(INCREMENTAL | FULL)) | None => RestoreError::DamagedRecord,
             Some(other) => RestoreError::UnknownVersion(*other),
         })?;
 

@@ -1,5 +1,8 @@
 //! The values that Multi-Paxos decides. They are byte strings, held inline on targets without an
 //! allocator, or on the heap.
+//!
+//! A value is a command with its term, or a configuration; see `crate::log`. A *vote* is a value
+//! that a node has accepted, together with its ballot, and is stored in a journal record.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use paxos_core::Bytes;
@@ -7,7 +10,8 @@ use paxos_core::Bytes;
 /// The maximum overhead of one vote in a record, including the record's own header.
 pub(crate) const VOTE_OVERHEAD_BYTES: usize = 48;
 
-/// Where [`Paxos`](crate::Paxos) keeps the commands that are in flight.
+/// A byte string in which [`Paxos`](crate::Paxos) keeps a command while it is in flight. Its
+/// [`Canonical`] encoding is a 4-byte length followed by the bytes.
 pub trait Value: Canonical + Clone + Eq + AsRef<[u8]> {
     /// The length of the longest value, in bytes.
     const BYTES_MAX: usize;
@@ -106,8 +110,8 @@ impl defmt::Format for Heap {
     }
 }
 
-/// Encodes a value as its length and its bytes. `Inline` and `Heap` share this encoding, so that
-/// microcontrollers and servers can be in one group.
+/// Encodes a value as its length and its bytes, and returns the rest of `buffer`. `Inline` and
+/// `Heap` share this encoding, so that microcontrollers and servers can be in one group.
 fn put<'a>(value: &impl Value, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
     let bytes = value.as_ref();
     let len = u32::try_from(bytes.len()).map_err(|_| BufferTooSmall)?;

@@ -1,4 +1,6 @@
-//! The frames between members. Numbers are little endian.
+//! The encoding of the frames between members. In the layout, the kinds are hexadecimal, and the
+//! other numbers are sizes in bytes. Integers are little endian. An *epoch* is a period of fixed
+//! membership.
 //!
 //! ```text
 //! kind 1 | group 8 | the sender's incarnation 4 | its epoch 2 | its commit index 8 | body
@@ -24,9 +26,11 @@ use raft_core::{EntryId, GroupId, Incarnation, LogIndex, Snapshot, Term};
 pub(crate) const INDEX_MAX: LogIndex = LogIndex::new((1 << 62) - 1);
 /// The length of the fields before a frame's body.
 pub(crate) const HEADER_BYTES: usize = 23;
-/// The length of a chunk's header, without the configuration.
+/// The length of a chunk's frame before its configuration: the header, the snapshot (24 bytes), the
+/// offset (8) and the configuration's length (2).
 pub(crate) const CHUNK_HEADER_BYTES: usize = HEADER_BYTES + 34;
-/// The most that a frame adds to one command: a promise, a vote, a length and a term.
+/// The most that a frame adds to one command: the header, the fields of a promise (33 bytes) and of
+/// one vote in it (9), the value's length (4) and the term (4).
 pub(crate) const COMMAND_OVERHEAD_BYTES: usize = HEADER_BYTES + 33 + 9 + 4 + 4;
 
 /// Whether a server may send this frame ahead of queued frames that carry values. A status stays in
@@ -74,7 +78,7 @@ impl<'a> Reader<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// Also returns `None` for an index above [`INDEX_MAX`].
+    /// Reads a log index. Also returns `None` for an index above [`INDEX_MAX`].
     pub(crate) fn index(&mut self) -> Option<LogIndex> {
         self.u64()
             .map(LogIndex::new)
@@ -141,9 +145,13 @@ pub(crate) struct Header {
 /// The version and the size limits that a member supports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Capacity {
+    /// The highest version of the application's commands that the member can apply.
     pub(crate) version: u8,
+    /// The most members that its configuration can hold.
     pub(crate) members: u8,
+    /// The longest frame that it accepts.
     pub(crate) frame_bytes: u32,
+    /// The longest command that it can store.
     pub(crate) payload_bytes: u32,
 }
 
@@ -211,6 +219,7 @@ pub(crate) struct Chunk<'a> {
     pub(crate) data: &'a [u8],
 }
 
+/// The part of a frame that follows the header.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Body<'a> {
     /// A frame of `paxos_core::multi`.
@@ -222,7 +231,7 @@ pub(crate) enum Body<'a> {
     Chunk(Chunk<'a>),
 }
 
-/// Returns `None` if the frame is malformed, or of an unknown kind.
+/// Decodes a frame. Returns `None` if it is malformed, or of an unknown kind.
 pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
     let mut reader = Reader(frame);
     let kind = reader.u8()?;
@@ -238,6 +247,7 @@ pub(crate) fn decode(frame: &[u8]) -> Option<(Header, Body<'_>)> {
         0xf1 => {
             let term = Term::new(reader.u32()?);
             let flags = reader.u8()?;
+            // `encode` lists the flags in the order of their bits.
             let has = |bit: u8| flags >> bit & 1 == 1;
             // The fields are read in the order in which they are written here. `then_some` is
             // eager, so an absent field's bytes are consumed too.

@@ -4,6 +4,10 @@
 //! receives one frame of entries or chunks of a snapshot. It asks again at once if that made
 //! progress, and otherwise after a timeout. The entries are already chosen, so it does not matter
 //! which member sends them, or how late.
+//!
+//! The *source* is the member that this node fetches from. The *window* is the part of the
+//! committed log that is in memory. An *epoch* is a period of fixed membership, and a *marker* is
+//! the entry with which a leader begins its term.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi;
@@ -27,6 +31,7 @@ struct Source {
     node: NodeId,
     /// The header of the member's latest frame, with its epoch and commit index.
     header: Header,
+    /// When bytes last arrived from the member.
     heard: Instant,
 }
 
@@ -58,7 +63,7 @@ impl<const N: usize> CatchUp<N> {
     }
 
     /// Restarts the timers after the clock was corrected backwards.
-    pub(super) const fn restart_waits(&mut self, now: Instant) {
+    pub(super) const fn restart_timers(&mut self, now: Instant) {
         self.note_progress(now);
         self.source = None;
     }
@@ -77,8 +82,8 @@ where
         self.catch_up.source.filter(is_useful)
     }
 
-    /// Considers a node as the source, after it has reported its commit index and counts this node
-    /// as a member. The leader is preferred, but a snapshot is fetched from a single node.
+    /// Decides whether to fetch from `node`, which has sent `header` and counts this node as a
+    /// member. The leader is preferred, but a snapshot is fetched from a single node.
     pub(super) fn note_source(&mut self, node: NodeId, header: Header) {
         let current = self.source();
         let heard = self.clock.now();
@@ -88,7 +93,7 @@ where
                 .is_some_and(|status| !status.hears_you)
         };
         let is_leader = |node| self.leader == Some(node) && !cannot_hear_us(node);
-        let is_idle = self.catch_up.receiving.is_none();
+        let may_switch = self.catch_up.receiving.is_none();
 
         let is_selected = match current.map(|current| current.node) {
             Some(current) if current == node => true,
@@ -97,7 +102,7 @@ where
             Some(current) if cannot_hear_us(current) => !cannot_hear_us(node),
             Some(current) if is_leader(current) => false,
             // Switch to the leader, or away from a stalled source, but not within a snapshot.
-            Some(_) => is_idle && (is_leader(node) || !self.is_recent(self.catch_up.progressed)),
+            Some(_) => may_switch && (is_leader(node) || !self.is_recent(self.catch_up.progressed)),
             None if self.leader == Some(node) => true,
             // Another member is used only if the leader is silent, or if waiting for one could
             // block the next epoch.
@@ -119,9 +124,9 @@ where
         }
     }
 
-    /// Stops fetching from a node that seems to be down. If it leads, any member can become the
-    /// source without the usual wait, because the next leader may commit nothing until this node
-    /// has caught up.
+    /// Stops fetching from a node that seems to be down. If that node leads, its last contact is
+    /// backdated, so that any member can become the source without the usual wait. The next leader
+    /// may commit nothing until this node has caught up.
     pub(super) fn give_up_source(&mut self, node: NodeId) {
         self.catch_up.source.take_if(|source| source.node == node);
         if self.leader == Some(node) {
@@ -288,8 +293,8 @@ where
         }
     }
 
-    /// Checks a received snapshot chunk, and returns it for the driver to store if it is the next
-    /// one.
+    /// Checks a received snapshot chunk. If it is the next one, returns it as a `Piece` for the
+    /// driver to store.
     pub(super) fn take_chunk<'f>(&mut self, chunk: Chunk<'f>) -> Option<Piece<'f>> {
         let snapshot = chunk.snapshot;
         let offset = chunk.offset;
@@ -320,12 +325,14 @@ where
     }
 
     /// Records that the driver has stored a chunk, and installs the snapshot after its last one.
+    /// Returns `None` if the receipt is stale, or more chunks are needed.
     pub(super) fn note_chunk_stored(&mut self, receipt: &Receipt) -> Option<()> {
         let (snapshot, offset, len) = adapter::open_receipt(receipt);
         let receiving = self.catch_up.receiving.as_mut();
         let receiving = receiving
             .filter(|receiving| (receiving.snapshot, receiving.stored) == (snapshot, offset))?;
         receiving.stored = offset.saturating_add(len);
+        // The next request acknowledges this chunk, and may go out at once.
         self.catch_up.asked = None;
 
         let whole = self
@@ -349,7 +356,7 @@ where
         self.catch_up.receiving = None;
     }
 
-    /// A member's recent request, if it is still unsatisfied.
+    /// A member's recent request, unless its log has grown since it asked.
     pub(super) fn request_of(&self, peer: &Peer) -> Option<CatchUpRequest> {
         let is_open = |(request, at): &(CatchUpRequest, Instant)| {
             peer.commit <= request.after && self.is_recent(*at)
@@ -385,8 +392,8 @@ where
         theirs.min(self.settings.frame_bytes_max)
     }
 
-    /// Answers a request with entries from the window, or with a snapshot chunk whose data the
-    /// driver has to fill in. Returns the receiver, the frame's length, and the range of that data.
+    /// Writes the answer to a request: entries from the window, or a snapshot chunk. Returns the
+    /// receiver, the frame's length, and the range of the snapshot that the driver has to fill in.
     pub(super) fn answer_request(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
@@ -403,6 +410,7 @@ where
         let frame_bytes = self.frame_bytes_to(to);
 
         if let Some(start) = self.log.seek(request.after) {
+            // The entries follow the header and an 8-byte index.
             let room = frame_bytes
                 .saturating_sub(HEADER_BYTES + 8)
                 .min(request.room as usize);

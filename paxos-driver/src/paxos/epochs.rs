@@ -26,13 +26,15 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
-    /// Begins the epoch of the log's configuration, after a start or a change. The votes are those
-    /// of the journal, or none: this incarnation cannot have voted in an epoch before its log
-    /// reached it.
+    /// Begins the epoch of the log's configuration, after a start or a change.
+    ///
+    /// After a restart, `votes` are the accepted values from the journal. Otherwise they are empty:
+    /// this incarnation cannot have voted in an epoch before its log reached that epoch.
     pub(super) fn enter_epoch(&mut self, votes: Recovered<V, W>) {
-        // A leader picks its successor first, while `peers` still describes the old epoch.
+        // An established leader, one that has committed an entry of its term, picks its successor
+        // first, while `peers` still describes the old epoch.
         let successor = self.is_established().then(|| self.successor());
-        self.enter_peers();
+        self.remap_peers();
         self.acceptor = None;
         let _ = self.start_acceptor(votes);
 
@@ -55,14 +57,14 @@ where
     /// Adopts the log's configuration, and moves the state of the members that stay to their new
     /// positions.
     #[inline(never)]
-    fn enter_peers(&mut self) {
+    fn remap_peers(&mut self) {
         let before = mem::replace(&mut self.configuration, self.log.configuration.clone());
-        let known = self.peers;
+        let old_peers = self.peers;
         let now = self.clock.now();
         self.peers = array::from_fn(|position| {
             let seat = self.configuration.members.get(position);
             let member = seat.and_then(|seat| before.member(seat.identity));
-            let peer = member.and_then(|member| known.get(member.index()));
+            let peer = member.and_then(|member| old_peers.get(member.index()));
             // A new member gets a full timeout before the leader counts it as absent.
             peer.copied().unwrap_or(Peer {
                 contact: now,
@@ -71,7 +73,8 @@ where
         });
     }
 
-    /// Starts the acceptor, if this node is a member.
+    /// Starts this epoch's instance of Multi-Paxos. Returns `None` if this node is not a member, or
+    /// if the instance cannot be built from the configuration and `votes`.
     #[inline(never)]
     fn start_acceptor(&mut self, votes: Recovered<V, W>) -> Option<()> {
         let me = self.configuration.member(self.owner.identity)?;
@@ -92,6 +95,7 @@ where
                 .saturating_div(ROUNDS.into()),
         );
 
+        // The instance begins at the first slot that is not in the committed log.
         let next = slot_after(self.commit_index());
         let seed = self.jitter.next_u64();
         let config = config.ok()?;
@@ -136,7 +140,8 @@ where
         }
     }
 
-    /// Proposes the end of the epoch, if the next epoch's members can make progress.
+    /// Proposes the stop that applies `changes`, if the next epoch's members can make progress.
+    /// Returns the id that its log entry will have.
     pub(super) fn change_members(&mut self, changes: &[Change]) -> Result<EntryId, ChangeError> {
         if !self.is_established() {
             let leader = self.leader;

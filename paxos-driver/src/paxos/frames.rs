@@ -1,8 +1,12 @@
 //! Handles incoming frames and builds outgoing ones.
 //!
-//! Every frame names its sender's group, incarnation, epoch and commit index. Only a frame from a
-//! member of the same epoch reaches Multi-Paxos. Statuses and catch-up frames also pass between
-//! epochs, so that a node that is behind can learn of a change.
+//! Every frame names its sender's group, incarnation, epoch and commit index; `crate::wire` has the
+//! format. An *epoch* is a period of fixed membership, and only a frame from a member of the same
+//! epoch reaches Multi-Paxos. Catch-up frames and *statuses*, which are the heartbeats between all
+//! members, also pass between epochs, so that a node that is behind can learn of a change.
+//!
+//! Statuses also reveal a disk that was rolled back. The affected node sets `has_amnesia`, and then
+//! neither sends nor receives. Checks under `cfg!(feature = "std")` run only on servers.
 
 use clocks::Instant;
 use paxos_core::multi::{self, Multi, Slot};
@@ -120,8 +124,8 @@ where
         }
         // A frame that has overtaken others must not start a catch-up, because the entries up to
         // its commit index may still be in flight. Only servers reorder frames.
-        let is_early = cfg!(feature = "std") && wire::may_overtake(frame);
-        if !is_early && (knows_me || self.is_source(from)) {
+        let has_overtaken = cfg!(feature = "std") && wire::may_overtake(frame);
+        if !has_overtaken && (knows_me || self.is_source(from)) {
             self.note_source(from, header);
         }
         // A sender in a later epoch proves that this node's epoch has ended.
@@ -134,7 +138,7 @@ where
             // from them. If it only lags, it has to catch up for the read anyway, and asks again.
             (Body::Multi(frame), _) if self.lacks_term(from, frame) => {}
             (Body::Multi(frame), Some(member)) if header.epoch == self.configuration.epoch => {
-                self.take_votes(member, frame, header.commit);
+                self.handle_multi_frame(member, frame, header.commit);
             }
             (Body::Entries(after, entries), _) if self.is_source(from) => {
                 self.take_entries(after, entries)
@@ -145,7 +149,8 @@ where
         None
     }
 
-    /// Treats progress of a long transfer to or from a member like an empty frame from it.
+    /// Records that a long transfer to or from a member made progress at the time `at`. That counts
+    /// like an empty frame from the member. Returns `None` if the report was ignored.
     pub(super) fn note_contact(&mut self, node: NodeId, at: Instant) -> Option<()> {
         let position = self.configuration.position(node)?;
         let me = self.owner.identity.incarnation;
@@ -174,7 +179,8 @@ where
         cfg!(feature = "std") && status.commit_term != self.log.end.id.term
     }
 
-    /// Whether a frame begins a read at a server that is not known to have this log's last term.
+    /// Whether `frame` is the query of a quorum read, from a member whose log is not known to have
+    /// reached this log's last term. Only servers check this.
     fn lacks_term(&self, from: NodeId, frame: &[u8]) -> bool {
         let is_earlier = |status: Status| status.commit_term < self.log.end.id.term;
         cfg!(feature = "std")
@@ -185,14 +191,17 @@ where
                 .is_some_and(is_earlier)
     }
 
-    /// Handles a status. Returns `None` if it shows that this node has lost stored state.
+    /// Handles a status from the node `from`, which is `member` in this epoch, if it is one.
+    /// Returns `None` if the status shows that this node has to stop.
     fn take_status(
         &mut self,
         (from, member): (NodeId, Option<Member>),
         header: Header,
         status: Status,
     ) -> Option<()> {
+        // Whether the sender counts this incarnation of this node as a member.
         let is_listed = status.your_incarnation == Some(self.owner.identity.incarnation);
+
         // `held` is the end of the votes that this node has acknowledged to the sender. If those
         // were in a later epoch than this node is in now, it has lost them.
         let has_lost = |held| {
@@ -202,6 +211,7 @@ where
                 header.epoch > self.configuration.epoch
             }
         };
+
         // This node has less than it once reported, so its disk is an older copy. A `your_stored`
         // of `INDEX_MAX` means instead that the sender has found the two logs in conflict.
         if is_listed
@@ -215,16 +225,18 @@ where
             return None;
         }
 
+        // Whether the sender was already in contact before this status.
         let was_heard = self
             .peer(from)
             .is_some_and(|peer| peer.status.is_some() && self.is_recent(peer.heard));
+
         // After a rolled-back disk has voted, two logs can have different committed entries. The
         // node with the earlier term stops. The lookup is slow, so it runs only when contact
         // begins, or if the logs end in different terms.
         let may_differ =
             member.is_some() && is_listed && (!was_heard || self.ends_in_other_term(status));
-        let own = may_differ.then(|| self.log.seek(header.commit)).flatten();
-        let own_term = own.map_or(status.commit_term, |cursor| cursor.id.term);
+        let own_entry = may_differ.then(|| self.log.seek(header.commit)).flatten();
+        let own_term = own_entry.map_or(status.commit_term, |cursor| cursor.id.term);
         if own_term < status.commit_term {
             self.stop_contradicted();
             return None;
@@ -254,6 +266,7 @@ where
             return Some(());
         }
 
+        // Follow the sender's term, and its claim to lead.
         if self.is_established() && status.term > self.term {
             self.resign();
         }
@@ -273,7 +286,7 @@ where
 
     /// Passes a Multi-Paxos frame to the acceptor and to the quorum reads. `commit` is the sender's
     /// commit index.
-    fn take_votes(&mut self, from: Member, frame: &[u8], commit: LogIndex) {
+    fn handle_multi_frame(&mut self, from: Member, frame: &[u8], commit: LogIndex) {
         let Some(Acceptor { multi, survey }) = &mut self.acceptor else {
             return;
         };
@@ -294,8 +307,8 @@ where
         survey.handle_frame(self.clock.now(), from, frame, multi);
     }
 
-    /// The status for node `to`, which has this position among the members, or none if it is
-    /// answered as a non-member.
+    /// Builds the status for the node `to`. `position` is its position among the members, or `None`
+    /// if the status answers a non-member.
     fn status(&self, to: NodeId, position: Option<usize>) -> Status {
         let peer = position.and_then(|position| self.peers.get(position));
         // A non-member may have become a member since it asked.
@@ -331,8 +344,8 @@ where
         }
     }
 
-    /// Writes the next frame. Returns its receiver, its length, and the snapshot range that the
-    /// driver has to fill in.
+    /// Writes the next frame for a node that `is_ready` accepts. Returns its receiver, its length,
+    /// and the range of the snapshot that the driver has to fill in, if it is a chunk.
     pub(super) fn send(
         &mut self,
         is_ready: impl Copy + Fn(NodeId) -> bool,
@@ -343,14 +356,14 @@ where
         }
 
         // Statuses and requests go first, then Multi-Paxos, and answers to catch-up requests last.
-        let short = self.next_status(is_ready).or_else(|| {
+        let control = self.next_status(is_ready).or_else(|| {
             let (to, request) = self.poll_request(is_ready)?;
             Some((to, Body::CatchUpRequest(request)))
         });
-        if let Some((to, body)) = short {
+        if let Some((to, body)) = control {
             return Some((to, wire::encode(self.header(), body, buffer)?, None));
         }
-        match self.send_votes(is_ready, buffer) {
+        match self.send_multi_frame(is_ready, buffer) {
             Some((to, len)) => Some((to, len, None)),
             None => self.answer_request(is_ready, buffer),
         }
@@ -376,7 +389,7 @@ where
     }
 
     /// Writes the next frame of Multi-Paxos or of a quorum read. Returns its receiver and length.
-    fn send_votes(
+    fn send_multi_frame(
         &mut self,
         is_ready: impl Fn(NodeId) -> bool,
         buffer: &mut [u8],
@@ -386,6 +399,7 @@ where
         if frame_bytes < buffer.len() {
             // A member may have announced a lower frame limit after a longer value was proposed.
             let longest = self.multi().and_then(|multi| vote_lengths(multi).max());
+            // The value's length already includes its 4-byte term.
             frame_bytes =
                 frame_bytes.max(longest.map_or(0, |len| len + COMMAND_OVERHEAD_BYTES - 4));
         }

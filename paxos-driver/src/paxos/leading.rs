@@ -3,6 +3,11 @@
 //! Winning a ballot in Multi-Paxos does not make a node the driver's leader yet. The node first
 //! proposes a *marker*, a value without a command that begins a new term (see `crate::log`). Once
 //! that is committed, the node is *established*, and accepts commands.
+//!
+//! In a leadership transfer, the leader *appoints* a *successor*: it sets a flag in its heartbeats
+//! (statuses) to that node, which then campaigns at once. A leader does the same at the end of an
+//! *epoch*, a period of fixed membership. The change is *joint* until a majority of the new voters
+//! has stored it.
 
 use clocks::Instant;
 use paxos_core::Ballot;
@@ -27,6 +32,7 @@ enum Stage {
     Established(Ballot),
 }
 
+/// This node's state as a leader, or as the target of a leadership transfer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leading {
     stage: Stage,
@@ -41,6 +47,7 @@ pub(super) struct Leading {
 }
 
 impl Leading {
+    /// The target of the leadership transfer in progress.
     pub(super) fn successor(&self) -> Option<NodeId> {
         self.successor.map(|(node, _)| node)
     }
@@ -60,7 +67,7 @@ impl Leading {
     }
 
     /// Restarts the transfer's timeout after the clock was corrected backwards.
-    pub(super) fn restart_waits(&mut self, now: Instant) {
+    pub(super) fn restart_timers(&mut self, now: Instant) {
         self.successor = self.successor.map(|(node, _)| (node, now));
     }
 }
@@ -70,6 +77,7 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
+    /// Whether this node leads, and its marker is committed.
     pub(super) const fn is_established(&self) -> bool {
         matches!(self.leading.stage, Stage::Established(_))
     }
@@ -115,7 +123,9 @@ where
         }
     }
 
-    /// Proposes the marker once all slots that earlier leaders left open are committed. The term is
+    /// Proposes the marker, and returns the id that its entry will have.
+    ///
+    /// Returns `None` until all slots that earlier leaders left open are committed. The term is
     /// then known, and the driver sees the last of their commands before this node leads.
     fn propose_marker(&mut self) -> Option<EntryId> {
         let multi = &mut self.acceptor.as_mut()?.multi;
@@ -124,20 +134,24 @@ where
             return None;
         }
         let id = EntryId::new(last.index.next(), last.term.next()?);
+        // A marker is a value whose 4-byte term is zero.
         multi.propose(V::collect([[0; 4]].into_iter(), 4)?).ok()?;
         Some(id)
     }
 
+    /// Steps down in Multi-Paxos. The next `update_leadership` updates the stage.
     pub(super) fn resign(&mut self) {
         if let Some(Acceptor { multi, .. }) = &mut self.acceptor {
             multi.resign();
         }
     }
 
+    /// Proposes a command, and returns the id under which it will be committed, if at all.
     pub(super) fn propose_command(&mut self, payload: &[u8]) -> Result<EntryId, ProposeError> {
         let payload_bytes_max = self.common_capacity().payload_bytes as usize;
         let too_large = ProposeError::TooLarge { payload_bytes_max };
         let pending = self.leading.pending_bytes;
+        // Room in the committed log is reserved now, so that the entry fits when it is chosen.
         let needed = pending
             .saturating_add(ENTRY_HEADER_BYTES)
             .saturating_add(payload.len());
@@ -284,8 +298,8 @@ where
             let contact = self.peers.get(position).map(|peer| peer.contact);
             seat.identity.node == self.me() || contact.is_some_and(|at| self.is_recent(at))
         });
-        // A node whose window stays full cannot commit its marker, and would keep the others from
-        // leading.
+        // A chosen slot stays outside the committed log only if the log's window is full. A node in
+        // that state cannot commit its marker, and would keep the others from leading.
         let lacks_room = self
             .multi()
             .is_some_and(|multi| multi.chosen() > slot_after(self.commit_index()));

@@ -3,6 +3,11 @@
 //! `Protocol` is modelled on Raft's API, so this module presents the state of Multi-Paxos as roles,
 //! terms and log indexes. Most inputs first read the clock (`observe`), and end with the steps that
 //! the input may have enabled (`advance`).
+//!
+//! The trait documents each method. Here an *epoch* is a period of fixed membership, the *window*
+//! is the part of the log that is in memory, and to *lend* is to serve entries or snapshot chunks
+//! that the driver reads from storage. A *marker* is a new leader's first entry, which begins a
+//! term.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{self, Multi};
@@ -111,8 +116,8 @@ where
     }
 
     fn is_voter(&self) -> bool {
-        // A removed member learns of its removal from a status. It does not receive the entry that
-        // removed it, so its own configuration still lists it.
+        // This calls the inherent method. A removed member learns of its removal from a heartbeat,
+        // and not from the entry that removed it, so its own configuration still lists it.
         self.is_voter() && !self.is_removed
     }
 
@@ -238,6 +243,7 @@ where
 
     fn read(&mut self, now: Instant) -> Result<ReadTicket, ReadError> {
         self.observe(now);
+        // Any member can run a quorum read, but a non-member cannot.
         self.multi().ok_or(ReadError::NoLeader)?;
         let ticket = self.reads.begin();
         self.advance_reads();

@@ -3,6 +3,9 @@
 //! A `Survey` queries a quorum, and reports when this node has learned every write that completed
 //! before the query. One survey is in flight at a time. It covers all reads that began before it,
 //! and the reads that arrive meanwhile share the next one.
+//!
+//! The driver calls `begin` for each read. A read is *confirmed* when its survey has completed, and
+//! *ended* when `poll` has returned it, which waits until the state machine has caught up.
 
 use paxos_core::multi::{ReadState, SurveyTicket};
 use raft_core::{LogIndex, ReadOutcome, ReadTicket, adapter};
@@ -24,13 +27,14 @@ pub(super) struct Reads {
 }
 
 impl Reads {
+    /// Registers a new read, and returns its ticket.
     pub(super) const fn begin(&mut self) -> ReadTicket {
         self.begun = self.begun.saturating_add(1);
         adapter::read_ticket(self.begun)
     }
 
-    /// Discards the survey in flight when an epoch ends, because the next epoch may already have
-    /// committed newer writes.
+    /// Discards the survey in flight when the membership changes. The new members may already have
+    /// committed newer writes, so the reads need a survey among them.
     pub(super) const fn discard_survey(&mut self) {
         self.asked = None;
     }

@@ -1,5 +1,13 @@
 //! Starting a node: with empty storage, from its journal or a backup, or after the loss of a
 //! quorum.
+//!
+//! This implements the driver's `Start` trait. `restore` restarts a node from its replayed journal.
+//! `recover` makes a surviving node the only member of a new group. `found_after` bootstraps a
+//! group from a backup.
+//!
+//! A *vote* is a value that this node has accepted in Multi-Paxos, and an *epoch* is a period of
+//! fixed membership. A node is large for a microcontroller, so the `inline` attributes keep extra
+//! copies of it off the stack.
 
 use core::mem;
 
@@ -89,6 +97,7 @@ where
     ) -> Result<(), RestoreError> {
         self.configure(config, seed, now)?;
 
+        // The upper half of a random `u64` always fits.
         let incarnation = u32::try_from(self.jitter.next_u64() >> 32).unwrap_or(0);
         self.owner.identity = Identity::new(config.id(), Incarnation::new(incarnation));
         self.owner.group = group.unwrap_or(GroupId::new(self.jitter.next_u64()));
@@ -136,7 +145,8 @@ where
         Ok(())
     }
 
-    /// Reopens `paxos`, and enters its epoch with the journal's votes.
+    /// Reopens `paxos`, and enters its epoch with the journal's votes. `stored_epoch` is the epoch
+    /// at the end of the stored log.
     ///
     /// `votes` is the first parameter so that a caller can take the votes before it moves the log,
     /// without another copy on the stack.

@@ -1,8 +1,12 @@
 //! Builds journal records, and delivers committed entries once they can survive a restart.
 //!
-//! One record is in flight at a time. An entry that this node has voted for is on its disk as a
-//! vote, so the entry itself can wait for the next record. An entry that was fetched from another
-//! member has no such vote, and is delivered only after a record has stored it.
+//! One record is in flight at a time; `crate::record` has the format. A *full* record needs no
+//! earlier one, and an *incremental* record continues the previous one.
+//!
+//! A *vote* is a value that this node has accepted in Multi-Paxos. An entry that this node has
+//! voted for is already on its disk as that vote, so the entry itself can wait for the next record.
+//! An entry that was *fetched* from another member has no such vote, and is delivered only after a
+//! record has stored it.
 
 use raft_core::{Committed, EntryKind, LogIndex, Ticket, adapter};
 use raft_driver::protocol::{CUT_SIZE, Record, Store};
@@ -19,9 +23,11 @@ use crate::wire::Writer;
 struct Writing {
     /// The acceptor's ticket, if the record has votes.
     votes: Option<paxos_core::Ticket>,
-    /// The end of the committed log in the record, and the epoch there.
+    /// The end of the committed log in the record.
     last: LogIndex,
+    /// The epoch (the number of the configuration) at `last`.
     epoch: u16,
+    /// Whether this is a full record.
     is_full: bool,
 }
 
@@ -31,14 +37,16 @@ pub(super) struct Storage {
     writing: Option<Writing>,
     /// The journal is to be rewritten with a full record, which needs no earlier one.
     pub(super) is_full_record_due: bool,
-    /// The end of the committed log on the disk, and the epoch there.
+    /// The end of the committed log on the disk.
     pub(super) stored: LogIndex,
+    /// The epoch at `stored`.
     pub(super) epoch: u16,
     /// Entries up to the first index survive a restart, if only as votes. Later ones, up to the
     /// second index, were fetched from another member and are not stored yet.
     fetched: (LogIndex, LogIndex),
-    /// The snapshot before the log has come from another member, and was not delivered yet.
+    /// The state machine has to load the log's snapshot before it gets further entries.
     pub(super) is_snapshot_due: bool,
+    /// The last index that was delivered to the state machine.
     pub(super) delivered: LogIndex,
 }
 
@@ -76,7 +84,8 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
-    /// Passes the next record to `store`, if one is due and none is in flight.
+    /// Passes the next record to `store`, if one is due and none is in flight. Returns the ticket
+    /// with which the driver reports the outcome, or `None` if there is no record.
     pub(super) fn write(&mut self, store: &mut Store<'_>) -> Option<Ticket> {
         let log = &mut self.log;
         let storage = &mut self.storage;
@@ -85,7 +94,7 @@ where
         }
 
         // A full record omits the entries before the base. If the log was compacted without a
-        // snapshot, an incremental record has to store those entries first.
+        // snapshot, which `CUT_SIZE` marks, an incremental record has to store those entries first.
         let is_covered = log.snapshot.size != CUT_SIZE || log.written.id.index >= log.base.id.index;
         let is_full = storage.is_full_record_due && is_covered;
         let votes = self.acceptor.as_mut().and_then(|acceptor| {
@@ -131,6 +140,7 @@ where
         let end = out.finish()?;
         let middle = rows.as_flattened().get(..end)?;
 
+        // The votes are the last part. Encode them in a temporary buffer, and keep their ticket.
         let mut store = |votes: &[u8]| store(&[head, middle, entries, votes], record);
         let votes = match votes {
             None => {
