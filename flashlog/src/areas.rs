@@ -5,7 +5,12 @@
 //! evidence that the range is still the same.
 //!
 //! Only the first page of an area starts with a header. Its other pages can start with any payload.
-//! The migration copies the latest area to a segment that starts where the next area would.
+//! The migration copies the latest area to a *segment*, the run of pages that holds the records in
+//! the current format. That segment starts where the next area would.
+//!
+//! The `format` module describes fields, labels and grouped pages. A word has *faded* if a power
+//! cut left it half programmed, and it no longer reads as it first did. `both!` generates blocking
+//! and async methods, and `wait!` stands for `.await`.
 
 use crate::Error;
 use crate::device::Device;
@@ -16,12 +21,14 @@ use crate::format::{
 use crate::mode::both;
 use crate::wear::BadPages;
 
-/// Whether this build migrates. The small build only recognises an area, and refuses to open it.
+/// Whether this build migrates. The small build, made with `QUORATE_SMALL=1` in the compiler's
+/// environment, only recognises an area, and refuses to open it.
 pub(crate) const MIGRATES: bool =
     !matches!(option_env!("QUORATE_SMALL"), Some(value) if matches!(value.as_bytes(), b"1"));
 
 impl Segment {
-    /// Whether this active segment is an area. The constant lets the optimiser drop the migration.
+    /// Whether this active segment is an area of version 1. `MIGRATES` lets the optimiser drop the
+    /// migration.
     pub(crate) fn is_area(&self) -> bool {
         MIGRATES && self.version == Version::One
     }
@@ -187,8 +194,8 @@ both!(
             &mut self,
             area: &Segment,
         ) -> Result<(), Error<F::Error>> {
-            // The next area is about to be erased, and may be all that confirms the thirds. Unless
-            // the previous area confirms them too, a label in its place has to.
+            // The next area is about to be erased, and may be the only evidence of the size of the
+            // thirds. If the previous area is no such evidence, write a label in its place.
             let previous = area.first.checked_sub(area.pages).unwrap_or(2 * area.pages);
             if !wait!(self.has_area_at(previous, area.number.wrapping_sub(1)))
                 .map_err(Error::Flash)?
@@ -201,8 +208,8 @@ both!(
             wait!(self.label_pages(AREAS * area.pages..self.layout.pages, &BadPages::NONE))
         }
 
-        /// Whether an area starts at the page `first`: any whose number belongs there, or an
-        /// unfinished one with this `number`.
+        /// Whether an area starts at the page `first`. That is either an area whose own number puts
+        /// it there, or an unfinished area whose torn number could be `number`.
         async fn has_area_at(&mut self, first: u32, number: u32) -> Result<bool, F::Error> {
             if let Some(found @ 1..) = wait!(self.area_number(first))? {
                 return Ok(self.layout.area_start(found) == first);

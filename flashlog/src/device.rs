@@ -1,6 +1,12 @@
 //! The only module that calls the flash driver. All data passes through one small buffer.
 //!
 //! Every write and erase is read back. A mismatch is [`Error::Damaged`].
+//!
+//! The `format` module describes the terms: a *field* is eight bytes that are programmed together,
+//! a *label* is the header that identifies a page, and a *segment* is the run of pages that holds
+//! the records. A word is *torn* if a power cut has interrupted its write, and reading it may fail.
+//!
+//! `both!` generates blocking and async methods, and `wait!` stands for `.await`.
 
 use core::marker::PhantomData;
 use core::ops::Range;
@@ -25,6 +31,7 @@ pub(crate) const UNLABELLED: u32 = u32::MAX;
 struct Chunk([u8; CHUNK_BYTES as usize]);
 
 impl Chunk {
+    /// The first `bytes` bytes of the buffer.
     fn first(&mut self, bytes: u32) -> &mut [u8] {
         self.0.get_mut(..bytes as usize).unwrap_or_default()
     }
@@ -44,7 +51,8 @@ impl Chunk {
     }
 }
 
-/// How many of the `wanted` bytes one operation can take from the start of `room`.
+/// How many of the `wanted` bytes one operation can take from the start of the address range
+/// `room`.
 fn step(room: &Range<u32>, wanted: u32) -> u32 {
     wanted.min(room.end - room.start).min(CHUNK_BYTES)
 }
@@ -54,8 +62,8 @@ fn step(room: &Range<u32>, wanted: u32) -> u32 {
 pub(crate) struct Device<F, Mode> {
     pub(crate) flash: F,
     pub(crate) layout: Layout,
-    /// The page to blame if the attempt fails now: that of the latest write or erase. A write that
-    /// reads back clears it.
+    /// The page of the latest write or erase, which the caller blames if its operation fails now. A
+    /// write that reads back correctly clears it.
     pub(crate) suspect: Option<BadPage>,
     chunk: Chunk,
     mode: PhantomData<Mode>,
@@ -93,13 +101,16 @@ both!(
             Ok(&*chunk)
         }
 
+        /// Reads a field that must be readable.
         pub(crate) async fn read_field(&mut self, address: u32) -> Result<Field, F::Error> {
             let bytes = wait!(self.read(address..address + 8, 8))?;
             Ok(bytes.first_chunk().copied().unwrap_or(BLANK))
         }
 
-        /// Like `read`, for words that may be torn. Returns `None` if they are unreadable: they
-        /// fail both before and after another read succeeds, which no burst of errors can cause.
+        /// Like `read`, for words that may be torn. Returns `None` if they are unreadable.
+        ///
+        /// Words count as unreadable only if they fail both before and after another read succeeds.
+        /// A burst of bus errors cannot cause that.
         async fn probe(
             &mut self,
             room: Range<u32>,
@@ -181,6 +192,7 @@ both!(
             Ok(())
         }
 
+        /// Writes a field, padded to a write word, and reads it back.
         pub(crate) async fn write_field(
             &mut self,
             address: u32,

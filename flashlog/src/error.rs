@@ -1,4 +1,7 @@
 //! Why a call failed, and what the caller can do about it.
+//!
+//! Opening a journal returns an `OpenError`, and all other calls an `Error`. A `Misfit` says which
+//! property of the flash or its range is unsupported.
 
 use core::fmt;
 
@@ -12,8 +15,8 @@ use crate::journal::whole_flash;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
-    /// The driver keeps failing. Repeat the call later. After a reset, it has taken effect wholly
-    /// or not at all.
+    /// The driver keeps failing. Repeat the call later. After a reset, the failed call has taken
+    /// effect wholly or not at all.
     Flash(E),
     /// [Rewrite](crate::Journal::begin_anew) the log with the records that are still needed. Either
     /// there is no room, or a rewrite was interrupted and must be repeated. Nothing was stored,
@@ -58,7 +61,7 @@ pub enum OpenError<E> {
     /// The range or the driver is unsupported.
     Unsupported(Misfit),
     /// The range is neither blank nor a journal that this code can read there. It may hold the
-    /// program. Correct the range, and erase it with the driver only if its content is not needed.
+    /// firmware. Correct the range, and erase it with the driver only if its content is not needed.
     Foreign,
     /// The range overlaps a journal that was created with a different range. Open that range
     /// instead.
@@ -68,8 +71,9 @@ pub enum OpenError<E> {
         /// The number of its pages.
         pages: u32,
     },
-    /// The range seems to hold a journal of version 1, and the small build (`QUORATE_SMALL=1`) has
-    /// no migration. Nothing was written. Use a full build until that has rewritten it.
+    /// The range seems to hold a journal of format version 1, and the small build
+    /// (`QUORATE_SMALL=1`) cannot migrate it. Nothing was written. Use a full build until the
+    /// journal has been rewritten.
     NeedsMigration,
 }
 

@@ -9,17 +9,22 @@
 //! Everything but a label and a payload is a *field*: eight bytes, padded to a write word and
 //! programmed by an operation of its own. Integers are little-endian.
 //!
+//! The pages form a ring, and the records are in a *segment* of consecutive pages. A page's *label*
+//! names its index, the number of pages, and its segment. The three *seals* after the label record
+//! the segment's state; see `Seal`. A *rewrite* announces records that replace all earlier ones.
+//! The *live* records are those from the last complete rewrite on.
+//!
 //! A page is an erase block of the driver. Small blocks would lose much of their space to page
 //! headers. So they are grouped into three pages, each a third of the blocks, rounded down, if a
 //! segment then holds more. With thirds, no page spans two areas of version 1.
 //!
 //! A segment starts with the list of the bad pages that it skips, which is empty on healthy flash.
-//! Release 14c6d6c0 takes each item of the list for a rewrite that never completed, and ignores it.
-//! If the segment continues behind a skipped page, that release finds it cut short, and reports
-//! damage.
+//! The release at commit 14c6d6c0 takes each item of the list for a rewrite that never completed,
+//! and ignores it. If the segment continues after a skipped page, that release finds it cut short,
+//! and reports damage.
 //!
-//! A segment's number exceeds that of its predecessor by at least the pages between their starts.
-//! So the number counts the erases.
+//! A segment's number exceeds that of its predecessor by at least the number of pages between their
+//! starts. So the number also counts the page erases, from which `Wear` is estimated.
 //!
 //! Version 1 has no page headers. It divides the flash into thirds, called *areas*, each of which
 //! starts with two copies of its number, followed by records in the same encoding.
@@ -74,11 +79,13 @@ pub(crate) fn decode(field: Field) -> Option<u32> {
     (field == encode(number)).then_some(number)
 }
 
-/// Like [`encode`], but distinct from the lengths and checksums that version 1 has in these places.
+/// Encodes a segment's number for a seal. It is like [`encode`], but distinct from the lengths and
+/// checksums that version 1 may have at the same addresses.
 pub(crate) fn encode_seal(number: u32) -> Field {
     join(number, !number.rotate_left(8))
 }
 
+/// The segment number in a seal, or `None` if the seal is blank, torn or corrupt.
 pub(crate) fn decode_seal(field: Field) -> Option<u32> {
     let (number, _) = split(field);
     (number != 0 && field == encode_seal(number)).then_some(number)
@@ -96,10 +103,12 @@ pub(crate) fn is_part_of(expected: Field, stored: Field) -> bool {
     stray & stray.wrapping_sub(1) == 0
 }
 
+/// Packs two numbers into a field.
 fn join(low: u32, high: u32) -> Field {
     (u64::from(low) | u64::from(high) << 32).to_le_bytes()
 }
 
+/// The low and the high half of a field.
 fn split([a, b, c, d, high @ ..]: Field) -> (u32, u32) {
     (u32::from_le_bytes([a, b, c, d]), u32::from_le_bytes(high))
 }
@@ -154,6 +163,7 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
+    /// An empty segment that will start at the page `first`.
     pub(crate) const fn new(number: u32, first: u32) -> Self {
         Self {
             version: Version::Two,
@@ -166,7 +176,8 @@ impl Segment {
         }
     }
 
-    /// A view of these pages as plain bytes, headers included.
+    /// A view of these pages as plain bytes, headers included. Version 1 is used because it has no
+    /// page headers to skip.
     pub(crate) const fn raw(first: u32, pages: u32) -> Self {
         Self {
             version: Version::One,
@@ -376,10 +387,10 @@ impl Layout {
     /// The first page of the segment that replaces this one. In version 1, the last area is
     /// followed by the first.
     pub(crate) fn successor_page(&self, segment: &Segment) -> u32 {
-        let behind = self.other_pages(segment).start;
+        let next = self.other_pages(segment).start;
         match segment.version {
-            Version::One if behind == AREAS * segment.pages => 0,
-            Version::One | Version::Two => self.wrap(behind),
+            Version::One if next == AREAS * segment.pages => 0,
+            Version::One | Version::Two => self.wrap(next),
         }
     }
 
@@ -411,6 +422,7 @@ impl Layout {
     /// its own, and the third as an impossible length. So it reports damage and does not start
     /// empty. The checksum is first, so that other data does not pass for a torn label.
     pub(crate) fn encode_label(&self, label: Labelled) -> Label {
+        // Bits 0 to 15: the page's index. Bits 16 to 31: the number of pages.
         let geometry = label.index | label.pages << 16;
         // The version and the sizes are not stored, but a label with other ones fails its checksum.
         let covered = [
@@ -426,6 +438,7 @@ impl Layout {
         ]
     }
 
+    /// Decodes a label. Returns `None` if it is torn, corrupt, or made for other sizes.
     pub(crate) fn decode_label(&self, stored: Label) -> Option<Labelled> {
         let [(_, geometry), _, (number, _)] = stored.map(split);
         let label = Labelled {

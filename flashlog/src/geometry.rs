@@ -2,7 +2,13 @@
 //!
 //! Reading back a write or an erase does not show what it has done to its neighbours. Many drivers
 //! erase every sector that a range touches, so a journal with too small a page would work until the
-//! first reset, and then lose everything. Both checks end before the first record is stored.
+//! first reset, and then lose everything.
+//!
+//! Opening a new journal therefore runs two checks before the first record is stored. The *probe*
+//! writes a pattern, and tests whether it survives operations next to it. The second check reads
+//! the *label*, the header with the page's index, of every page.
+//!
+//! `both!` generates blocking and async methods, and `wait!` stands for `.await`.
 
 use crate::device::{Device, UNLABELLED};
 use crate::format::{BLANK, Field, Layout};
@@ -24,7 +30,8 @@ impl Layout {
 
 both!(
     impl<F> Device<F, Mode> {
-        /// Finds out whether a write or an erase changes its neighbour. The range must be unused.
+        /// Tests whether a write or an erase changes its neighbour. Returns the size that the
+        /// driver has wrong, or `None` if both are right. The range must be unused.
         pub(crate) async fn probe_geometry(&mut self) -> Result<Option<Misfit>, Error<F::Error>> {
             let layout = self.layout;
             let middle = self.layout.middle_page();
@@ -54,6 +61,7 @@ both!(
 
         /// Checks that every good page still has its own label, just after all were labelled. That
         /// finds a large sector away from the middle, and addresses that wrap around the chip.
+        /// Returns the fault, if there is one.
         ///
         /// The journal must have no records. If the check fails, the journal is erased, so that a
         /// corrected driver finds an unused range.

@@ -1,4 +1,7 @@
 //! The public types: the same log behind a blocking and an async interface.
+//!
+//! Both are thin wrappers around `Log`, which has the logic. A *page* is the unit in which the
+//! driver erases the flash.
 
 use core::ops::Range;
 

@@ -52,7 +52,7 @@
 //! pages that only look erased. A checksum that matched once proves nothing about them.
 //!
 //! The pages form a ring. The records are in a numbered *segment* of consecutive good pages, which
-//! grows to at most half of the ring. Then the live records move to a new segment right behind it.
+//! grows to at most half of the ring. Then the live records move to a new segment right after it.
 //!
 //! - *A rewrite is appended* like a record while the segment has room, and pages are erased only as
 //!   they are needed. So wear depends on the bytes written, and is spread over all pages.

@@ -1,4 +1,5 @@
-//! The operations of a journal, and the order of their writes.
+//! The operations behind `Journal` and `AsyncJournal`, and the order of their writes. The `format`
+//! module explains segments, seals, labels and areas, and `mode` explains `both!` and `wait!`.
 //!
 //! An append or a rewrite extends the active segment if it has room and is known to end in erased
 //! flash. Otherwise `replace` first moves to a new segment. Each operation runs its `try_` method
@@ -53,7 +54,7 @@ pub(crate) struct Log<F, Mode> {
     /// The active segment, with the offsets of the acknowledged records.
     live: Segment,
     tail: Tail,
-    /// The number of the last segment that was begun. Its labels may be unreadable for now.
+    /// The number of the last segment that was begun. Its labels may be temporarily unreadable.
     highest: u32,
     attempts: Attempts,
     /// The number of pages that `live` skips although they have passed their latest test.
@@ -82,7 +83,7 @@ impl<F, Mode> Log<F, Mode> {
         let layout = &self.device.layout;
         let live = &self.live;
         let pages = layout.other_pages(live).start - live.first;
-        // A segment's number counts the erases before it; see the `format` module.
+        // A segment's number counts the erases before it. A new journal is at number 2 with 1 page.
         let erased = live.number.saturating_add(pages).saturating_sub(3);
         Wear {
             // Add one for the current pass around the ring, and one for the first labels.
@@ -115,8 +116,7 @@ impl<F, Mode> Log<F, Mode> {
     fn successor(&mut self, active: &Active) -> Option<Segment> {
         let old = &active.segment;
         let layout = &self.device.layout;
-        // A busy driver can make every spare page look bad. Then use those again that have only
-        // refused.
+        // A busy driver can make every spare page look bad. Then skip only the faulty pages.
         if layout.spare_bytes(&self.attempts.bad, old) == 0 {
             self.attempts.bad = self.attempts.bad.only_faulty();
         }
@@ -168,6 +168,7 @@ both!(
             }
         }
 
+        /// Appends a record, and repeats failed attempts.
         pub(crate) async fn append(&mut self, parts: &[&[u8]]) -> Result<(), Error<F::Error>> {
             self.begin_call();
             loop {
@@ -178,6 +179,7 @@ both!(
             }
         }
 
+        /// Replaces all records, and repeats failed attempts.
         pub(crate) async fn rewrite(
             &mut self,
             records: &[&[&[u8]]],
@@ -191,12 +193,13 @@ both!(
             }
         }
 
+        /// Finds or creates the active segment, verifies it, and moves its records to a new one.
         async fn try_open(&mut self, buffer_bytes: usize) -> Result<(), OpenError<F::Error>> {
             let mut active = match wait!(self.device.survey())? {
                 Some(active) => active,
                 None => {
                     // The range is unused, so create a journal. A bad page or a busy driver can
-                    // make the probe fail. That is ignored, because `check_labels` covers for it.
+                    // make the probe fail. That is ignored, because `check_labels` runs later.
                     let probed = wait!(self.device.probe_geometry());
                     self.device.suspect = None;
                     if let Ok(Some(misfit)) = probed {
@@ -348,7 +351,7 @@ both!(
             Ok(active)
         }
 
-        /// Makes a new segment with this content the active one.
+        /// Writes `content` to a new segment, commits that segment, and retires the active one.
         async fn replace(
             &mut self,
             active: &Active,
@@ -435,8 +438,8 @@ both!(
             // An interrupted migration had the same number, and can have had more pages. Its next
             // page would pass for a part of this segment.
             if wait!(self.device.continues(segment)).map_err(Error::Flash)? {
-                let behind = self.device.layout.page(segment, segment.pages);
-                wait!(self.device.erase(behind, 0))?;
+                let next = self.device.layout.page(segment, segment.pages);
+                wait!(self.device.erase(next, 0))?;
             }
 
             // Verify the whole segment before it is sealed.

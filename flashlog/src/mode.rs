@@ -1,8 +1,8 @@
 //! Generates the code for blocking and for async drivers from one source.
 //!
 //! [`both`] compiles an `impl` block twice: as it is written, and without `async`. Polling the
-//! async code would serve blocking drivers too, but would cost them its state machines and the
-//! compiler's panic for a finished future.
+//! async code would serve blocking drivers too, but their firmware would then pay for the state
+//! machines, and for the panic that the compiler adds for polling a finished future.
 
 /// The flash implements the traits of `embedded-storage`.
 #[derive(Debug)]

@@ -1,8 +1,14 @@
-//! Writes and verifies the records of one segment.
+//! Writes and verifies the records of one *segment*, the run of pages that holds the log.
+//!
+//! A record is `length | payload | checksum | marker`. All but the payload are *fields* of eight
+//! bytes, and the *marker* is a constant. A *rewrite* is a field that announces records which
+//! replace all earlier ones. The `format` module has the details.
 //!
 //! A record's marker is written last, so it tells a torn record from a corrupt one. A record
 //! without a marker was never acknowledged, and ends the segment if only blank flash follows. Any
 //! other invalid record is damage.
+//!
+//! `both!` generates blocking and async methods, and `wait!` stands for `.await`.
 
 use crate::Error;
 use crate::device::Device;
@@ -15,7 +21,7 @@ use crate::mode::both;
 pub(crate) enum Item {
     /// A record with a payload of this length.
     Record(u32),
-    /// The records in this many bytes replace all earlier ones, if they are all there.
+    /// The records in the given number of bytes replace all earlier ones, if they are all there.
     Rewrite(u32),
     /// Nothing, or a write that was interrupted.
     End,
@@ -23,7 +29,7 @@ pub(crate) enum Item {
 
 both!(
     impl<F> Device<F, Mode> {
-        /// Erases the pages for `bytes` more, and for the blank field that ends the segment.
+        /// Erases enough pages for `bytes` more, and for the blank field that ends the segment.
         pub(crate) async fn reserve(
             &mut self,
             segment: &mut Segment,
@@ -66,9 +72,10 @@ both!(
             wait!(self.push_field(segment, MARKER))
         }
 
-        /// Verifies a segment from `segment.start` on, and sets the offsets of its live records.
-        /// Returns the length of the longest live record. Without a `known_end`, the rest must be
-        /// blank.
+        /// Verifies a segment from `segment.start` on, and sets the offsets of its live records:
+        /// those from the last complete rewrite on. Returns the length of the longest live record.
+        ///
+        /// The scan stops at `known_end`. Without one, the flash after the records must be blank.
         pub(crate) async fn scan(
             &mut self,
             segment: &mut Segment,
@@ -155,10 +162,10 @@ both!(
             Ok(Item::Record(len))
         }
 
-        /// Classifies an incomplete item that ends at the offset `behind`. It is a torn write, and
+        /// Classifies an incomplete item that ends at `offset`. It is a torn write, and
         /// the end of the segment, only if nothing follows it.
-        async fn end(&mut self, segment: &Segment, behind: u32) -> Result<Item, Error<F::Error>> {
-            let is_last = wait!(self.is_filled(segment, behind, 0xff)).map_err(Error::Flash)?;
+        async fn end(&mut self, segment: &Segment, offset: u32) -> Result<Item, Error<F::Error>> {
+            let is_last = wait!(self.is_filled(segment, offset, 0xff)).map_err(Error::Flash)?;
             is_last.then_some(Item::End).ok_or(Error::Damaged)
         }
 

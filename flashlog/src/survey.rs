@@ -1,8 +1,14 @@
-//! Finds the active segment, or proves that the range is unused. Nothing here writes.
+//! Finds the *active* segment, the run of pages that holds the current records, or proves that the
+//! range is unused. It runs when a journal is opened, and after a failed call. Nothing here writes.
 //!
 //! The survey reads the label and the seals of every page, and ignores segments that are known to
 //! be replaced. The active segment is the latest committed one, unless an area of version 1 is at
 //! least as recent. If there is neither, it is the latest prepared one.
+//!
+//! A *label* is the header that names a page's segment. The *seals* mark a segment as prepared,
+//! committed or retired. An *area* is the old format's counterpart of a segment. The `format`
+//! module has the details. `both!` generates blocking and async methods, and `wait!` stands for
+//! `.await`.
 
 use crate::areas::MIGRATES;
 use crate::device::Device;
@@ -56,13 +62,14 @@ struct Headers {
     has_labels: bool,
     /// The highest number in use, by abandoned segments too.
     highest: u32,
-    /// The latest segment with each seal.
+    /// The latest segment with a `Prepared` seal.
     prepared: Option<Sealed>,
+    /// The latest segment with a `Committed` seal.
     committed: Option<Sealed>,
     /// The latest area of version 1.
     area: Option<Segment>,
     /// Segments with a lower number are known to be replaced.
-    floor: u32,
+    current_min: u32,
 }
 
 impl Headers {
@@ -73,7 +80,7 @@ impl Headers {
             Seal::Prepared => &mut self.prepared,
             Seal::Committed => &mut self.committed,
             Seal::Retired => {
-                self.floor = self.floor.max(number);
+                self.current_min = self.current_min.max(number);
                 return;
             }
         };
@@ -83,7 +90,8 @@ impl Headers {
     }
 }
 
-/// Whether `stored`, at this offset of the first page, can be part of the very first `open`.
+/// Whether the field `stored`, at this offset of the first page, can have been left by an
+/// interrupted creation of the journal.
 fn is_part_of_first_open(layout: &Layout, offset: u32, stored: Field) -> bool {
     let label = layout.label(0, FIRST_NUMBER);
     let seals = layout.label_bytes();
@@ -110,7 +118,7 @@ both!(
             let mut headers = Headers::default();
             wait!(self.read_headers(&mut headers))?;
 
-            let is_current = |sealed: &Sealed| sealed.number >= headers.floor;
+            let is_current = |sealed: &Sealed| sealed.number >= headers.current_min;
             let committed = headers.committed.filter(is_current);
             let prepared = headers.prepared.filter(is_current);
             if committed.is_none() && wait!(self.is_unused()).map_err(Error::Flash)? {
@@ -118,7 +126,9 @@ both!(
             }
 
             // The area wins a tie: firmware that was rolled back during a migration has used it.
-            if let Some(area) = headers.area.filter(|area| area.number >= headers.floor)
+            if let Some(area) = headers
+                .area
+                .filter(|area| area.number >= headers.current_min)
                 && committed.is_none_or(|sealed| sealed.number <= area.number)
             {
                 if !MIGRATES {
@@ -169,6 +179,7 @@ both!(
                 segment.pages += 1;
             }
 
+            // Skip the numbers of abandoned segments, whose labels may remain.
             let next = headers.highest.saturating_add(1);
             Ok(Some(Active {
                 segment,

@@ -1,7 +1,10 @@
 //! Worn flash: which pages are skipped, and when a failed call is attempted again.
 //!
-//! A page that has stored wrong bits is skipped for good. A page that has only refused its writes
-//! or erases may be healthy behind a busy driver, so it is tested again whenever the records move.
+//! A *faulty* page has stored wrong bits, and is skipped for good. A *refusing* page has only
+//! failed or ignored its writes or erases. It may be healthy behind a busy driver, so it is tested
+//! again whenever the records move to a new *segment*, the run of pages that holds them.
+//!
+//! `Log` reports each failed attempt to `Attempts`, which decides whether to try again.
 
 use crate::format::{Layout, Segment};
 
@@ -72,6 +75,7 @@ impl BadPage {
 /// The pages that a segment skips.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BadPages {
+    /// Only the first `count` are valid.
     pages: [BadPage; BAD_PAGES_MAX],
     pub(crate) count: u32,
 }
@@ -90,7 +94,7 @@ impl BadPages {
         self.as_slice().iter().any(|bad| bad.page() == page)
     }
 
-    /// Returns `false` if the list has the page already, or is full.
+    /// Adds a page. Returns `false` if the list has the page already, or is full.
     pub(crate) fn add(&mut self, bad: BadPage) -> bool {
         let is_new = !self.contains(bad.page());
         let slot = self.pages.get_mut(self.count as usize).filter(|_| is_new);
@@ -147,7 +151,8 @@ impl Attempts {
         }
     }
 
-    /// Counts a failure, and returns whether to try again.
+    /// Counts a failure, and returns whether to try again. It may add the page to `bad`, if the
+    /// segment `live` can still have a successor without that page.
     pub(crate) fn fail(&mut self, failure: Failure, layout: &Layout, live: &Segment) -> bool {
         if self.latest.replace(failure) != Some(failure) {
             self.strikes = 0;
@@ -159,9 +164,9 @@ impl Attempts {
             Failure::Page(bad) if bad.is_faulty() || self.strikes == STRIKES_MAX => {
                 // Skip the page from now on, if enough pages remain. The very first segment, which
                 // is written while none is live, has a fixed position and cannot skip any.
-                let mut more = self.bad;
-                if live.pages != 0 && more.add(bad) && layout.can_skip(&more, live) {
-                    self.bad = more;
+                let mut extended = self.bad;
+                if live.pages != 0 && extended.add(bad) && layout.can_skip(&extended, live) {
+                    self.bad = extended;
                     self.strikes = 0;
                 } else if bad.is_faulty() {
                     // A busy driver may have filled the list with healthy pages.
