@@ -1,6 +1,6 @@
 //! Superseded by [`server`](crate::server): starts a [`Member`] over TCP.
 //!
-//! Commands have up to 64,000 bytes, and the addresses of host names may change.
+//! A command may have up to 64,000 bytes. A host name may resolve to other addresses over time.
 //!
 //! The connections are those of [`node_io::peer`], whose handshake refuses a node of another
 //! cluster, a second process with a member's id, and an older copy of a directory. Names are
@@ -25,6 +25,7 @@ use crate::network::{Protocol, Setup, TIMEOUT, unlisted};
 use crate::{Member, State};
 pub use options::Options;
 
+/// The longest frame, which has room for a command of 64,000 bytes and its headers.
 const FRAME_BYTES_MAX: usize = 1 << 16;
 
 /// Starts the initial member `id` from the directory `path`. If the directory is empty, the node
@@ -121,6 +122,7 @@ where
     Member::start(setup, path.as_ref())
 }
 
+/// Converts the members to a map from each id to its addresses, of which there is one.
 fn list(members: &[(u64, impl ToString)]) -> Listed {
     let entry =
         |(id, address): &(u64, _)| (NodeId::new(*id), [ToString::to_string(address)].into());

@@ -1,5 +1,6 @@
-//! A disk wrapper that writes on background threads, while the node keeps running and batches its
-//! next write.
+//! [`Threaded`], a wrapper for any [`Disk`] that writes on background threads, while the node keeps
+//! running and batches its next write. Each write returns [`Stored::Later`], and the node polls for
+//! the result after it has been woken.
 //!
 //! Records and snapshots have a thread each, so that saving a large state does not delay storing a
 //! vote. Reads are synchronous, since they nearly always hit the page cache.
@@ -58,7 +59,7 @@ impl<J, R> Worker<J, R> {
     ///
     /// # Panics
     ///
-    /// If the job has panicked.
+    /// If a job has panicked, and so has ended the thread.
     fn poll(&self) -> Option<R> {
         let result = self.results.try_recv();
         assert_ne!(
@@ -93,6 +94,7 @@ enum Job<S, E> {
     Keep(Snapshot, u64, Vec<u8>),
     /// Checks that a snapshot that was just saved can be loaded.
     ReadBack(Snapshot, ReadBack<S, E>),
+    /// Removes a snapshot. This job has no result.
     Discard(Snapshot),
 }
 
@@ -108,10 +110,13 @@ enum SnapshotResult<E> {
 enum Write {
     /// Appends a record. With a snapshot it is a full record, which replaces all earlier ones.
     Append(Vec<u8>, Option<Snapshot>),
+    /// Closes the disk after the last record.
     Close,
 }
 
+/// The record thread.
 type Journal<E> = Worker<Write, Result<Stored, E>>;
+/// The snapshot thread.
 type Snapshots<S, E> = Worker<Job<S, E>, SnapshotResult<E>>;
 
 struct Workers<S, E> {
@@ -180,17 +185,20 @@ where
         self.workers = None;
         self.disk.open(each)?;
 
-        let mut appender = self.disk.clone();
-        let mut keeper = self.disk.clone();
+        // Each thread has its own clone of the disk.
+        let mut record_disk = self.disk.clone();
+        let mut snapshot_disk = self.disk.clone();
         let journal = Worker::start(&self.wake, move |write| match write {
-            Write::Append(record, rewrite) => Some(appender.append(&[&record], rewrite.as_ref())),
-            Write::Close => Some(appender.close().map(Stored::Done)),
+            Write::Append(record, rewrite) => {
+                Some(record_disk.append(&[&record], rewrite.as_ref()))
+            }
+            Write::Close => Some(record_disk.close().map(Stored::Done)),
         });
         let snapshots = Worker::start(&self.wake, move |job| match job {
-            Job::Save(state, last) => Some(SnapshotResult::Saved(keeper.save(&state, last))),
+            Job::Save(state, last) => Some(SnapshotResult::Saved(snapshot_disk.save(&state, last))),
             Job::Keep(of, offset, bytes) => {
                 let bytes = &bytes;
-                let stored = keeper.keep(&Part { of, offset, bytes });
+                let stored = snapshot_disk.keep(&Part { of, offset, bytes });
                 Some(SnapshotResult::Received(stored))
             }
             Job::ReadBack(of, check) => {
@@ -202,10 +210,12 @@ where
                         Stored::Full
                     }
                 };
-                Some(SnapshotResult::Saved(check(&mut keeper, &of).map(stored)))
+                Some(SnapshotResult::Saved(
+                    check(&mut snapshot_disk, &of).map(stored),
+                ))
             }
             Job::Discard(of) => {
-                keeper.discard(&of);
+                snapshot_disk.discard(&of);
                 None
             }
         });

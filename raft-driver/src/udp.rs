@@ -23,6 +23,7 @@ use crate::book::Listed;
 use crate::network::{Protocol, Setup, TIMEOUT, unlisted};
 use crate::{Member, State};
 
+/// The longest frame. It has room for a command of 1,300 bytes, and fits into one Ethernet packet.
 const FRAME_BYTES_MAX: usize = 1392;
 
 /// Starts the initial member `id` from the directory `path`, as [`tcp::start`](crate::tcp::start)
@@ -42,6 +43,7 @@ where
     S: State + Clone + Send + 'static,
     S::Answer: Send + 'static,
 {
+    // If an id is listed twice, its last address counts, as in `setup`.
     let own = members.iter().rfind(|(member, _)| *member == id);
     let setup = setup(id, &own.ok_or_else(|| unlisted(id))?.1, members)?;
     Member::start(setup, path.as_ref())
@@ -74,7 +76,7 @@ fn no_address() -> Error {
     Error::new(ErrorKind::NotFound, "a member has no address")
 }
 
-/// Resolves the node's `own` address and those of the `members`.
+/// Builds the network setup. It resolves the node's `own` address and those of the `members`.
 fn setup(id: u64, own: impl ToSocketAddrs, members: &[(u64, impl ToSocketAddrs)]) -> Result<Setup> {
     let own = own.to_socket_addrs()?.next().ok_or_else(no_address)?;
     let mut listed = Listed::new();

@@ -4,6 +4,9 @@
 //! A call such as `add` is a command that changes this list, so it works at any member and survives
 //! a change of leader. The leader then brings Raft's configuration in line with the list. A node
 //! with an empty directory is admitted only if it is on the list.
+//!
+//! This module has only the list, a [`Roster`], and the rules by which it changes.
+//! `replica::membership` applies the committed changes, and updates the configuration.
 
 use std::collections::BTreeMap;
 
@@ -35,13 +38,16 @@ pub(super) enum Change {
     Begin(BTreeMap<u64, Listing>),
     /// Adds a member. For an existing member it changes the address, and never takes the vote away.
     Add(u64, Listing),
+    /// Makes a learner a voter.
     Promote(u64),
+    /// Makes a voter a learner.
     Demote(u64),
     Remove(u64),
     /// Asks for a leadership transfer, to this voter or to any other. The list stays the same.
     Transfer(Option<u64>),
-    /// On a host of many groups: a revision of the catalog, and the voters that it assigns to this
-    /// group. It has no effect unless the revision is newer than the last one applied.
+    /// On a host of many groups: a revision of the host's catalog of groups, and the voters that it
+    /// assigns to this group. It has no effect unless the revision is newer than the last one
+    /// applied.
     Place(u64, Vec<u64>),
 }
 
@@ -52,21 +58,21 @@ pub(crate) struct Roster {
     /// list until its own [`Change::Begin`] is applied.
     group: Option<u64>,
     members: BTreeMap<u64, Listing>,
-    /// The lowest version of the state machine that a member may run. A snapshot stores it after
-    /// the header, where commit 14c6d6c0 does not look.
+    /// The version floor: the lowest version of the state machine that a member may run. A snapshot
+    /// stores it after the serialized fields, where the old release 14c6d6c0 does not look.
     #[serde(skip)]
     pub(super) floor: u8,
     /// The revision of the last [`Change::Place`], or zero. A snapshot stores it after the floor.
     #[serde(skip)]
     pub(super) revision: u64,
-    /// The terms of the applied log. A snapshot stores them after the revision.
+    /// Where each term of the applied log begins. A snapshot stores this after the revision.
     #[serde(skip)]
     pub(super) terms: Terms,
 }
 
 impl Roster {
-    /// The list for a backup. It has no floor, no revision and no terms, which a restored cluster
-    /// must not inherit.
+    /// Builds the list for a backup from the members' ids and addresses. It has no floor, no
+    /// revision and no terms, which a restored cluster must not inherit.
     pub(super) fn for_backup<'a>(
         cluster: GroupId,
         addresses: impl Iterator<Item = (u64, &'a String)>,
@@ -86,7 +92,7 @@ impl Roster {
     }
 
     /// Describes this list's cluster as the predecessor of a new one, which takes over its log up
-    /// to `last`.
+    /// to `last`. Returns `None` if the list belongs to no cluster.
     pub(super) fn predecessor(&self, last: EntryId) -> Option<Predecessor> {
         Some(Predecessor {
             cluster: ClusterId::new(self.group?),
@@ -103,6 +109,7 @@ impl Roster {
         self.floor = self.floor.max(version);
     }
 
+    /// Whether the list belongs to this cluster.
     pub(super) fn is_of(&self, group: GroupId) -> bool {
         self.group == Some(group.value())
     }
@@ -117,7 +124,11 @@ impl Roster {
             .map(|(id, listing)| (NodeId::new(*id), listing))
     }
 
-    /// Applies a committed change. Returns `None` if it came before the cluster's first list.
+    /// Applies a committed change of the cluster `group`. `verdict` is the leader's decision, which
+    /// is stored in the entry.
+    ///
+    /// Returns whether the change was accepted or refused, or `None` if it came before the
+    /// cluster's first list and was ignored.
     pub(super) fn apply(
         &mut self,
         group: GroupId,
@@ -144,6 +155,7 @@ impl Roster {
             .filter(|member| member.is_voter)
             .count();
         let members_max = match verdict {
+            // The leader has found that all members support the higher limit.
             Verdict::Enlarged => CLUSTER_MEMBERS_MAX,
             Verdict::Accepted | Verdict::Refused | Verdict::Postponed => MEMBERS_MAX,
         };

@@ -4,6 +4,9 @@
 //! Members split the log into runs differently. So the cluster's clock and the idempotency keys
 //! advance with each entry as it is taken, and do not depend on where a run ends. Only the answers
 //! wait for the end of the run, because the state's transaction may still fail.
+//!
+//! `Typed::apply` builds a [`Run`] inside the apply job. The run decodes each entry's [`Envelope`],
+//! skips internal entries and duplicates, and yields the commands to the state machine.
 
 use std::any::Any;
 use std::time::{Duration, Instant, SystemTime};
@@ -25,15 +28,17 @@ const BYTES_MAX: usize = 1 << 20;
 
 /// Where the answer of a command goes.
 struct Caller<'a> {
+    /// The call that waits for the answer, if the command was submitted on this node.
     reply: Option<&'a Reply>,
     index: u64,
-    /// The number of its idempotency key's record.
+    /// If the command has an idempotency key: the number of the key's record, which keeps the
+    /// answer.
     record: Option<u64>,
     /// The wall and monotonic clocks in its envelope.
     clocks: (u64, u64),
 }
 
-/// A decoded command that is ready to be applied.
+/// A decoded command that is ready to be applied, with its context and its caller.
 type Step<'a, S> = (<S as StateMachine>::Command, Context, Caller<'a>);
 
 /// The entries to apply, and the replicated data besides the state machine that they change.
@@ -53,7 +58,8 @@ impl<'a> Run<'a, '_> {
         let Some(first) = self.step::<S>(&[])? else {
             return Ok(());
         };
-        let index = first.1.index;
+        let (_, context, _) = &first;
+        let index = context.index;
         let bytes_left = self.entries.bytes_left();
         let mut open = OpenRun {
             run: self,
@@ -64,11 +70,11 @@ impl<'a> Run<'a, '_> {
             end: None,
         };
 
-        // A state without its own `apply_batch` returns no answers. Its callers have theirs
-        // already.
+        // A state without its own `apply_batch` returns no answers here, because `apply_each` has
+        // already answered each caller.
         let answers = Commands::pass(state, &mut open, index).map_err(Stop::State)?;
-        for (caller, given) in open.callers.iter().zip(answers.into_iter().flatten()) {
-            open.run.answer(caller, given);
+        for (caller, output) in open.callers.iter().zip(answers.into_iter().flatten()) {
+            open.run.answer(caller, output);
         }
         open.end.unwrap_or(Ok(()))
     }
@@ -85,6 +91,8 @@ impl<'a> Run<'a, '_> {
                     "the entry at index {index} has a newer format; upgrade this node"
                 ))
             })?;
+            // This internal entry raises the lowest version of the state machine that may apply the
+            // log.
             if let Body::Note(Note::Floor(floor)) = envelope.body
                 && floor > S::VERSION
             {
@@ -154,8 +162,8 @@ impl<'a> Run<'a, '_> {
         Ok(None)
     }
 
-    /// The fast path for the commands of a bundle. Applies the next commands while they have no
-    /// key, and have the same term and clocks as the one just applied. For those,
+    /// The fast path for commands that were proposed together. Applies the next commands while they
+    /// have no key, and have the same term and clocks as the one just applied. For such commands,
     /// [`step`](Self::step) would change only the index.
     fn apply_alike<S: StateMachine>(
         &mut self,
@@ -173,12 +181,12 @@ impl<'a> Run<'a, '_> {
         {
             encoded = rest;
             context.index += 1;
-            let given = state.apply(command, &context);
+            let output = state.apply(command, &context);
             if let [(index, reply), rest @ ..] = replies
                 && *index == context.index
             {
                 replies = rest;
-                finish(reply, self.cluster, context.index, given);
+                finish(reply, self.cluster, context.index, output);
             }
         }
 
@@ -190,27 +198,27 @@ impl<'a> Run<'a, '_> {
 
     /// Stores an answer under its idempotency key, if it has one, and passes it to a local caller.
     #[inline]
-    fn answer<T: serde::Serialize + Send + 'static>(&mut self, caller: &Caller<'_>, given: T) {
+    fn answer<T: serde::Serialize + Send + 'static>(&mut self, caller: &Caller<'_>, output: T) {
         if let Some(record) = caller.record {
             let mut bytes = Vec::new();
-            if codec::encode(&given, &mut bytes).is_ok() {
+            if codec::encode(&output, &mut bytes).is_ok() {
                 self.keys.keep_answer(record, &bytes);
             }
         }
         if let Some(reply) = caller.reply {
-            finish(reply, self.cluster, caller.index, given);
+            finish(reply, self.cluster, caller.index, output);
         }
     }
 }
 
 /// Gives a call its answer, together with the command's position if the caller has asked for that.
 #[inline]
-fn finish<T: Send + 'static>(reply: &Reply, cluster: Option<GroupId>, index: u64, given: T) {
+fn finish<T: Send + 'static>(reply: &Reply, cluster: Option<GroupId>, index: u64, output: T) {
     // The type of the slot shows whether the caller expects a position.
     let slot: &dyn Any = &**reply;
     match (slot.downcast_ref::<Slot<T>>(), cluster) {
-        (Some(slot), _) => slot.finish(Ok(given)),
-        (None, Some(cluster)) => answer(reply, (given, Position { cluster, index })),
+        (Some(slot), _) => slot.finish(Ok(output)),
+        (None, Some(cluster)) => answer(reply, (output, Position { cluster, index })),
         (None, None) => reply.fail(Error::Unknown),
     }
 }
@@ -241,6 +249,7 @@ struct OpenRun<'a, 'b, S: StateMachine> {
     callers: Vec<Caller<'a>>,
     /// The bytes of entries that were left after the first command, to measure the run's size.
     bytes_left: usize,
+    /// When the run's duration was first measured. It stays `None` if there is no time limit.
     began: Option<Instant>,
     /// How the run has ended, once it has. An entry that cannot be read stops the node only after
     /// the commands before it are answered.

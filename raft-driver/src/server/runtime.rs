@@ -1,4 +1,6 @@
-//! Runs a replica on threads, with a directory and a network.
+//! Runs a [`Replica`], the sans-IO core of a node, on threads, with a directory and a network.
+//! `Builder` calls [`start`]. The event loop feeds the replica with frames and with *mail*, which
+//! is calls and finished jobs, and runs the [jobs](Job) that the replica issues.
 //!
 //! One thread runs the event loop. It also runs the journal and apply jobs while they are *quick*,
 //! because waking another thread would take as long as such a job. Other jobs go to one thread for
@@ -48,6 +50,7 @@ std::thread_local! {
 pub(super) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     // The node logs to the subscriber of the thread that has started it.
     let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    // If that thread has no subscriber, set none, so that a later global one takes effect.
     let is_global = dispatch.is::<tracing::subscriber::NoSubscriber>();
     let builder = thread::Builder::new().name(format!("raft-{name}"));
     builder.stack_size(STACK_BYTES).spawn(move || {
@@ -62,12 +65,14 @@ pub(crate) struct Running {
     pub(crate) shared: Arc<Shared>,
     /// Whether a text can be the address of a member.
     pub(crate) is_address: fn(&str) -> bool,
+    /// The event loop's thread. `None` if a host or a simulation runs the replica.
     pub(crate) thread: Option<JoinHandle<()>>,
     /// For a replica on a host of many groups: that host, which runs it with or without handles.
     pub(crate) host: Option<Arc<dyn Send + Sync>>,
 }
 
 impl Running {
+    /// Wraps a replica that `host` runs. Dropping the result does not shut that replica down.
     pub(super) fn hosted(shared: Arc<Shared>, host: Arc<dyn Send + Sync>) -> Self {
         Running {
             shared,
@@ -105,7 +110,8 @@ pub(crate) fn start(
     let mut replica =
         Replica::open(parts, &storage, replayed, seed).map_err(|error| data.within(error))?;
     if data.identity.cluster.is_some() {
-        // An earlier release may have served this cluster already.
+        // A restored node need not listen for a running cluster again: the directory has a cluster
+        // id, so an earlier release may have served this cluster already.
         replica.end_listening()?;
     }
     data.note_group(replica.stored_group())?;
@@ -116,6 +122,7 @@ pub(crate) fn start(
         Protocol::Custom(_) | Protocol::Unplugged => |_: &str| true,
     };
     replica.shared().set_security(setup.security.clone());
+    // The handshake compares backups, so that only nodes with the same one restore together.
     setup.succession.backup = replica.restoring();
     let network = open_network(setup, &mut data)?;
     let shared = replica.shared();
@@ -160,6 +167,7 @@ pub(super) fn open_network(setup: Setup, data: &mut Data) -> io::Result<Network>
 /// The thread for one kind of job, once it has been needed.
 #[derive(Default)]
 struct JobThread {
+    /// The thread, and the channel that brings it jobs.
     thread: Option<(Sender<Job>, JoinHandle<()>)>,
     /// The moving average of the run time of the jobs that were not known to be long.
     average: Duration,
@@ -174,22 +182,27 @@ struct Loop {
     shared: Arc<Shared>,
     replica: Replica,
     network: Network,
+    /// The node's directory and identity.
     data: Data,
     /// The zero of the replica's clock.
     began: time::Instant,
     /// The clock is read after each wait and each quick job, so no input is newer than this.
     now: Instant,
+    /// When the wall clock is next read.
     next_wall_clock: Instant,
     /// Nothing that needs [`Replica::serve`] has happened since its last call.
     is_served: bool,
+    /// The network's input that the replica has not handled yet.
     inbound: Inbound,
+    /// A buffer for the mail that is collected from `shared`.
     mail: Vec<Mail>,
     /// Jobs for the loop's own thread.
     quick: VecDeque<Job>,
     job_threads: [JobThread; Job::KINDS.len()],
     /// Why the node has stopped, once it has.
     stop: Option<Stop>,
-    /// It is dropped last, because dropping the state may hang too.
+    /// Runs once the node has stopped. This field is dropped last, because dropping the state may
+    /// hang too.
     watchdog: Option<Watchdog>,
 }
 
@@ -203,6 +216,7 @@ impl Loop {
         Instant::ZERO.saturating_add(at.saturating_duration_since(self.began).into())
     }
 
+    /// Updates and returns `now`. It also gives the replica the wall clock, when that is due.
     fn read_clock(&mut self) -> Instant {
         self.now = self.instant(time::Instant::now());
         if self.now >= self.next_wall_clock || self.replica.takes_leases() {
@@ -212,7 +226,7 @@ impl Loop {
         self.now
     }
 
-    /// Does one step, unless the node has stopped. After an error or a panic it halts the node.
+    /// Runs `step`, unless the node has stopped. After an error or a panic it halts the node.
     fn attempt(&mut self, step: impl FnOnce(&mut Self) -> Result<(), Stop>) {
         if self.stop.is_some() {
             return;
@@ -228,6 +242,7 @@ impl Loop {
             Err(stop) => stop,
         };
 
+        // A node that has lost acknowledged entries must never start from this directory again.
         if stop == Stop::Amnesia {
             self.data.note_amnesia();
         }
@@ -252,8 +267,9 @@ impl Loop {
         stop.map_or(Ok(()), |stop| Err(network_error(self.data.note_stop(stop))))
     }
 
-    /// Gives the members of a running cluster the time to dial this node, before it creates a
-    /// cluster or goes on with one that it should not have created. Calls wait meanwhile.
+    /// Waits for the members of a running cluster to dial this node, if the node is about to
+    /// bootstrap or restore a cluster. It also waits if the node was *displaced*: another cluster
+    /// has claimed its id and address during its last run. Calls wait meanwhile.
     ///
     /// A node that has only lost its directory must not start a second cluster beside its real one.
     fn listen_for_members(&mut self) -> Result<(), Stop> {
@@ -289,7 +305,8 @@ impl Loop {
             if let Some(cluster) = self.network.running_cluster() {
                 self.replica.note_known(cluster)?;
             }
-            // Otherwise the replica listens on, for the frames of members without a handshake.
+            // Over a custom transport, members of earlier releases do not dial. The replica then
+            // keeps listening for their frames.
             if self.network.is_dialled_by_all() {
                 self.replica.end_listening()?;
             }
@@ -334,6 +351,7 @@ impl Loop {
         let noted = self.data.note_group(self.replica.stored_group());
         noted.map_err(|error| Stop::Network(error.to_string()))?;
 
+        // Quick jobs stay on this thread. All others go to the thread for their kind.
         while let Some(job) = self.replica.poll_job() {
             let is_long = job.is_long();
             let Some(job_thread) = self.job_threads.get_mut(job.kind()) else {
@@ -353,6 +371,7 @@ impl Loop {
 
     /// Waits for frames, mail or the replica's next timeout, and passes all input to the replica.
     fn wait(&mut self) -> Result<(), Stop> {
+        // Block only if there is no input. After `fall_asleep`, new mail interrupts the wait.
         let timeout = if self.inbound.is_empty() && self.shared.fall_asleep() {
             self.replica
                 .poll_timeout()
@@ -403,7 +422,8 @@ impl Loop {
         {
             job_thread.is_running = false;
             if job_thread.is_measured {
-                // One very slow job should not keep later ones away from the loop for long.
+                // The new sample has a weight of one eighth. It is capped, so that one very slow
+                // job does not keep later jobs off the loop's thread for long.
                 job_thread.average = (job_thread.average * 7 + job.took.min(QUICK * 16)) / 8;
             }
         }

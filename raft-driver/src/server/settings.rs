@@ -1,4 +1,7 @@
 //! The timeouts and limits of a node.
+//!
+//! Users pass [`Settings`] to a builder, which checks them before the node starts. The
+//! configuration of the consensus protocol and the size of its buffers are derived from them here.
 
 use std::io;
 use std::time::Duration;
@@ -14,6 +17,7 @@ const OVERHEAD_BYTES: usize = 1024;
 const COMMAND_BYTES_LIMIT: usize = 32 << 20;
 /// A transport accepts frames of this length, whatever its own node's settings are.
 pub(super) const FRAME_BYTES_LIMIT: usize = COMMAND_BYTES_LIMIT + OVERHEAD_BYTES;
+/// The priority for leadership of a node that sets none.
 pub(super) const PRIORITY_DEFAULT: u8 = 100;
 
 /// Timeouts and limits. The defaults suit servers on one network. Give all members the same ones,
@@ -37,16 +41,18 @@ pub struct Settings {
     pub(crate) key_retention: Duration,
     pub(crate) command_bytes_max: usize,
     pub(crate) queue_bytes_max: usize,
+    /// `None` stands for the default, which depends on `command_bytes_max`.
     pub(crate) window_bytes: Option<usize>,
     pub(crate) snapshot_log_bytes_min: u64,
     pub(crate) state_bytes_max: Option<u64>,
     pub(crate) verify_interval: Option<Duration>,
+    /// The argument of `hold_version`, or `u8::MAX` for no limit.
     pub(crate) version_held: u8,
     pub(crate) priority: u8,
     /// With lease reads: the drift of the clocks, in parts per million.
     pub(crate) lease_drift_ppm: Option<u32>,
-    /// Every member has the same capacity for members as this one, so a voter that is down does not
-    /// block a new node from joining.
+    /// Whether all members are assumed to support as many members as this node does. A voter that
+    /// is down then does not block a new node from joining.
     pub(crate) are_members_alike: bool,
 }
 
@@ -195,10 +201,10 @@ impl Settings {
         self
     }
 
-    /// The size of the log window in bytes, as set or by default.
+    /// The size in bytes of the log window, the part of the log in memory, as set or by default.
     pub(super) fn window(&self) -> usize {
-        let usual = self.command_bytes_max.saturating_mul(8).max(32 << 20);
-        self.window_bytes.unwrap_or(usual)
+        let default = self.command_bytes_max.saturating_mul(8).max(32 << 20);
+        self.window_bytes.unwrap_or(default)
     }
 
     /// The longest frame. It carries any entry that the window takes, whatever `command_bytes_max`
@@ -211,8 +217,10 @@ impl Settings {
     pub(super) fn raft(&self, id: NodeId) -> ConfigBuilder {
         let min = self.election_timeout_min;
         let max = self.election_timeout_max;
-        // Uncommitted entries cannot leave the window, and each compaction writes them again.
+        // Uncommitted entries cannot leave the window, and each compaction writes them again, so
+        // limit them to a quarter of it.
         let uncommitted = u32::try_from(self.window() / 4).unwrap_or(u32::MAX);
+        // `lending` lets the leader serve entries from the disk that have left the window.
         let config = Config::builder(id)
             .election_timeout(min.into(), max.into())
             .heartbeat_interval(self.heartbeat_interval.into())

@@ -43,7 +43,9 @@ pub(crate) enum Request {
     Read(StateAccess),
     /// A read of this node's state, which may be stale.
     LocalRead(StateAccess),
+    /// A local read that waits for a log position, or a watch.
     Deferred(Box<Deferred>),
+    /// Direct access to the protocol, for the superseded `Member` API.
     Operate(Operation),
     Snapshot,
     Verify,
@@ -55,7 +57,7 @@ pub(crate) enum Request {
 pub(crate) enum Mail {
     /// A request, the slot for its result, and its timeout.
     Call(Request, Reply, Duration),
-    /// Commands of handles with the same timeout.
+    /// Commands that were posted one after another, and their common timeout.
     Commands(Bundle, Duration),
     /// A job has run on another thread.
     Done(Job),
@@ -116,10 +118,11 @@ struct Board {
     events: VecDeque<Event>,
     /// The sequence number of the oldest event in `events`.
     first_event: u64,
-    /// The port, the directory and the state are released.
+    /// Whether the stopped node has released its port, its directory and its state.
     is_finished: bool,
     /// A call has timed out while it waited for that release.
     is_abandoned: bool,
+    // The calls that wait for a new status, for an event, and (the last two) for that release.
     of_status: Watchers<Status>,
     of_events: Watchers<()>,
     of_finish: Watchers<Stop>,
@@ -159,9 +162,8 @@ fn shutdown_result(stop: Stop) -> Result<(), Error> {
 /// The additional data of a replica on a host of many groups.
 pub(super) struct Hosting {
     pub(super) group: String,
-    /// The used bytes and the limit of the whole host's queue. It takes the calls for which the
-    /// group's own small queue has no room, so a stuck group cannot keep all calls out of the other
-    /// groups.
+    /// The used bytes and the limit of the whole host's queue. It takes the calls that do not fit
+    /// into the group's own small queue, so a stuck group cannot block all calls of other groups.
     pub(super) queue: (Arc<AtomicUsize>, usize),
 }
 
@@ -172,13 +174,14 @@ pub(crate) struct Shared {
     /// Interrupts the event loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
     security: OnceLock<Security>,
+    /// The accounted size of the calls in flight.
     queued_bytes: Arc<AtomicUsize>,
     queue_bytes_max: usize,
     pub(super) hosting: Option<Hosting>,
     /// The number of calls that were refused because the queue or the state was full.
     pub(super) refused: AtomicU64,
-    /// While set, commands that free no space must pass the quota. It orders no other memory
-    /// access.
+    /// While set, commands that free no space are checked against the quota. Relaxed ordering is
+    /// enough, because no other data depends on it.
     pub(super) may_be_full: AtomicBool,
 }
 
@@ -218,8 +221,8 @@ impl Shared {
         self.waker.get_or_init(|| waker);
     }
 
-    /// Reserves room for a call, unless the queue is full. The last call may exceed the bound, so
-    /// that a command of any size can be made.
+    /// Reserves room for a call until the result is dropped, or returns `None` if the queue is
+    /// full. The last call may exceed the bound, so that a command of any size can be made.
     #[inline]
     pub(crate) fn charge(&self, command_bytes: usize) -> Option<Charge> {
         let bytes = command_bytes.saturating_add(OVERHEAD_BYTES);
@@ -328,7 +331,7 @@ impl Shared {
         lock(&self.board).status.stop.clone()
     }
 
-    /// Replaces the status. Waiting calls end only if more than its numbers has changed.
+    /// Replaces the status. Calls that wait for a change end unless only its numbers have changed.
     pub(super) fn publish(&self, mut status: Status) {
         status.certificate_expiry = self.security.get().and_then(Security::certificate_expiry);
         let mut board = lock(&self.board);
@@ -456,12 +459,14 @@ impl Shared {
         board.of_status.add(result, Duration::MAX)
     }
 
+    /// A call that ends once the node has stopped and released its resources.
     pub(super) fn stopped(&self, timeout: Duration) -> Call<Stop> {
         let mut board = lock(&self.board);
         let result = board.finished().map(Ok);
         board.of_finish.add(result, timeout)
     }
 
+    /// Asks the node to stop, and returns a call that ends once it has released its resources.
     pub(super) fn shutdown(&self, timeout: Duration) -> Call<()> {
         self.post(Mail::Shutdown);
         let mut board = lock(&self.board);

@@ -1,4 +1,8 @@
 //! Lets a standby thread run the event loop while the loop's own thread is stuck in a job.
+//!
+//! The loop's own thread runs quick jobs itself, through [`SharedLoop::release_for`]. The standby
+//! thread calls [`SharedLoop::stand_in`] periodically. Both threads are in `runtime::threads`. This
+//! type is generic so that the loom models can check it without a real event loop.
 
 use std::mem;
 use std::sync::atomic::Ordering;
@@ -27,8 +31,8 @@ impl<T> SharedLoop<T> {
         lock(&self.event_loop)
     }
 
-    /// Releases the loop for one job, and locks it again. `wake` interrupts the loop's current or
-    /// next wait, in which the standby thread may be blocked.
+    /// Unlocks the loop, runs `job`, and locks the loop again. `wake` must interrupt the loop's
+    /// current or next wait, in which the standby thread may be blocked.
     pub(super) fn release_for<'a>(
         &'a self,
         held: MutexGuard<'a, T>,
@@ -52,6 +56,7 @@ impl<T> SharedLoop<T> {
     /// or `turn` returns false. `seen` holds the counter between calls, and starts at zero.
     pub(super) fn stand_in(&self, seen: &mut u64, mut turn: impl FnMut(&mut T) -> bool) {
         let before = mem::replace(seen, self.jobs.load(Ordering::SeqCst));
+        // No job runs, or the job that runs has begun since the last call.
         if seen.is_multiple_of(2) || *seen != before {
             return;
         }
@@ -62,8 +67,8 @@ impl<T> SharedLoop<T> {
             // The job has just ended, and the loop's thread has the lock again.
             Err(TryLockError::WouldBlock) => return,
         };
-        // The loop's thread increments the counter before it wakes this one, so the turn that it
-        // interrupts is the last.
+        // The loop's own thread increments the counter before it calls `wake`, so the turn that
+        // `wake` interrupts is the last.
         while self.jobs.load(Ordering::SeqCst) == *seen && turn(&mut held) {}
     }
 

@@ -1,4 +1,8 @@
 //! The traits that users implement: a state machine with typed commands, and its snapshots.
+//!
+//! [`StateMachine`] is the general trait, and [`InMemory`] a shorter form for a state that serde
+//! can save as a whole. To *freeze* a state is to capture it at one moment, so that another thread
+//! can write the snapshot while commands go on. [`Frozen`] is such a captured state.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
 use std::time::{Duration, SystemTime};
@@ -286,6 +290,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
     }
 }
 
+/// A function that writes the bytes of a snapshot.
 type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A snapshot that is never in memory as a whole, for a state on disk. `freeze` creates it from a

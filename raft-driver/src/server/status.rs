@@ -1,4 +1,7 @@
 //! A node's status: its role, its members, what it waits for, and its counters.
+//!
+//! The replica publishes a new [`Status`] about once per heartbeat, and users read it through
+//! [`Handle::status`](super::Handle::status). This module also formats it for Prometheus.
 
 use std::fmt::{self, Write as _};
 use std::time::{Duration, SystemTime};
@@ -272,6 +275,7 @@ counters! {
 }
 
 impl Status {
+    /// The status of a node that has published none yet.
     pub(super) fn new(id: NodeId) -> Self {
         Status {
             id,
@@ -348,6 +352,7 @@ impl Status {
     #[must_use]
     pub fn to_prometheus(&self) -> String {
         let voters = self.members.iter().filter(|member| member.is_voter).count();
+        // The name, the help text and the value of each gauge.
         let gauges = [
             (
                 "ready",
@@ -395,6 +400,7 @@ impl Status {
                 self.common_version.into(),
             ),
         ];
+        // The `HELP` and `TYPE` lines that precede a metric.
         let head = |name: &str, help: &str, kind: &str| {
             format!("# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}\n")
         };

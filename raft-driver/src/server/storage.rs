@@ -1,5 +1,9 @@
-//! The jobs that read and write the data directory, and the [`Storage`] through which they do so.
-//! None of the jobs knows the protocol.
+//! The background jobs that read and write the data directory, and the [`Storage`] through which
+//! they do so. The replica decides what each job does, and the runtime runs it.
+//!
+//! `log` writes the journal, which is the write-ahead log. `saver` writes snapshots and backups,
+//! and `receiver` stores a leader's snapshot. `fetcher` reads old entries and snapshots for lagging
+//! members, with the help of `index` and `stream`.
 
 pub(crate) mod backup;
 pub(super) mod fetcher;
@@ -54,7 +58,7 @@ impl Storage {
         }
     }
 
-    /// Another directory, which is cancelled together with this one.
+    /// Wraps another directory, so that it is cancelled together with this one.
     fn beside(&self, directory: impl Directory + Clone + Send + 'static) -> Self {
         Storage {
             directory: Box::new(directory),
@@ -62,6 +66,7 @@ impl Storage {
         }
     }
 
+    /// Makes all further reads and writes fail, through this handle and its clones.
     pub(super) fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }

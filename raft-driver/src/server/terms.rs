@@ -1,15 +1,17 @@
-//! Where each term of the applied log begins. Snapshots carry that, in place of the entries.
+//! The index at which each term of the applied log begins. Snapshots carry this table, so that a
+//! receiver can check a snapshot against its own log.
 //!
-//! A member that gets a snapshot cannot compare its log with the leader's entry by entry. After
-//! another member's disk was rolled back, it may have committed entries that the snapshot lacks.
-//! Installing the snapshot would then destroy their only copy.
+//! If some member's disk was rolled back, a leader's snapshot may lack entries that the receiver
+//! has committed, and installing it would destroy their only copy. The snapshot has no entries to
+//! compare, so `replica::divergence` compares terms, with [`Terms::contradict`].
 
 use std::collections::VecDeque;
 
 use raft_core::{EntryId, LogIndex};
 use serde::{Deserialize, Serialize};
 
-/// How many terms are kept. A member that has missed more elections installs without the check.
+/// How many terms are kept. A member that has missed more elections may install a snapshot without
+/// noticing a contradiction.
 const TERMS_MAX: usize = 1024;
 
 /// The first known index of each recent term, and that term, in ascending order.
@@ -26,7 +28,7 @@ impl Terms {
         self.0.back().map(|(index, _)| LogIndex::new(*index))
     }
 
-    /// Whether the term of this entry has been noted.
+    /// Whether the term of this entry, or a later term, has been noted.
     pub(super) fn covers(&self, entry: EntryId) -> bool {
         let latest = self.0.back();
         latest.is_some_and(|(_, term)| *term >= entry.term.value())
@@ -42,12 +44,15 @@ impl Terms {
         }
     }
 
-    /// Whether the log with these terms, which reaches `last`, cannot contain `committed`. Terms
-    /// never decrease along a log, so the answer is never a false yes, whichever terms are missing.
+    /// Returns `true` if the log that has these terms and ends at `last` cannot contain the entry
+    /// `committed`. Terms missing from the table can hide a contradiction, but never cause a false
+    /// one.
     pub(super) fn contradict(&self, last: EntryId, committed: EntryId) -> bool {
         let own_index = committed.index.value();
         let own_term = committed.term.value();
         let end = (last.index.value(), last.term.value());
+        // Terms never decrease along a log. So no earlier entry may have a higher term than
+        // `committed`, and no later entry a lower one.
         self.0.iter().chain([&end]).any(|&(index, term)| {
             (index <= own_index && term > own_term) || (index >= own_index && term < own_term)
         })

@@ -1,12 +1,15 @@
 //! Wraps a user's [`StateMachine`] as a type-erased [`App`]. The wrapper adds the cluster's clock
-//! and the idempotency keys, and defines the format of snapshots:
+//! and the idempotency keys. The replica sees only the `App`, so it is not generic over the state.
+//!
+//! This module also defines the format of snapshots, with sizes in bytes:
 //!
 //! ```text
-//! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
+//! FORMAT (1) | the state's VERSION (1) | length of the header (4) | header | keys | state
 //! ```
 //!
-//! The header ends with one byte for the version floor, eight for the revision of the list of
-//! members, and the [terms](super::terms) by postcard. Empty ones at the end are left out.
+//! The header is a [`Header`] encoded by postcard, and then three fields of the [`Roster`]: one
+//! byte for the version floor, eight for the revision, and the [terms](super::terms). Those fields
+//! are left out if they are empty and nothing follows.
 
 use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -35,7 +38,7 @@ pub(super) struct Clock {
     pub(super) index: u64,
     /// The term of the last command.
     term: u32,
-    /// The highest stamp of that term's leader so far, in microseconds.
+    /// The highest monotonic timestamp of that term's leader so far, in microseconds.
     monotonic: u64,
     /// The cluster's time, in microseconds.
     pub(super) elapsed: u64,
@@ -46,8 +49,8 @@ impl Clock {
     #[inline]
     pub(super) fn advance(&mut self, id: EntryId, monotonic: u64) {
         if id.term.value() != self.term {
-            // A new leader's stamps count from a time when the previous command had already been
-            // accepted, so all of its first stamp has really passed.
+            // A new leader's timestamps count from a time at which the previous command had already
+            // been accepted. So its first timestamp can be added in full.
             self.monotonic = 0;
         }
         let passed = monotonic.saturating_sub(self.monotonic);
@@ -58,6 +61,7 @@ impl Clock {
     }
 }
 
+/// The serialized fields at the start of a snapshot. Their order is part of the format.
 #[derive(Serialize, Deserialize)]
 struct Header {
     clock: Clock,
@@ -90,6 +94,7 @@ pub(crate) struct Typed<S> {
 }
 
 impl<S: StateMachine> Typed<S> {
+    /// How entries and snapshots of this state machine are encoded.
     pub(crate) const FORMAT: Format = Format {
         has_envelopes: true,
         version: S::VERSION,
@@ -132,6 +137,8 @@ impl<S: StateMachine> App for Typed<S> {
         // If the owner is still `None`, the state has the default `set_owner`, which stores
         // nothing.
         let is_first = self.cluster.replace(cluster).is_none();
+        // If the owner is still `None`, the state has the default `set_owner`, which stores
+        // nothing. Warn about that once.
         if is_first && self.state.applied_index().is_some() && self.state.owner().is_none() {
             tracing::warn!(
                 "the state is stored on its own and keeps no `owner`, so the node would not notice \
@@ -225,6 +232,8 @@ impl<S: StateMachine> App for Typed<S> {
         // `restore` may have dropped the owner.
         self.cluster.map_or(Ok(()), |cluster| self.bind(cluster))?;
 
+        // A state on disk must now be at the snapshot's index, or commands would be lost or
+        // repeated.
         let found = self.state.applied_index();
         self.contained = found.unwrap_or(0);
         match found.zip(value.applied) {
@@ -293,6 +302,8 @@ fn load<S: StateMachine>(
     let section = read_section(&mut reader)?;
     let (mut header, trailer) = postcard::take_from_bytes::<Header>(&section)
         .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+
+    // The trailer has the floor in byte 0, the revision in bytes 1 to 8, and then the terms.
     header.roster.floor = trailer.first().copied().unwrap_or(0);
     let revision = trailer.get(1..).and_then(|rest| rest.first_chunk());
     header.roster.revision = revision.map_or(0, |bytes| u64::from_le_bytes(*bytes));
@@ -305,7 +316,8 @@ fn load<S: StateMachine>(
         (Extent::Header, _) => None,
         // The state on disk is at least as new as the snapshot.
         (Extent::State { applied: Some(has) }, Some(needs)) if has >= needs => None,
-        // A checkpoint, and no two applied indexes to compare.
+        // A checkpoint has no state to read, and one of the two applied indexes is missing, so they
+        // cannot be compared.
         (Extent::State { applied: None }, _) | (_, None) if !header.has_state => None,
         // A checkpoint that is ahead of the state on disk. The commands between them are gone.
         (Extent::State { applied }, _) if !header.has_state => {

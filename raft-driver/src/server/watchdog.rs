@@ -1,4 +1,8 @@
 //! Ends the calls that wait for a stopped node to finish, if a hung job keeps its threads running.
+//!
+//! A stopped node waits for its jobs, so a state machine or a disk that hangs would block
+//! `shutdown` forever. The event loop no longer runs then, so it starts a [`Watchdog`] to enforce
+//! the timeouts of such calls.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -9,13 +13,14 @@ use super::prelude::*;
 use super::runtime::spawn;
 use super::shared::Shared;
 
-/// No call is given up sooner after the stop, so that a slow disk does not fail the shutdown of a
-/// handle with a short timeout.
+/// No call times out sooner than this after the stop, so that a slow disk does not fail the
+/// shutdown of a handle with a short timeout.
 const GRACE_MIN: Duration = Duration::from_secs(5);
 /// How often the timeouts of the calls are checked after that.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// A thread that runs from a node's stop until this is dropped.
+/// A thread that runs from a node's stop until this value is dropped, and the channel that ends it.
+/// `None` if the thread could not be started.
 pub(super) struct Watchdog(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Watchdog {
@@ -40,7 +45,7 @@ impl Drop for Watchdog {
     fn drop(&mut self) {
         if let Some((sender, thread)) = self.0.take() {
             drop(sender);
-            // Only a caller's waker could have panicked there.
+            // The thread can panic only in a caller's waker, which is no concern of the node.
             let _ = thread.join();
         }
     }

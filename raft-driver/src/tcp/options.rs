@@ -1,4 +1,5 @@
-//! The listen address and peer authentication of a TCP node.
+//! The listen address and peer authentication of a node that the superseded [`tcp`](super)
+//! functions start. [`Options`] only collects the choices, and `node_io::peer` enforces them.
 
 use std::io::Result;
 #[cfg(feature = "tls")]
@@ -28,9 +29,12 @@ pub struct Options {
 /// How peers are authenticated.
 #[derive(Clone, Debug, Default)]
 enum Trust {
+    /// No authentication, and the node may listen only on a loopback address.
     #[default]
     Loopback,
+    /// No authentication, on any address.
     Insecure,
+    /// Mutual TLS, with the paths of three PEM files.
     #[cfg(feature = "tls")]
     Tls {
         certificate: PathBuf,
@@ -83,6 +87,8 @@ impl Options {
         self
     }
 
+    /// Builds the transport's security settings. With TLS it loads the files, whose certificate
+    /// must be that of the node `id` of `program`.
     #[cfg_attr(
         not(feature = "tls"),
         expect(unused_variables, reason = "only a certificate depends on them")

@@ -14,8 +14,8 @@ use super::network::Random;
 use crate::server::prelude::*;
 use crate::server::{Context, Frozen, SnapshotReader, StateMachine, codec};
 
-/// States are compared and snapshots are taken at *points*: after each command, or at about this
-/// many points if there are more commands.
+/// States are compared and snapshots are taken at *points*. There is one after each command, unless
+/// the commands outnumber this limit. Then about this many points are spread evenly.
 const POINTS_MAX: usize = 64;
 
 /// A mistake that [`check_state`] has found. Its text says where it showed, what differs, and the
@@ -49,6 +49,7 @@ pub enum DifferenceKind {
 }
 
 impl DifferenceKind {
+    /// The usual cause of this kind of difference, for the error message.
     const fn advice(self) -> &'static str {
         match self {
             Self::Nondeterminism => {
@@ -148,7 +149,7 @@ fn differ<T: PartialEq + Debug>(left: &T, right: &T) -> Option<String> {
     (left != right).then(|| contrast(left, right))
 }
 
-/// Both values, shortened to the surroundings of the first character in which they differ.
+/// Formats both values for an error message, from 200 characters before their first difference.
 pub(super) fn contrast(left: &dyn Debug, right: &dyn Debug) -> String {
     let left = format!("{left:?}");
     let right = format!("{right:?}");
@@ -176,8 +177,8 @@ fn excerpt(text: &str, start: usize) -> String {
     format!("{}{part}{}", dots(start > 0), dots(rest.next().is_some()))
 }
 
-/// An instance that has to agree with the reference instance, which the code calls `first`.
-struct Follower<S> {
+/// An instance of the state machine that has to agree with the reference instance.
+struct Instance<S> {
     state: S,
     /// The rule that is broken if this instance differs.
     kind: DifferenceKind,
@@ -185,7 +186,7 @@ struct Follower<S> {
     origin: String,
 }
 
-/// A frozen state that is not written yet, and a copy of the state at that point.
+/// A frozen state that is written only at the next point, and a copy of the state as it was frozen.
 struct Held<S: StateMachine> {
     frozen: S::Snapshot,
     expected: S,
@@ -193,8 +194,10 @@ struct Held<S: StateMachine> {
     point: usize,
 }
 
+/// One run of [`check_state`].
 struct Check<'a, S: StateMachine> {
     make: &'a dyn Fn() -> S,
+    /// Describes the difference between two states, if there is one.
     compare: &'a dyn Fn(&S, &S) -> Option<String>,
     commands: &'a [S::Command],
     /// The number of commands that the current pass has applied.
@@ -215,7 +218,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         }
     }
 
-    /// Each pass adds one source of differences, so that the right one is blamed.
+    /// Runs all passes. Each adds one source of differences, so that the right one is blamed.
     fn run(mut self) -> Result<(), Difference> {
         self.pass(DifferenceKind::Nondeterminism, "a second instance")?;
         self.pass(
@@ -232,26 +235,27 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         self.applied.is_multiple_of(stride) || self.applied == self.commands.len()
     }
 
-    /// Applies all commands to the reference and to one follower of this kind.
+    /// Applies all commands to the reference and to one other instance. A difference between them
+    /// is reported as `kind`, and `origin` describes the other instance in the message.
     fn pass(&mut self, kind: DifferenceKind, origin: &str) -> Result<(), Difference> {
-        let mut first = (self.make)();
-        let mut followers = [Follower {
+        let mut reference = (self.make)();
+        let mut instances = [Instance {
             state: (self.make)(),
             kind,
             origin: origin.into(),
         }];
         self.applied = 0;
 
-        if let Some(index @ 1..) = first.applied_index() {
+        if let Some(index @ 1..) = reference.applied_index() {
             let what = format!("`make` must return an empty state, and this has applied {index}");
             return Err(self.found(DifferenceKind::AppliedIndex, &what));
         }
-        self.agree(&first, &followers[0])?;
+        self.agree(&reference, &instances[0])?;
 
         for (command, context) in self.commands.iter().zip(contexts()) {
-            self.apply(&mut first, &mut followers, command, &context)?;
+            self.apply(&mut reference, &mut instances, command, &context)?;
             if self.is_point() {
-                self.agree(&first, &followers[0])?;
+                self.agree(&reference, &instances[0])?;
             }
         }
         Ok(())
@@ -259,61 +263,64 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
 
     /// Applies all commands, and tests a snapshot at each point.
     fn snapshots(&mut self) -> Result<(), Difference> {
-        let mut first = (self.make)();
-        let mut followers = Vec::new();
+        let mut reference = (self.make)();
+        let mut instances = Vec::new();
         let mut held = None;
         let mut steps = self.commands.iter().zip(contexts());
         self.applied = 0;
         loop {
             if self.is_point() {
-                held = Some(self.snapshot(&mut first, &mut followers, held)?);
+                held = Some(self.snapshot(&mut reference, &mut instances, held)?);
             }
             let Some((command, context)) = steps.next() else {
                 return Ok(());
             };
-            self.apply(&mut first, &mut followers, command, &context)?;
+            self.apply(&mut reference, &mut instances, command, &context)?;
         }
     }
 
-    /// Takes a snapshot of `first`, and adds followers that are restored from it. Returns a frozen
-    /// state to be written at the next point, as `held` is at this one.
+    /// Takes a snapshot of `reference`, and adds instances that are restored from it. It also
+    /// checks `held`, the state that was frozen at the previous point, and returns the one for the
+    /// next.
     fn snapshot(
         &self,
-        first: &mut S,
-        followers: &mut Vec<Follower<S>>,
+        reference: &mut S,
+        instances: &mut Vec<Instance<S>>,
         held: Option<Held<S>>,
     ) -> Result<Held<S>, Difference> {
-        followers
+        instances
             .iter()
-            .try_for_each(|follower| self.agree(first, follower))?;
+            .try_for_each(|instance| self.agree(reference, instance))?;
         let older = held.map(|held| self.check_held(held)).transpose()?;
 
-        first.sync().map_err(|error| self.failed("sync", &error))?;
-        let bytes = self.write(first.freeze())?;
+        reference
+            .sync()
+            .map_err(|error| self.failed("sync", &error))?;
+        let bytes = self.write(reference.freeze())?;
         let point = self.applied;
         let restored = |state, onto: &str| {
-            let follower = Follower {
+            let instance = Instance {
                 state: self.restore(state, &bytes)?,
                 kind: DifferenceKind::Snapshot,
                 origin: format!(
                     "{onto} that was restored from the snapshot after {point} commands"
                 ),
             };
-            self.agree(first, &follower).map(|()| follower)
+            self.agree(reference, &instance).map(|()| instance)
         };
 
-        // Most followers are dropped at the next point. Two from the start and two from the middle
-        // stay to the end, for a loss that the view hides and only a much later answer shows.
+        // Most restored instances are dropped at the next point. Two from the start and two from
+        // the middle stay to the end, to catch lost data that only a much later answer reveals.
         let middle = self.commands.len() / 2;
-        followers.truncate(if point > middle { 4 } else { 2 });
-        followers.push(restored((self.make)(), "a new instance")?);
+        instances.truncate(if point > middle { 4 } else { 2 });
+        instances.push(restored((self.make)(), "a new instance")?);
         if let Some(older) = older {
-            followers.push(restored(older, "an older state")?);
+            instances.push(restored(older, "an older state")?);
         }
 
         Ok(Held {
             expected: self.restore((self.make)(), &bytes)?,
-            frozen: first.freeze(),
+            frozen: reference.freeze(),
             point,
         })
     }
@@ -321,7 +328,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
     /// Checks that later commands have not changed a frozen state. Returns the state as it was when
     /// it was frozen.
     fn check_held(&self, held: Held<S>) -> Result<S, Difference> {
-        let follower = Follower {
+        let instance = Instance {
             state: self.restore((self.make)(), &self.write(held.frozen)?)?,
             kind: DifferenceKind::ShallowFreeze,
             origin: format!(
@@ -329,7 +336,7 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
                 held.point
             ),
         };
-        self.agree(&held.expected, &follower)?;
+        self.agree(&held.expected, &instance)?;
         Ok(held.expected)
     }
 
@@ -347,45 +354,46 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         Ok(state)
     }
 
-    /// Applies one command to `first` and to all followers, and compares their answers.
+    /// Applies one command to `reference` and to all other instances, and compares their answers.
     fn apply(
         &mut self,
-        first: &mut S,
-        followers: &mut [Follower<S>],
+        reference: &mut S,
+        instances: &mut [Instance<S>],
         command: &S::Command,
         context: &Context,
     ) -> Result<(), Difference> {
-        let has_index = first.applied_index().is_some();
-        let expected = first.apply(command.clone(), context);
+        let has_index = reference.applied_index().is_some();
+        let expected = reference.apply(command.clone(), context);
         self.applied += 1;
-        let index = first.applied_index();
+        let index = reference.applied_index();
         let wanted = has_index.then_some(context.index);
         if index != wanted {
             let what = format!("`applied_index` is {index:?}, and must be {wanted:?}");
             return Err(self.found(DifferenceKind::AppliedIndex, &what));
         }
 
-        for follower in followers {
-            let is_encoded = follower.kind == DifferenceKind::Encoding;
+        for instance in instances {
+            let is_encoded = instance.kind == DifferenceKind::Encoding;
             let command = if is_encoded {
                 self.round_trip(command, "command")?
             } else {
                 command.clone()
             };
-            if let Some(contrast) = differ(&expected, &follower.state.apply(command, context)) {
-                let what = format!("{} gives another answer: {contrast}", follower.origin);
-                return Err(self.found(follower.kind, &what));
+            if let Some(contrast) = differ(&expected, &instance.state.apply(command, context)) {
+                let what = format!("{} gives another answer: {contrast}", instance.origin);
+                return Err(self.found(instance.kind, &what));
             }
             if is_encoded
                 && let Some(contrast) = differ(&expected, &self.round_trip(&expected, "answer")?)
             {
                 let what = format!("the answer changes when it is encoded and decoded: {contrast}");
-                return Err(self.found(follower.kind, &what));
+                return Err(self.found(instance.kind, &what));
             }
         }
         Ok(())
     }
 
+    /// Encodes and decodes a value as the log does. `name` describes it in the error message.
     fn round_trip<T>(&self, value: &T, name: &str) -> Result<T, Difference>
     where
         T: serde::Serialize + serde::de::DeserializeOwned,
@@ -398,31 +406,32 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
         })
     }
 
-    /// Checks that a follower has the same applied index and the same state as `expected`.
-    fn agree(&self, expected: &S, follower: &Follower<S>) -> Result<(), Difference> {
-        let origin = &follower.origin;
+    /// Checks that an instance has the same applied index and the same state as `expected`.
+    fn agree(&self, expected: &S, instance: &Instance<S>) -> Result<(), Difference> {
+        let origin = &instance.origin;
         let wanted = expected.applied_index();
-        let index = follower.state.applied_index();
+        let index = instance.state.applied_index();
         if index != wanted {
             // A snapshot that omits the index gets the more specific advice.
-            let kind = match follower.kind {
+            let kind = match instance.kind {
                 DifferenceKind::Snapshot => DifferenceKind::AppliedIndex,
                 kind => kind,
             };
             let what = format!("{origin} has the `applied_index` {index:?}, and not {wanted:?}");
             return Err(self.found(kind, &what));
         }
-        (self.compare)(expected, &follower.state).map_or(Ok(()), |contrast| {
-            Err(self.found(follower.kind, &format!("{origin} differs: {contrast}")))
+        (self.compare)(expected, &instance.state).map_or(Ok(()), |contrast| {
+            Err(self.found(instance.kind, &format!("{origin} differs: {contrast}")))
         })
     }
 
+    /// The difference for a snapshot operation that has returned an error.
     fn failed(&self, step: &str, error: &io::Error) -> Difference {
         let what = format!("`{step}` has failed for a snapshot: {error}");
         self.found(DifferenceKind::Snapshot, &what)
     }
 
-    /// A difference that has shown after the command that was just applied.
+    /// Builds a difference that was noticed after the command that was just applied.
     fn found(&self, kind: DifferenceKind, what: &str) -> Difference {
         let text = match self.applied.checked_sub(1) {
             None => format!("before the first command, {what}"),
@@ -456,6 +465,7 @@ fn contexts() -> impl Iterator<Item = Context> {
         }
         let mut context = Context::new(index, elapsed);
         context.term = term;
+        // In every other term the leader's wall clock is one second behind.
         context.time += WALL_CLOCK_START - Duration::from_secs(term % 2);
         context
     })

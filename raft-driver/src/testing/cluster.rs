@@ -70,6 +70,7 @@ impl Wake for Woken {
 /// [`Call::wait`](crate::server::Call::wait) on the cluster's thread.
 #[doc(alias("simulation", "Router", "mock"))]
 pub struct Cluster<S, P> {
+    /// The nodes, the network and the virtual clock.
     host: Host,
     /// Creates a node's state machine, at each start.
     make: Box<dyn Fn(u64) -> S>,
@@ -78,6 +79,7 @@ pub struct Cluster<S, P> {
     initial: u64,
     /// The handle from each node's latest start. It stays here after the node has stopped.
     handles: BTreeMap<u64, Handle<S>>,
+    /// The virtual time after which a single wait panics.
     time_limit: Duration,
     woken: Arc<Woken>,
     protocol: PhantomData<P>,
@@ -396,6 +398,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         view: impl Fn(&S) -> V + Clone + Send + 'static,
     ) -> V {
         let until = self.after(self.time_limit);
+        // The states are comparable only while all members have applied the same log.
         let mut views = loop {
             if let Some(views) = self.views(&view) {
                 break views.into_iter();
@@ -425,6 +428,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         }
     }
 
+    /// Panics because the wait for `what` has reached the time limit.
     #[track_caller]
     fn give_up(&self, what: &str) -> ! {
         let limit = self.time_limit;

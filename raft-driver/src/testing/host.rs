@@ -4,6 +4,9 @@
 //! delivers the frames that have arrived, and gives a turn to each node that is due. In its turn a
 //! replica handles its mail, sends frames and issues jobs, such as a journal write. The jobs run on
 //! this thread too: at once, or after a simulated delay.
+//!
+//! This `Host` is unrelated to the host of many groups, which `testing::hosts` simulates. *Mail* is
+//! the calls and finished jobs that wait for a replica. Plain `u64` times are in microseconds.
 
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -33,7 +36,7 @@ pub(super) const WALL_CLOCK_START: Duration = Duration::from_secs(1_704_067_200)
 /// A replica whose timeout is already due after this many turns in a row is in a busy loop.
 pub(super) const SPINS_MAX: u32 = 10_000;
 
-/// The rate of a clock without drift.
+/// The microseconds that a clock without drift counts in a second.
 const EXACT_RATE: u64 = 1_000_000;
 
 /// The minimum duration of each kind of job, in microseconds.
@@ -142,7 +145,8 @@ impl Process {
         }
 
         let timeout = self.network_time(self.replica.poll_timeout());
-        self.spins = (self.spins + 1) * u32::from(timeout <= network.now);
+        let is_overdue = timeout <= network.now;
+        self.spins = if is_overdue { self.spins + 1 } else { 0 };
         assert!(
             self.spins < SPINS_MAX,
             "node {} never waits, which is a bug of raft-driver: {:?}",
@@ -177,7 +181,7 @@ impl Process {
     }
 }
 
-/// The time after a random delay of at most `Chaos::job_delay_max`.
+/// Returns the current time plus a random delay of at most `Chaos::job_delay_max`.
 fn job_due(network: &mut Network) -> u64 {
     let delay = network.random.skewed(micros(network.chaos.job_delay_max));
     network.now.saturating_add(delay)
@@ -192,8 +196,8 @@ pub(super) struct Node {
     job_delays: JobDelays,
     /// Why its last process has ended, unless one runs.
     pub(super) stop: Option<Stop>,
-    /// It has stopped because it lost acknowledged entries. This flag stands in for the file that
-    /// keeps a real node from starting again after that.
+    /// Whether the node has stopped because it lost acknowledged entries. This flag stands in for
+    /// the file that keeps a real node from starting again after that.
     has_amnesia: bool,
     process: Option<Box<Process>>,
     /// The process of a suspended machine, and since when it has been suspended.
@@ -226,6 +230,7 @@ impl Node {
         }
     }
 
+    /// Tells the replica, if it runs, that the process of `peer` has ended.
     pub(super) fn report_down(&mut self, peer: NodeId, now: u64) {
         if let Some(process) = &mut self.process {
             process.replica.handle_peer_down(process.clock(now), peer);
@@ -233,6 +238,7 @@ impl Node {
         }
     }
 
+    /// Sets the process aside, so that it gets no turns and no frames.
     pub(super) fn suspend(&mut self, now: u64) {
         if let Some(mut process) = self.process.take() {
             process.set_wall_clock(now);
@@ -240,6 +246,7 @@ impl Node {
         }
     }
 
+    /// Resumes a suspended process. Its monotonic clock has stood still, and its wall clock jumps.
     pub(super) fn resume(&mut self, now: u64) {
         if let Some((mut process, since)) = self.suspended.take() {
             process.started_at += now - since;
@@ -292,6 +299,7 @@ impl Node {
         self.directory.power_cycle(seed);
     }
 
+    /// Crashes the node, and gives it an empty directory.
     pub(super) fn wipe(&mut self) {
         self.cut_power(0);
         self.directory = SimulatedDirectory::new();

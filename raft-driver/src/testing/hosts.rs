@@ -3,6 +3,9 @@
 //! All hosts run in one thread, on virtual time. Each step advances time to the next event,
 //! delivers the frames that have arrived, and gives a turn to each host that is due. The tasks that
 //! a host issues for its worker threads run on this thread too, after a simulated delay.
+//!
+//! A *host* is one process that runs a replica of each of many Raft groups. [`Node`] is its sans-IO
+//! core, and [`Host`] is the handle through which a test uses it.
 
 mod probes;
 
@@ -43,10 +46,11 @@ struct Process {
     pending: BTreeMap<(u64, u64), (Task, bool)>,
     /// The number of the task that was scheduled last.
     task_number: u64,
-    /// The replicas whose state machines hang.
+    /// The replicas whose state machines hang, by their slot numbers on this host.
     hung_replicas: BTreeSet<u32>,
     /// The tasks that are held back for those replicas.
     hung_tasks: Vec<Task>,
+    /// When the host's own clock was at zero.
     started_at: u64,
     /// When it needs its next turn.
     due: u64,
@@ -89,6 +93,7 @@ impl Process {
         let now = Cell::new(network.now);
         network.is_congested = network.random.happens(network.chaos.congestion);
         self.node.collect();
+        // Each reading advances the clock by `clock_step`, which simulates a slow host.
         let clock = || Instant::from_micros(now.replace(now.get() + clock_step) - self.started_at);
         self.node.serve(&clock, network)?;
         self.busy_until = now.get();
@@ -107,7 +112,8 @@ impl Process {
         let timeout = self.node.poll_timeout().as_micros();
         let timeout = timeout.saturating_add(self.started_at);
         // A host that is slowed down may always have work left, which is no busy loop.
-        self.spins = (self.spins + 1) * u32::from(timeout <= network.now && clock_step == 0);
+        let is_spinning = timeout <= network.now && clock_step == 0;
+        self.spins = if is_spinning { self.spins + 1 } else { 0 };
         assert!(self.spins < SPINS_MAX, "{:?} never waits", self.host);
 
         // The next turn is at least a microsecond later, so that virtual time always advances.
@@ -119,7 +125,7 @@ impl Process {
         Ok(())
     }
 
-    /// Halts the node, and completes the pending tasks before it finishes.
+    /// Halts the node, completes the pending tasks, and then releases the node's resources.
     fn end(mut self, stop: &Stop) {
         let lifecycle = Arc::clone(&self.node.board().lifecycle);
         self.node.halt(stop);
@@ -142,6 +148,7 @@ struct Machine {
 }
 
 impl Machine {
+    /// Ends the process, if one runs, and records why.
     fn end(&mut self, stop: Stop) {
         if let Some(process) = self.process.take() {
             process.end(&stop);

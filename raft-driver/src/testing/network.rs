@@ -3,6 +3,9 @@
 //! Frames wait in a heap, ordered by their time of arrival. A frame can be lost, duplicated,
 //! delayed by latency, or queued behind others on a link of limited bandwidth. Partitions are
 //! checked both when a frame is sent and when it arrives.
+//!
+//! Both `Cluster` and `Hosts` use it. The node whose turn it is sends through the [`Link`] trait,
+//! and the event loop takes the frames that have arrived with [`Network::poll`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -51,7 +54,8 @@ impl Random {
         }
     }
 
-    /// A number in `0..=max` that is usually far below `max`, like the latency of a disk.
+    /// A number in `0..=max` that is usually far below `max`, like the latency of a disk. A uniform
+    /// number is halved up to ten times.
     pub(super) const fn skewed(&mut self, max: u64) -> u64 {
         self.up_to(max) >> self.up_to(10)
     }
@@ -71,6 +75,7 @@ pub(super) fn micros(duration: Duration) -> u64 {
 /// A frame in flight. Frames are ordered by their time of arrival, and then by `number`.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Frame {
+    /// The time of arrival.
     due: u64,
     /// Counts up in the order of sending.
     number: u64,
@@ -96,7 +101,7 @@ pub(super) struct Network {
     pub(super) next_contact: u64,
     /// Each set is cut off from all other nodes.
     pub(super) partitions: Vec<Vec<NodeId>>,
-    /// Senders and receivers between which nothing arrives.
+    /// The one-way links, by sender and receiver, on which all frames are lost.
     pub(super) cuts: BTreeSet<(NodeId, NodeId)>,
     /// A node whose frames with this first byte are dropped.
     pub(super) dropped: Option<(NodeId, u8)>,
@@ -105,6 +110,7 @@ pub(super) struct Network {
     /// Whether all links report that they are busy. It is drawn again for each turn.
     pub(super) is_congested: bool,
     pub(super) in_flight: BinaryHeap<Reverse<Frame>>,
+    /// The number of frames sent so far.
     sent: u64,
     /// The buffers of delivered frames, for reuse.
     spare: Vec<Vec<u8>>,
@@ -132,11 +138,13 @@ impl Network {
         }
     }
 
+    /// Whether frames from one node reach the other, despite all partitions and cuts.
     pub(super) fn connects(&self, from: NodeId, to: NodeId) -> bool {
         let separates = |side: &Vec<NodeId>| side.contains(&from) != side.contains(&to);
         !self.partitions.iter().any(separates) && !self.cuts.contains(&(from, to))
     }
 
+    /// When the next frame arrives, or `u64::MAX` if none is in flight.
     pub(super) fn next_arrival(&self) -> u64 {
         self.in_flight.peek().map_or(u64::MAX, |frame| frame.0.due)
     }
@@ -163,7 +171,8 @@ impl Network {
         *idle_at - self.now
     }
 
-    /// The sender and the receiver of each link that is still transmitting, once per interval.
+    /// Returns the sender and the receiver of each link that is still transmitting, so that both
+    /// can be told of the progress. It returns nothing until the next interval has passed.
     pub(super) fn poll_contacts(&mut self) -> Vec<(NodeId, NodeId)> {
         if self.now < self.next_contact {
             return Vec::new();
@@ -182,6 +191,7 @@ impl Network {
             .collect()
     }
 
+    /// Keeps the buffer of a delivered frame for reuse.
     pub(super) fn recycle(&mut self, frame: Frame) {
         self.spare.push(frame.bytes);
     }

@@ -1,4 +1,8 @@
-//! Receives a snapshot from the leader.
+//! Receives a snapshot from the leader (Raft's `InstallSnapshot`).
+//!
+//! The replica passes each chunk, which the protocol calls a [`Piece`], to [`Incoming`]. The chunks
+//! are queued for a [`Receiver`], which writes and loads the file in a background job. A
+//! [`Snapshot`] is only the metadata of a snapshot, and variables of that type are called `name`.
 //!
 //! A chunk is acknowledged as soon as it is queued, so that the leader can keep many in flight.
 //! That is safe, because the last chunk is acknowledged only when the whole file is durable and has
@@ -21,21 +25,25 @@ use crate::server::{Event, Stop};
 /// again.
 const QUEUED_BYTES_MAX: usize = 32 << 20;
 
+/// The follower's side of a snapshot transfer.
 pub(super) struct Incoming {
-    /// `None` while a job has it.
+    /// The worker that writes the file. `None` while its job runs.
     receiver: Option<Box<Receiver>>,
     /// The chunks for the next job.
     chunks: Vec<Chunk>,
+    /// The memory that `chunks` takes.
     queued_bytes: usize,
     /// The size of the chunks that the running job has.
     storing_bytes: usize,
     /// The snapshot that is being received, and the offset of its next chunk.
     expected: Option<(Snapshot, u64)>,
-    /// The receipt of the last chunk, while the snapshot is stored and loaded.
+    /// The receipt that acknowledges the last chunk. It is withheld while the snapshot is stored
+    /// and loaded.
     last: Option<(Snapshot, Receipt)>,
-    /// A snapshot that has replaced the log, until the record of that is durable and the protocol
-    /// delivers it.
+    /// A loaded snapshot that has replaced the log. It waits here until the journal record of that
+    /// replacement is durable, and the protocol delivers the snapshot.
     installed: Option<(Snapshot, Loaded)>,
+    /// After a snapshot was rejected, chunks are dropped for a while.
     backoff: Backoff,
     /// Why the last snapshot was rejected, and the last log entry at that time.
     refusal: Option<(String, EntryId)>,
@@ -61,7 +69,7 @@ impl Incoming {
         self.queued_bytes + self.storing_bytes
     }
 
-    /// Whether a snapshot that the log does not cover is being received.
+    /// Whether a snapshot beyond the last delivered entry is being received.
     pub(super) fn is_active(&self, raft: &Machine) -> bool {
         let is_ahead = |(name, _): (Snapshot, _)| name.last.index > raft.delivered();
         self.expected.is_some_and(is_ahead)
@@ -73,7 +81,7 @@ impl Incoming {
         (*last == raft.last()).then_some(why)
     }
 
-    /// Queues a chunk of a snapshot for the disk.
+    /// Queues a chunk of a snapshot for the disk, and acknowledges it unless it is the last.
     pub(super) fn handle_piece(
         &mut self,
         env: &Env,
@@ -121,8 +129,8 @@ impl Incoming {
         }
     }
 
-    /// Takes the receiver back from its job. If the snapshot is complete or has failed, tells the
-    /// protocol.
+    /// Takes the receiver back from its finished job. If the snapshot is complete or has failed,
+    /// reports that result to the protocol.
     pub(super) fn handle_done(
         &mut self,
         env: &mut Env,
@@ -141,6 +149,9 @@ impl Incoming {
                 divergence.check_snapshot(raft, &name, &loaded.roster.terms)?;
                 self.refusal = None;
                 self.backoff = Backoff::default();
+
+                // The protocol installs the snapshot when its last chunk is acknowledged, unless
+                // the snapshot is no longer needed.
                 let before = raft.snapshot();
                 raft.handle_stored(env.now, receipt)?;
                 if raft.snapshot() == name && before != name {
@@ -152,7 +163,9 @@ impl Incoming {
                     receiver.result = Some(Ok(loaded));
                 }
             }
+            // No receipt waits for this snapshot, so the next job drops it.
             (Ok(loaded), None) => receiver.result = Some(Ok(loaded)),
+            // The snapshot could not be stored or loaded. Discard the rest of the transfer.
             (Err(error), last) => {
                 self.chunks = Vec::new();
                 self.queued_bytes = 0;
@@ -169,7 +182,7 @@ impl Incoming {
         Ok(())
     }
 
-    /// Returns the loaded value of a snapshot that the protocol has delivered.
+    /// Returns the loaded contents of the snapshot `name`, which the protocol has just delivered.
     pub(super) fn take_installed(
         &mut self,
         env: &mut Env,

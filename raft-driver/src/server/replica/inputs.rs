@@ -1,7 +1,9 @@
-//! Passes a replica's inputs to the parts that handle them: calls from its handles, finished jobs,
-//! and frames from other nodes.
+//! Passes a replica's inputs to the parts that handle them. The runtime calls these methods with
+//! *mail*, which is a client's call or a finished background job, and with frames from other nodes.
 //!
-//! Most inputs only queue work, which the next turn then does.
+//! Most inputs only queue work for the next *turn*, which is one call of [`Replica::serve`].
+//! Setting `next_review` to the current time makes that turn do the periodic housekeeping too.
+//! Setting `is_urgent` keeps it from delaying any frames.
 
 use std::slice;
 
@@ -26,6 +28,7 @@ impl Replica {
     /// Handles a call, a finished job or a request to shut down.
     pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         self.env.now = now;
+        // Deadlines are in real time, because a host of many groups may slow the replica's clock.
         let real = self.env.real();
 
         let (request, reply, timeout) = match mail {
@@ -53,6 +56,7 @@ impl Replica {
                 self.pacing.is_urgent = true;
                 self.reads.push(access, reply);
             }
+            // A backup without a quorum must also carry the commands that are not applied yet.
             Request::LocalRead(StateAccess::Backup(mut backup)) => {
                 match backup.add_tail(self.raft()) {
                     Ok(()) => {
@@ -146,7 +150,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles a frame from another node: a protocol frame, a driver message or a summary.
+    /// Handles a frame from another node: a frame of the consensus protocol, a message of the
+    /// driver such as a forwarded command, or a member's [status summary](super::peers).
     pub(crate) fn handle_frame(
         &mut self,
         now: Instant,
@@ -166,6 +171,7 @@ impl Replica {
         };
 
         match (message, self.machine.raft_mut()) {
+            // The node has restored a backup, and checks whether its old cluster still runs.
             (message, None) if self.origin.is_listening() => {
                 self.handle_while_listening(message)?
             }
@@ -177,7 +183,7 @@ impl Replica {
                 self.verifier.divergence.check_frame(raft, from, frame)?;
                 self.outgoing.note_frame(env, raft, from, frame);
 
-                let matched = raft.matched(from);
+                let matched_before = raft.matched(from);
                 match raft.handle_frame(now, from, frame) {
                     Ok(None) | Err(FrameError::Malformed(_)) => {}
                     // The previous snapshot is still being restored. The leader resends the chunk.
@@ -186,18 +192,20 @@ impl Replica {
                     Err(FrameError::Faulted(fault)) => Err(HandleError::Faulted(fault))?,
                 }
 
+                // "Amnesia" is the loss of entries that this node has acknowledged.
                 if raft.has_amnesia() {
                     return Err(self.verifier.divergence.explain_amnesia(raft, from));
                 }
                 if raft.leader() != Some(from) {
-                    // Only the response to an acknowledgement of entries may be delayed.
-                    self.pacing.is_urgent |= raft.matched(from) == matched;
+                    // The response may be delayed only if the frame has acknowledged new entries.
+                    self.pacing.is_urgent |= raft.matched(from) == matched_before;
                 } else if raft.is_voter() || !raft.is_campaign(frame) {
                     // A pre-vote shows that its sender no longer leads, so a learner does not count
                     // one as contact with its leader.
                     env.leader_heard = now;
                 }
             }
+            // A peer states which entries this node has acknowledged to it.
             (DriverMessage::Acknowledged { .. }, Some(raft)) => {
                 if message.proves_loss(raft) {
                     return Err(Stop::Amnesia);
@@ -207,6 +215,7 @@ impl Replica {
                 self.proposals
                     .handle_command(env, raft, link, from, message);
             }
+            // The leader's answer to a command that this node has forwarded.
             (DriverMessage::Taken { number, id }, Some(raft)) => {
                 self.proposals
                     .handle_taken(env, raft.delivered(), number, id)
@@ -217,6 +226,7 @@ impl Replica {
             // All other messages belong to discovery and admission.
             (message, _) => {
                 self.report.note_peer(now, from);
+                // `salt` keeps nodes with different backups from bootstrapping a cluster together.
                 let origin = &self.origin;
                 let message = origin.salt(message);
                 let send = &mut |to, response: DriverMessage<'_>| {

@@ -1,8 +1,9 @@
 //! Local reads that have to wait: reads after a position in the log, and watches for changes of the
-//! state.
+//! state. Local reads use this node's state without asking the leader. Once they may run, they are
+//! added to the next [`Batch`] of the applier, the job that owns the state.
 //!
-//! A watch begins when the node is ready, and has a deadline only until then. The applier holds its
-//! closure, but its call is also kept here, so that it can be failed while `apply` hangs.
+//! A watch begins when the node is ready, and has a deadline only until then. The applier holds the
+//! watch's closure. The watch's call is also kept here, so that it can fail while `apply` hangs.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +24,7 @@ pub(super) struct LocalReads {
     after: BTreeMap<u64, Vec<(StateAccess, Reply)>>,
     /// The calls of the watches that have begun.
     watches: Vec<Reply>,
+    /// Whether the last published status said that the node is ready to serve calls.
     is_ready: bool,
 }
 
@@ -32,13 +34,13 @@ impl LocalReads {
         self.must_check_new = true;
     }
 
-    /// The reads that wait for an index.
+    /// The calls of the reads that wait for a log index, each with that index.
     pub(super) fn awaited(&self) -> impl Iterator<Item = (u64, &Reply)> {
         let after = self.after.iter();
         after.flat_map(|(index, reads)| reads.iter().map(|(_, reply)| (*index, reply)))
     }
 
-    /// Adds the reads that need not wait any more to the batch, behind all delivered commands.
+    /// Adds the reads that can run now to `batch`, behind all delivered commands.
     pub(super) fn release(&mut self, raft: &Machine, batch: &mut Batch) {
         if self.must_check_new {
             self.dispatch_new(raft.group(), batch);
@@ -52,7 +54,7 @@ impl LocalReads {
         }
     }
 
-    /// Files the new reads under their indexes, and begins the new watches if the node is ready.
+    /// Moves the new reads into `after`, and begins the new watches if the node is ready.
     fn dispatch_new(&mut self, cluster: GroupId, batch: &mut Batch) {
         self.must_check_new = false;
         let may_begin =
@@ -79,8 +81,8 @@ impl LocalReads {
         }
     }
 
-    /// Takes the published reason why the node is not ready, if any, and frees the calls that have
-    /// ended.
+    /// Updates the node's readiness, and frees the calls that have ended. `waiting` is the reason
+    /// why the node is not ready, or `None` if it is ready.
     pub(super) fn review(&mut self, waiting: Option<Waiting>) {
         self.is_ready = waiting.is_none();
         // A node that is not ready may miss changes, and a silent watch would hide that.
@@ -97,6 +99,7 @@ impl LocalReads {
         });
     }
 
+    /// Fails all watches that have begun.
     pub(super) fn end_watches(&mut self, error: &Error) {
         for watch in self.watches.drain(..) {
             watch.fail(error.clone());

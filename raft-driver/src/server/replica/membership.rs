@@ -1,9 +1,13 @@
 //! Reconciles Raft's configuration with the [list of members](crate::server::roster), and completes
-//! the calls that wait for that.
+//! the calls that wait for a membership change.
 //!
 //! The list is replicated through the log, and says which nodes should be members. The leader
-//! changes the configuration one step at a time until the two agree. A cluster of bare commands,
-//! whose entries have no envelopes, has no list and admits every node.
+//! changes the configuration one step at a time until the two agree. A [`Change`] edits the list,
+//! and a `Step` edits the configuration, in which a [`Seat`] is a member and a [`Standing`] its
+//! role.
+//!
+//! A cluster of the superseded `Member` API has bare commands, without the [`envelope`] that a
+//! change needs. Such a cluster has no list, and admits every node.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -29,8 +33,9 @@ use crate::server::roster::{Change, Listing, Roster};
 use crate::server::settings::PRIORITY_DEFAULT;
 use crate::server::{Error, Event, Refusal, Waiting};
 
-/// The reasons in [`DriverMessage::Refused`].
+/// A reason in [`DriverMessage::Refused`]: the node is not on the list of members.
 const NOT_LISTED: u8 = 1;
+/// A reason in [`DriverMessage::Refused`]: the configuration cannot be changed to admit the node.
 const BLOCKED: u8 = 2;
 
 #[derive(Default)]
@@ -38,7 +43,7 @@ pub(super) struct Membership {
     /// The list of members. After a restore or a recovery it is at first that of the old cluster.
     pub(super) roster: Roster,
     has_new_addresses: bool,
-    /// The addresses for the first list.
+    /// The addresses that the node was started with. They go into the cluster's first list.
     listed: BTreeMap<NodeId, String>,
     /// Committed changes that have not been carried out yet, each with its term and its call.
     awaited: Vec<(Change, Term, Reply)>,
@@ -54,9 +59,10 @@ pub(super) struct Membership {
     replaced: Vec<(Identity, Instant)>,
     /// The blocked change that was reported last, so that the event is not repeated.
     blocked: Option<(NodeId, ChangeError)>,
+    /// Whether this node has learned that it was removed from the cluster.
     pub(super) is_removed: bool,
-    /// On a host: whether the leader may know this node as another incarnation, although this node
-    /// hears from it.
+    /// On a host of many groups: whether the leader may know this node as another incarnation,
+    /// although this node hears from that leader.
     pub(super) is_in_doubt: bool,
 }
 
@@ -96,8 +102,8 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
     best.map(|(node, _)| node)
 }
 
-/// At the leader: decides whether a change is safe to make now. It is refused if it depends on
-/// members that do not respond, and postponed if they respond but are not ready.
+/// At the leader: decides whether the change in `payload` is safe to make now. It is refused if it
+/// depends on members that do not respond, and postponed if they respond but are not ready.
 pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
     match envelope::change_in(payload) {
         Some((Change::Remove(id) | Change::Demote(id), ..)) => {
@@ -130,8 +136,8 @@ pub(super) fn check_change(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict
     Verdict::Accepted
 }
 
-/// Whether all members can hold more than seven. A learner that was added just now has not said
-/// so yet, and must not make the next addition fail.
+/// Whether all members support a configuration of more than [`MEMBERS_MAX`] members. A learner that
+/// was just added has not announced its limit yet, and must not make the next addition fail.
 fn can_all_hold_more(env: &Env, raft: &Machine) -> bool {
     let can_hold_more = |member: Seat| match raft.members_max(member.identity.node) {
         Some(members_max) => members_max > MEMBERS_MAX,
@@ -156,12 +162,12 @@ impl Membership {
         self.has_new_addresses = true;
     }
 
-    /// The list, if it is that of this cluster.
+    /// The list, unless it is still empty or inherited from the cluster that this one replaces.
     pub(super) fn list(&self, raft: &Machine) -> Option<&Roster> {
         Some(&self.roster).filter(|roster| roster.is_of(raft.group()))
     }
 
-    /// The list that a backup of this cluster is to have.
+    /// The list to store in a backup of this cluster.
     pub(super) fn for_backup(&self, raft: &Machine) -> Roster {
         let members = self.list(raft).into_iter().flat_map(Roster::iter);
         let addresses = members.map(|(node, listing)| (node.value(), &listing.address));
@@ -186,8 +192,8 @@ impl Membership {
         Some(addresses.collect())
     }
 
-    /// Applies a committed change to the list. `own` is its proposal, if this node made it. Returns
-    /// that proposal if it has to be made again.
+    /// Applies a committed change to the list. `own` is the change's proposal, if this node made
+    /// it. Returns that proposal if it has to be proposed again.
     pub(super) fn apply(
         &mut self,
         env: &Env,
@@ -228,7 +234,8 @@ impl Membership {
         self.postponed.iter().map(|(_, proposal)| &proposal.reply)
     }
 
-    /// At the leader: the list, once no earlier leader's change can still be missing from it.
+    /// At the leader: the list, once an entry of the current term has been delivered. Until then,
+    /// the list may lack a change of an earlier leader.
     pub(super) fn current_list(&self, raft: &Machine) -> Option<&Roster> {
         self.list(raft)
             .filter(|_| raft.is_leader() && raft.last_delivered().term == raft.term())
@@ -268,6 +275,7 @@ impl Membership {
 
         let node = newcomer.node;
         let caught_up = env.caught_up_index();
+        // Before the first list exists, the initial members (`founders`) are admitted without one.
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
         let changed = match (self.current_list(raft), find_member(raft, node)) {
@@ -302,7 +310,7 @@ impl Membership {
         }
     }
 
-    /// Whether a configuration change has failed for a lasting reason. If so, reports that once.
+    /// Returns whether `result` is a failure that will not pass by itself, and reports it once.
     fn is_blocked(&mut self, env: &Env, node: NodeId, result: Result<(), ChangeError>) -> bool {
         use ReconfigureError::{NotEstablished, NotLeader, Pending, Transferring};
         let error = match result {
@@ -347,8 +355,8 @@ impl Membership {
     ) {
         let me = raft.identity();
         if raft.is_seated() {
-            // The same incarnation can be added again only by an operator, in a cluster without a
-            // list.
+            // This node is in the configuration. A removed incarnation can be added again only by
+            // an operator, in a cluster without a list.
             self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
         } else if admission.was_admitted() && is_settled(raft) && !raft.is_leader() {
             let is_unlisted = self
@@ -403,7 +411,7 @@ impl Membership {
         // A learner without the current configuration may yet apply an earlier removal, and stop.
         let caught_up = env.caught_up_index().max(raft.configuration_index());
         let caught_up = caught_up.max(LogIndex::new(1));
-        let step = |member: Seat| {
+        let next_step = |member: Seat| {
             let node = member.identity.node;
             let is_voter = member.standing != Standing::Learner;
             match list.get(node).map(|listing| listing.is_voter) {
@@ -419,10 +427,10 @@ impl Membership {
                 Some(_) => None,
             }
         };
-        let mut steps: Vec<(NodeId, Step)> = raft.members().filter_map(step).collect();
+        let mut steps: Vec<(NodeId, Step)> = raft.members().filter_map(next_step).collect();
 
-        // A host may drop several members at once. The silent ones go first, so that the rest keep
-        // a quorum.
+        // Promotions come first. A host of many groups may drop several members at once. It removes
+        // the silent members before the others, so that the rest keep a quorum.
         let goes_last = |node| env.is_hosted() && env.is_heard(raft, node);
         steps.sort_by_key(|(node, step)| (!matches!(step, Step::Promote(_)), goes_last(*node)));
         for (node, step) in steps {
@@ -434,7 +442,8 @@ impl Membership {
             self.is_blocked(env, node, changed);
         }
 
-        // The time for which voters stay loyal to a silent leader is part of the configuration too.
+        // The configuration also holds the stickiness: how long a voter refuses to vote after it
+        // has heard from a leader.
         if raft.stickiness() != env.election_min {
             raft.set_stickiness(env.election_min);
         }

@@ -1,8 +1,12 @@
-//! Builds a replica from its directory: reads the journal, [rebuilds](super::rebuilt) the state,
-//! and restarts the protocol.
+//! Builds a replica from its directory: reads the journal (the write-ahead log),
+//! [rebuilds](super::rebuilt) the state, and restarts the protocol. A runtime first obtains a
+//! [`ReplayedJournal`], and passes it to [`Replica::open`].
 //!
-//! It can also create a cluster, either by *restoring* a backup, or by *recovering* from the
+//! A start can also create a cluster, either by *restoring* a backup, or by *recovering* from the
 //! directory of one survivor of a lost cluster.
+//!
+//! The *seeds* are the nodes that this node was told to contact. A *blank* node has no log and no
+//! cluster yet. The *log window* is the newest part of the log, which is kept in memory.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
@@ -69,8 +73,10 @@ pub(crate) struct Parts {
     pub(crate) settings: Settings,
     /// The seeds and their addresses. A node that joins is not among them.
     pub(crate) listed: BTreeMap<NodeId, String>,
+    /// The length of the longest frame that the node sends.
     pub(crate) frame_bytes: usize,
     pub(crate) mode: StartMode,
+    /// The user's state machine, with its type erased.
     pub(crate) app: Box<dyn App>,
     pub(crate) format: Format,
 }
@@ -78,7 +84,9 @@ pub(crate) struct Parts {
 /// The contents of a journal that has been read.
 pub(crate) struct ReplayedJournal {
     pub(super) journal: Records,
+    /// Where each entry is in the journal.
     pub(super) index: Index,
+    /// The consensus protocol, Raft or Paxos, that has written the records.
     pub(super) engine: Engine,
     /// The protocol's state after replaying the records.
     pub(super) recovered: Box<dyn Stored>,
@@ -119,6 +127,7 @@ impl ReplayedJournal {
         let mut recovered = engine.open(settings.window()).map_err(unusable)?;
         let mut index = Index::default();
         let mut replayed = Ok(());
+        // The position and the number of the previous record.
         let mut last = None;
         journal.recover(|position, record| {
             // The records of one batch share a position, and are numbered within it.
@@ -156,6 +165,7 @@ impl ReplayedJournal {
         })
     }
 
+    /// The protocol's view of the replayed records.
     pub(crate) fn records(&self) -> &dyn Replay {
         self.recovered.records()
     }
@@ -165,6 +175,7 @@ impl ReplayedJournal {
         self.index.cuts().next().is_none()
     }
 
+    /// Like [`records`](Self::records), but `None` if the journal holds no log.
     fn stored(&self) -> Option<&dyn Replay> {
         (!self.is_blank()).then(|| self.records())
     }
@@ -183,8 +194,8 @@ impl ReplayedJournal {
 }
 
 impl Replica {
-    /// Builds a replica, whose clock begins at zero. `seed` must differ at every start. A new
-    /// cluster's first record is durable when this returns.
+    /// Builds a replica, whose clock begins at zero. `seed` seeds its random choices, and must
+    /// differ at every start. A new cluster's first record is durable when this returns.
     pub(crate) fn open(
         parts: Parts,
         storage: &Storage,
@@ -231,6 +242,7 @@ impl Replica {
         };
         let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
         let is_new = replayed.is_new_cluster(&parts.mode, storage)?;
+        // A host of many groups keeps the origin of each group in its catalog, and not in a file.
         let own_files = (!is_hosted).then(|| storage.clone());
         let mut origin = Origin::load(own_files, replayed.stored(), parts.listed)?;
 
@@ -252,20 +264,22 @@ impl Replica {
             state.replay(&replayed, applied)?;
         }
 
+        // Start the protocol: blank, as the first member of a new cluster, or from its journal.
         let is_blank = replayed.is_blank();
         let base = replayed.records().snapshot().last.index;
         let recovered = replayed.recovered;
         let machine = match &parts.mode {
-            // Only the first seed imports the backup, and sends the others the state as it would to
-            // any newcomer. They read their copies just to identify them.
+            // Only the first seed imports the backup. It sends the state to the other seeds as it
+            // would to any new member, and they read their own copies only to identify the backup.
             StartMode::Restore(path) if is_new && seeds.first() != Some(&parts.id) => {
                 let file = backup::read(path, format, |_| Ok(()));
                 origin.note_backup(Some(file.map_err(|error| backup::within(path, &error))?))?;
                 Machine::blank(config, recovered.vacant())
             }
             StartMode::Restore(path) if is_new => {
-                let names = state.import(path);
-                let (file, first) = names.map_err(|error| backup::within(path, &error))?;
+                let imported = state.import(path);
+                // `file` identifies the backup, and `first` is the snapshot that begins the log.
+                let (file, first) = imported.map_err(|error| backup::within(path, &error))?;
                 let raft = recovered.found_after(config.clone(), first, seed);
                 let raft = raft.map_err(unusable)?;
                 origin.note_backup(Some(file))?;
@@ -276,8 +290,8 @@ impl Replica {
                     Machine::Member(raft)
                 } else {
                     // The node may only have lost its disk while its cluster still runs. So it
-                    // stays blank, as in a bootstrap, and the snapshot counts once a record names
-                    // it.
+                    // stays blank until all seeds are known to be blank, as in a bootstrap. The
+                    // imported snapshot is used only once a journal record refers to it.
                     state.snapshot = None;
                     origin.prepared = Some(raft);
                     let spare = replayed.engine.open(settings.window());

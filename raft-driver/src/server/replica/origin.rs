@@ -1,15 +1,15 @@
-//! The file `origin`, which records how this node came into its cluster. A start trusts it over its
-//! arguments.
+//! The file `origin`, which records how this node came into its cluster: by bootstrapping, joining,
+//! restoring a backup, or recovering from a lost cluster. At a restart, the file takes precedence
+//! over the arguments that the node is started with. `open` loads it, and `transitions` updates it.
 //!
-//! The file is stored before the first journal record of that cluster, and counts only if the
-//! journal names the same cluster. Directories of earlier releases have none, and those releases
-//! ignore it.
+//! The file is stored before the first journal record of that cluster, and is valid only if the
+//! journal has the same cluster id. Earlier releases neither write nor read the file.
 //!
 //! A node that restores a backup may only have lost its disk, while its cluster still runs. The
-//! backup cannot show that, because the running cluster may have written the file since its
-//! restore. So the node *listens* before it serves, and stops if any running cluster knows it. A
-//! node that was given a list of members need not stop: it creates the cluster only if all of them
-//! are empty, and otherwise rejoins.
+//! backup cannot show that, because the running cluster may have overwritten the backup since it
+//! was restored. So the node *listens* for a while before it serves, and stops if any running
+//! cluster knows it. A node that was given a list of members need not stop: it creates the cluster
+//! only if all of them have empty directories, and otherwise rejoins.
 
 mod transitions;
 
@@ -63,24 +63,26 @@ enum Began {
     Restoring(Backup),
     /// The node has restored a backup, and no running cluster has contacted it.
     Restored(Backup),
-    /// The node has restored a backup, but this running cluster knows it. It must not start again.
+    /// The node has restored a backup, but the running cluster with this id knows the node. The
+    /// node must not start again.
     Superseded(u64),
     /// The node has created the cluster from its log of a lost one.
     Recovered,
 }
 
-/// One record of the file.
+/// One record of the file: a cluster's id, and how the node came into that cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Fact {
     cluster: u64,
     began: Began,
 }
 
+/// The contents of the file, and the state of a restore that is in progress.
 pub(super) struct Origin {
-    /// `None` on a host of many groups, whose catalog has these facts.
+    /// `None` on a host of many groups, which keeps these facts in its catalog of groups.
     storage: Option<Storage>,
-    /// The contents of the file. The last fact is the current one. During a recovery the lost
-    /// cluster's comes before it, until the journal and the state have moved to the new cluster.
+    /// The contents of the file. The last fact is the current one. During a recovery, the lost
+    /// cluster's fact precedes it until the journal and the state have moved to the new cluster.
     facts: Vec<Fact>,
     /// The addresses in this start's list, and those of the initial members.
     pub(super) addresses: BTreeMap<NodeId, String>,
@@ -89,9 +91,9 @@ pub(super) struct Origin {
     /// The protocol instance of a restored cluster, held back until all listed members have said
     /// that they are empty.
     pub(super) prepared: Option<Box<Machine>>,
-    /// Whether the state holds the backup, but the node has joined a running cluster. A log that
-    /// begins at index 1 must then not be applied to this state. Without a handshake,
-    /// nothing has compared the backups.
+    /// Whether the state holds the backup, but the node has joined a running cluster, whose
+    /// snapshot must replace that state. A log that begins at index 1 must not be applied to it.
+    /// That can happen on a transport without a handshake, where the backups were never compared.
     needs_snapshot: bool,
     /// The backup that the node was first started with.
     backup: Option<Backup>,
@@ -101,6 +103,7 @@ fn invalid_input(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
 
+/// The identity of the backup with this snapshot metadata.
 fn identify(name: Snapshot) -> Backup {
     (name.last.index.value(), name.size, name.checksum)
 }
@@ -116,6 +119,7 @@ fn describe(cluster: u64) -> String {
     format!("{cluster} ({})", ClusterId::new(cluster))
 }
 
+/// The error message for [`Began::Superseded`].
 fn superseded(cluster: u64) -> String {
     format!(
         "the running cluster {} knows this node, which must not create a second cluster from a \
@@ -142,12 +146,12 @@ pub(super) fn is_new_cluster(
     let survivor = records
         .ok_or_else(|| invalid_input(empty.into()))?
         .survivor();
-    let is_done =
+    let is_recovered =
         file::load(storage, RECOVERED)?.is_some_and(|stored| stored == lost.to_le_bytes());
     match survivor.map(|survivor| survivor.group.value()) {
         Ok(group) if group == lost => Ok(true),
         // The node was restarted with the same arguments after its recovery.
-        _ if is_done => Ok(false),
+        _ if is_recovered => Ok(false),
         Ok(group) => Err(invalid_input(format!(
             "it belongs to cluster {}, and not to {}",
             describe(group),
@@ -210,22 +214,28 @@ impl Origin {
         }
     }
 
+    /// How the node came into its current cluster, or `None` if nothing is recorded yet.
     fn began(&self) -> Option<&Began> {
         self.facts.last().map(|fact| &fact.began)
     }
 
+    /// Whether the node has restored a backup, and still listens for a running cluster.
     pub(super) const fn is_listening(&self) -> bool {
         self.held.is_some()
     }
 
-    /// Whether the journal names a recovered cluster, and the start that created it has not ended.
+    /// Whether a recovery has created a new cluster, but the lost cluster's fact is not removed
+    /// yet.
     pub(super) const fn is_recovering(&self) -> bool {
         self.facts.len() > 1
     }
 
-    /// XORs the backup's fingerprint into the stamp of the answer "I am empty too". The sender and
-    /// the receiver both apply it, so the stamp is valid only if their backups match. So the first
-    /// member counts no node with another backup, even on a transport without a handshake.
+    /// Mixes the backup's fingerprint into the stamp of a `BlankToo` answer, by which a node says
+    /// that its directory is empty. Other messages are returned unchanged.
+    ///
+    /// The sender and the receiver both apply this XOR, so the stamp is valid only if their backups
+    /// match. The bootstrap node therefore ignores a node with another backup, even on a transport
+    /// without a handshake.
     pub(super) fn salt<'a>(&self, message: DriverMessage<'a>) -> DriverMessage<'a> {
         match (message, self.backup) {
             (DriverMessage::BlankToo { stamp }, Some(backup)) => DriverMessage::BlankToo {
@@ -235,24 +245,26 @@ impl Origin {
         }
     }
 
+    /// Durably writes all facts to the file.
     fn store(&mut self) -> io::Result<()> {
         let bytes = postcard::to_stdvec(&self.facts).map_err(io::Error::other)?;
         self.store_file(FILE, &bytes)
     }
 
+    /// Durably replaces a file. It does nothing on a host of many groups.
     fn store_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let storage = self.storage.as_mut();
         Ok(storage.map_or(Ok(()), |storage| file::store(storage, name, bytes))?)
     }
 
-    /// Durably replaces all facts with this one.
+    /// Durably replaces all facts with one about `group`.
     fn replace(&mut self, group: GroupId, began: Began) -> io::Result<()> {
         let cluster = group.value();
         self.facts = vec![Fact { cluster, began }];
         self.store()
     }
 
-    /// Refuses the state of another cluster. A state without commands fits any cluster.
+    /// Fails if the state belongs to another cluster. A state without commands fits any cluster.
     pub(super) fn check_owner(&self, app: &dyn App) -> io::Result<()> {
         let owner = app.owner().filter(|_| app.applied_index() != Some(0));
         match owner.map(GroupId::value).zip(self.facts.last()) {
@@ -269,7 +281,8 @@ impl Origin {
         }
     }
 
-    /// A directory with data may be started with `restore` only if it came from that backup.
+    /// Checks a directory that has data and is started with `restore`. Fails unless the data came
+    /// from the backup at `path`. It only warns if the origin is unknown, or the backup is missing.
     pub(super) fn check_backup(&self, path: &Path, format: Format) -> io::Result<()> {
         const GO_BACK: &str = "to go back to it, stop all members and move their directories aside";
         if let None | Some(Began::Unknown) = self.began() {
@@ -379,8 +392,8 @@ impl Origin {
         self.store()
     }
 
-    /// After a restart: selects the fact about the node's cluster, and tells `admission` how far
-    /// the bootstrap had come.
+    /// After a restart: selects the fact about the node's cluster, and tells `admission` whether
+    /// the bootstrap is still in progress.
     pub(super) fn recall(
         &mut self,
         raft: &Machine,

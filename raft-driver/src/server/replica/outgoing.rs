@@ -1,10 +1,12 @@
-//! How a leader catches up members that need entries from before its log window.
+//! How a leader catches up members that need entries from before its *log window*, the newest part
+//! of the log, which is in memory. The replica calls [`Outgoing::serve`] in each turn, and a
+//! [`Fetcher`] reads from the disk in a background job.
 //!
 //! If the journal still has those entries, they are read from there and *lent* to the protocol,
 //! which sends them. Otherwise the member gets a snapshot, followed by the entries after it.
 //!
-//! A transfer keeps its snapshot and the log after it while newer snapshots are made, up to the
-//! limit of [`Store::review`].
+//! While a snapshot is being sent, its file and the log after it are kept even if newer snapshots
+//! are made, up to the limit of [`Store::review`]. A snapshot's `name` is its metadata.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -33,7 +35,8 @@ const LOAN_BYTES_MAX: usize = 4 << 20;
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Outgoing {
-    /// `None` while a job has it. It keeps its task until the result has been sent.
+    /// The worker that reads from the disk. `None` while its job runs. Afterwards it keeps its task
+    /// until the result has been sent.
     fetcher: Option<Box<Fetcher>>,
     /// The protocol's requests for old entries, at most one for each member.
     fetches: VecDeque<Fetch>,
@@ -46,7 +49,8 @@ pub(super) struct Outgoing {
     /// Entries up to this index could not be read or sent, so a member that needs them gets a
     /// snapshot.
     unreadable: LogIndex,
-    /// The member for which the last job has read snapshot chunks. `None` if it has read entries.
+    /// The member for which the last job has read snapshot chunks. `None` if that job has read
+    /// entries.
     last_receiver: Option<NodeId>,
     /// Whether the link is shared with other groups. If so, each job reads only one chunk's worth.
     pub(super) shares_link: bool,
@@ -66,7 +70,7 @@ impl Outgoing {
         }
     }
 
-    /// Frees the buffers if no job or transfer is in progress. Returns whether that is so.
+    /// Frees the buffers unless a job or a transfer is in progress. Returns whether none is.
     pub(super) fn trim(&mut self) -> bool {
         let idle = self.fetcher.as_mut().filter(|_| self.transfers.is_empty());
         idle.map(|fetcher| fetcher.shrink()).is_some()
@@ -83,6 +87,7 @@ impl Outgoing {
         Some((transfer.acknowledged, transfer.name.size))
     }
 
+    /// The acknowledged bytes of all transfers together.
     pub(super) fn acknowledged_bytes(&self) -> u64 {
         self.transfers
             .values()
@@ -90,16 +95,18 @@ impl Outgoing {
             .sum()
     }
 
+    /// Asks for a snapshot transfer to this member. The next call of `serve` begins it.
     pub(super) fn want_snapshot(&mut self, to: NodeId) {
         self.needing_snapshot.insert(to);
     }
 
+    /// Takes the fetcher back from its finished job.
     pub(super) fn handle_done(&mut self, fetcher: Box<Fetcher>) {
         self.fetcher = Some(fetcher);
     }
 
-    /// Checks whether a frame acknowledges snapshot chunks. Call it before the protocol handles the
-    /// frame.
+    /// Advances the sender's transfer if the frame acknowledges snapshot chunks. Call it before the
+    /// protocol handles the frame.
     pub(super) fn note_frame(&mut self, env: &Env, raft: &Machine, from: NodeId, frame: &[u8]) {
         if let Some(transfer) = self.transfers.get_mut(&from)
             && let Some(stored) = raft.stored_bytes(frame, &transfer.name)
@@ -115,8 +122,10 @@ impl Outgoing {
         }
     }
 
-    /// Ends transfers that are done or obsolete. Returns the index after which the log is needed.
+    /// Ends transfers that are done or obsolete. Returns the index after which members still need
+    /// the log, or `u64::MAX` if no member needs it.
     pub(super) fn review(&mut self, env: &mut Env, raft: &Machine, store: &Store) -> LogIndex {
+        // The log on disk begins after this index.
         let start = store.index.start().index;
         if mem::replace(&mut self.term, raft.term()) != raft.term() {
             self.transfers.clear();
@@ -204,8 +213,8 @@ impl Outgoing {
     }
 
     /// Begins a transfer of a snapshot that reaches at least `first`, or asks the store to make
-    /// one. The protocol repeats its request with each heartbeat, so the member need not be
-    /// remembered meanwhile.
+    /// such a snapshot. The protocol repeats its request with each heartbeat, so the member need
+    /// not be remembered meanwhile.
     fn begin(&mut self, env: &Env, raft: &Machine, store: &mut Store, to: NodeId, first: LogIndex) {
         let Some(matched) = raft
             .matched(to)
@@ -214,6 +223,8 @@ impl Outgoing {
             return;
         };
 
+        // The journal record that compacted the log at the snapshot, its cut, has the
+        // configuration.
         let name = store.sendable(first.max(matched.next()));
         let Some((name, cut)) =
             name.and_then(|name| Some((name, store.index.cut(name.last.index)?)))
@@ -248,6 +259,7 @@ impl Outgoing {
             .filter_map(|(to, transfer)| Some((*to, transfer.name, transfer.poll_range(chunks)?)));
         let range = ranges.min_by_key(|(to, ..)| Some(*to) <= self.last_receiver);
 
+        // Entries are read if no chunks are ready, or if the last job has read chunks.
         let next_fetch = self
             .fetches
             .iter()
@@ -283,6 +295,7 @@ impl Outgoing {
     ) {
         match (fetcher.task.take(), &fetcher.result) {
             (Some(Task::Entries(fetch, _)), Ok(prev)) => {
+                // The protocol may have repeated this request while the job ran.
                 self.fetches
                     .retain(|other| (other.to(), other.after()) != (fetch.to(), fetch.after()));
 
@@ -335,14 +348,15 @@ impl Outgoing {
                 } else if send_chunks(env, raft, link, (to, transfer), offset, &fetcher.bytes) {
                     return;
                 }
+                // The read has failed, or the protocol wants no more chunks.
                 self.transfers.remove(&to);
             }
             (None, _) => {}
         }
     }
 
-    /// Reports damage, and stops serving the entries of this fetch, so that a snapshot is sent
-    /// instead.
+    /// Reports damage, and marks the entries of this fetch as unreadable, so that the member gets a
+    /// snapshot instead.
     fn give_up_log(&mut self, env: &Env, fetch: &Fetch, why: String) {
         self.unreadable = self.unreadable.max(fetch.last());
         env.report(Event::StorageDamaged(why));

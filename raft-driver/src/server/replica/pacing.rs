@@ -1,11 +1,14 @@
-//! Sends Raft's frames, except to members whose link is busy.
+//! Decides when the protocol's frames are sent. In each turn of the event loop, [`Replica::pace`]
+//! chooses the members to skip, such as those whose link is busy, and [`Replica::transmit`] sends
+//! to all others.
 //!
 //! When a leader has committed all of its log, it briefly delays the new commit index, to send it
 //! with the next append. With one client, that saves each follower a wake-up per command.
 //!
 //! On a slow link, one frame can take longer than an election timeout. So votes, heartbeats and
-//! acknowledgements overtake entries, a transfer that advances counts as a sign of life, and the
-//! protocol is told not to retransmit data that is still in flight.
+//! acknowledgements overtake entries, and the protocol is told not to retransmit data that is still
+//! in flight. The transport also reports each *contact*: progress in the transfer of a long frame,
+//! which shows that the peer is alive.
 
 use std::mem;
 
@@ -20,9 +23,11 @@ use crate::server::prelude::*;
 
 /// How long a new commit index waits for the next append, if no follower waits for it.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
-/// A link with a larger backlog is congested. A smaller one may only await its receipt.
+/// A link with a larger backlog is congested. A smaller backlog may have been delivered already,
+/// and only not be acknowledged yet.
 const CONGESTED_BYTES: usize = 64 << 10;
 
+/// Whether a frame for this node would queue behind much other data.
 pub(super) fn is_congested(link: &dyn Link, to: NodeId) -> bool {
     link.backlog(to) > CONGESTED_BYTES || link.is_delayed(to)
 }
@@ -94,7 +99,8 @@ impl Replica {
         }
     }
 
-    /// Tells the protocol which transfers are in progress.
+    /// Tells the protocol which peers have had contact lately and, at the leader, which links have
+    /// a backlog.
     fn review_links(&mut self, link: &dyn Link) {
         let pacing = &mut self.pacing;
         let env = &self.env;
@@ -102,17 +108,18 @@ impl Replica {
             return;
         };
 
-        let half = env.election_min.saturating_div(2);
-        if let contacts @ [_, ..] = pacing.contacts.since(env.now.saturating_sub(half)) {
+        let oldest = env.now.saturating_sub(env.election_min.saturating_div(2));
+        if let contacts @ [_, ..] = pacing.contacts.since(oldest) {
             raft.handle_contacts(contacts);
         }
         if !raft.is_leader() {
             return;
         }
 
-        // Followers that know of no lease can elect a successor early if this process ends. With
-        // lease reads the call does nothing.
+        // Tell the followers that this leader takes no read lease, so that they can elect a
+        // successor early if this process ends. With lease reads the call does nothing.
         raft.waive_lease();
+
         for node in raft.members().map(|member| member.identity.node) {
             if is_congested(link, node) {
                 pacing.congestions.note(node, env.now);
@@ -176,8 +183,8 @@ impl Replica {
         let skipped = &mut self.pacing.skipped;
         let mut has_sent_long_frame = false;
 
-        // Congested members get a special heartbeat. The response to an ordinary one would cause
-        // the entries to be sent again while they are still being stored.
+        // Congested members get a special heartbeat that overtakes the backlog. The response to an
+        // ordinary heartbeat would make the leader resend entries that the member is still storing.
         let oldest = env.now.saturating_sub(env.election_min);
         for &(to, _) in self.pacing.congestions.since(oldest) {
             if let Some(frame) = raft.poll_overtaking_heartbeat(to, &mut env.frame) {
@@ -193,12 +200,15 @@ impl Replica {
                 // compacted and has no data. `Outgoing` sends a real one.
                 self.outgoing.want_snapshot(draft.to());
             } else if let Some(frame) = draft.fill(0, &[]) {
+                // Any other frame needs no snapshot data, so its draft was completed with none.
                 env.counters.sent_bytes += frame.bytes.len() as u64;
                 if is_congested(link, frame.to) && raft.may_overtake(frame.bytes) {
                     link.send_urgent(frame.to, frame.bytes);
                 } else {
                     link.send(frame.to, frame.bytes);
                 }
+
+                // Only a long frame is likely to have filled the link.
                 let is_long = frame.bytes.len() > 1024;
                 has_sent_long_frame |= is_long;
                 if is_long && link.is_busy(frame.to) {

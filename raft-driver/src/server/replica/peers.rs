@@ -1,8 +1,11 @@
-//! The status summaries that members exchange, once per election timeout and on every change.
+//! The status summaries that members send to each other, once per election timeout and on every
+//! change. They travel beside the consensus protocol. The checks of health, the priorities for
+//! leadership and the comparison of states all read them through [`Env::summary`].
 //!
-//! The message is `11 | postcard | unheard members | priority`. Empty fields at the end are left
-//! out, and later releases may append more. The release at commit 14c6d6c0 drops it and sends none,
-//! so a member without a summary may be down, or may run that release.
+//! A message is the byte [`KIND`], then a [`Summary`] encoded by postcard, then its fields
+//! `unheard` and `priority`. Those two are left out if they are empty and nothing follows, and
+//! later releases may append more. Release 14c6d6c0 (releases are named by their commits) drops
+//! summaries and sends none, so a member without a summary may be down, or may run that release.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -26,11 +29,13 @@ pub(super) const KIND: u8 = 11;
 /// A member's report of its own status.
 #[derive(Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
+    /// The id of the member's cluster.
     cluster: u64,
-    /// The member's [`Peers::stored`].
+    /// The index up to which the member has applied and stored the log: its [`Peers::stored`].
     pub(super) applied: u64,
     /// The [`VERSION`](crate::server::StateMachine::VERSION) of its state machine.
     pub(super) version: u8,
+    /// Whether it can serve calls.
     pub(super) is_ready: bool,
     /// The longest payload that its log window accepts, or zero if it does not know yet.
     payload_bytes_max: u64,
@@ -38,14 +43,16 @@ pub(super) struct Summary {
     pub(super) digested: Digested,
     /// Whether it is computing a later digest.
     pub(super) is_digesting: bool,
-    /// The [bits](bit_of) of the members whose summaries it lacks. Commit 639d299d sends none.
+    /// The set of members from which it has no current summary, with one [bit](bit_of) for each.
+    /// Release 639d299d does not send this field.
     #[serde(skip)]
     pub(super) unheard: u64,
-    /// Its priority, once it is [steady](super::preference).
+    /// Its priority for leadership, once it [has been ready for a while](super::preference).
     #[serde(skip)]
     pub(super) priority: Option<u8>,
 }
 
+/// The summaries that this node has received, and the state for sending its own.
 #[derive(Default)]
 pub(super) struct Peers {
     /// Each member's latest summary, and when it arrived.
@@ -55,9 +62,10 @@ pub(super) struct Peers {
     /// An applied index that the journal has kept up with. Paxos applies entries before it has
     /// stored them, so the applied index alone would hide a disk that hangs.
     pub(super) stored: LogIndex,
-    /// The applied index at the last review, and the number of journal writes until then.
+    /// The applied index and the number of journal writes at the last call of `review_stored`.
     reviewed: (LogIndex, u64),
-    /// A probe may be waiting to hear that this node has reached this index.
+    /// A [health probe](super::soundness) at another member may be waiting to hear that this node
+    /// has reached this index.
     pub(super) awaited: LogIndex,
 }
 
@@ -132,8 +140,8 @@ impl Replica {
         let peers = &mut self.env.peers;
         let (applied_before, writes_before) = mem::replace(&mut peers.reviewed, (applied, writes));
 
-        // An idle journal has kept up. A busy one that has finished a write since the last review
-        // is credited with the index of that review.
+        // `store.log` is present while no write runs, and an idle journal has kept up. A busy one
+        // that has finished a write since the last call is credited with the index of that call.
         if self.store.log.is_some() {
             peers.stored = applied;
         } else if writes > writes_before {
@@ -148,7 +156,8 @@ impl Replica {
             && others(raft).any(|node| node == from)
         {
             let env = &mut self.env;
-            // A member forgets its digest when it restarts, but a difference is still there.
+            // A member forgets its digest when it restarts. Keep the earlier digest, because a
+            // restart does not cure a state that differs.
             if let Some(earlier) = env.peers.latest(from)
                 && (summary.digested, summary.version) == (Digested::default(), earlier.version)
             {
@@ -198,6 +207,7 @@ impl Replica {
         if sent.applied >= env.peers.awaited.value() {
             sent.applied = summary.applied;
         }
+        // An unchanged summary is repeated only when it is due, and never in a quiescent group.
         if mem::replace(sent, summary) == summary && (env.now < *due || raft.is_quiet()) {
             return;
         }

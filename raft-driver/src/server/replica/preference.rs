@@ -8,6 +8,9 @@
 //! A member is steady when it has been ready for a while. It withdraws its priority after an outage,
 //! and when it loses the leadership against its will. The others double the wait with each further
 //! withdrawal, so a member that keeps failing causes no flapping, even if it restarts each time.
+//!
+//! The priority in a member's summaries is called its *offer*. The replica calls
+//! [`Replica::review_preference`] about once per heartbeat.
 
 use std::collections::BTreeMap;
 
@@ -25,45 +28,51 @@ use crate::server::roster::Roster;
 
 /// A member is steady after this many of the longest election timeouts.
 const STEADY_TIMEOUTS: u64 = 10;
-/// How often the wait doubles at most.
+/// The most times that the wait for a steady member is doubled.
 const DOUBLINGS_MAX: u32 = 5;
 
+/// Tracks whether this node and the other voters are steady.
 #[derive(Default)]
 pub(super) struct Preference {
     /// When this node started, was last out of service, or lost the leadership.
     disturbed: Instant,
+    /// When this node was last seen ready to serve calls.
     last_ready: Instant,
     /// Whether this node led at the last review, and was not handing over.
     was_leader: bool,
-    /// This node begins no transfer before this instant. So an operator's transfer stands.
+    /// This node begins no transfer before this instant, so that it does not undo an operator's
+    /// transfer at once.
     held_until: Instant,
-    /// The term and the time of this node's last transfer. One that fails holds up commands, so it
-    /// is not repeated soon.
+    /// The term and the time of this node's last transfer. A transfer that fails delays commands,
+    /// so it is not repeated soon.
     tried: Option<(Term, Instant)>,
     offers: BTreeMap<NodeId, Offer>,
 }
 
-/// The course of another voter's priority in its summaries.
+/// The history of another voter's offer.
 #[derive(Default)]
 struct Offer {
-    /// Since when the summaries have had it.
+    /// Since when the voter's summaries have carried its priority. `None` while they do not.
     since: Option<Instant>,
-    /// How often it was withdrawn lately.
+    /// How often the voter has withdrawn its offer lately.
     withdrawals: u32,
 }
 
 impl Offer {
+    /// Updates the history. `is_made` says whether the voter's current summary has a priority.
     fn observe(&mut self, env: &Env, is_made: bool) {
         if is_made {
             self.since.get_or_insert(env.now);
         } else if let Some(since) = self.since.take() {
+            // An offer that has lasted twice the longest wait clears the earlier withdrawals.
             let has_lasted = env.since(since) > steady_time(env, DOUBLINGS_MAX + 1);
             let earlier = if has_lasted { 0 } else { self.withdrawals };
             self.withdrawals = earlier.min(DOUBLINGS_MAX) + 1;
         }
     }
 
-    /// Whether it has stood for long enough. The voter itself has waited before it made the offer.
+    /// Whether the offer has lasted long enough to act on it. The voter has already waited the
+    /// basic time before it made the offer, so only the rest is required here.
     fn is_due(&self, env: &Env) -> bool {
         let wait = steady_time(env, self.withdrawals.saturating_sub(1));
         let rest = wait.saturating_sub(steady_time(env, 0));
@@ -71,6 +80,7 @@ impl Offer {
     }
 }
 
+/// How long a member must be ready to count as steady, with the basic time doubled this often.
 fn steady_time(env: &Env, doublings: u32) -> Duration {
     env.election_max
         .saturating_mul(STEADY_TIMEOUTS << doublings)
@@ -83,6 +93,7 @@ impl Preference {
         (is_steady && !env.is_hosted()).then_some(env.settings.priority)
     }
 
+    /// Records disturbances of this node, and the offers of the voters.
     fn observe(&mut self, env: &Env, raft: &Machine, is_ready: bool) {
         if is_ready {
             self.last_ready = env.now;
@@ -108,13 +119,15 @@ impl Preference {
 
     /// At the leader: the best voter whose priority is above this node's, and that could lead now.
     fn preferred(&self, env: &Env, raft: &Machine, list: &Roster) -> Option<NodeId> {
-        // The previous leader may have died just now, and still look sound. It lacks this term.
+        // The previous leader may have died just now, and still look healthy. It has no entry of
+        // the current term, so require one.
         let caught_up = env.caught_up_index().max(list.terms.latest_start()?);
         let rank = |node| {
             let summary = env.summary(node)?;
             let priority = summary.priority?;
-            (priority > env.settings.priority && self.offers.get(&node)?.is_due(env))
-                .then_some(())?;
+            if priority <= env.settings.priority || !self.offers.get(&node)?.is_due(env) {
+                return None;
+            }
 
             // A voter that hears fewer voters than this node does would be the worse leader.
             let heard = voters(raft).filter(|voter| env.is_heard(raft, *voter));
@@ -144,13 +157,15 @@ impl Replica {
         if self.closing.is_some() {
             preference.disturbed = env.now;
         }
+        // An operator has asked for a transfer. Losing the leadership to it is no disturbance.
         if self.membership.transfer.is_some() {
             preference.held_until = env.now.saturating_add(steady_time(env, 0));
             preference.was_leader = false;
         }
 
         let is_recent = |(term, at)| term == raft.term() && env.since(at) < steady_time(env, 0);
-        // With the current list, this node has delivered any transfer that made it the leader.
+        // `current_list` is `Some` only once this node has delivered all entries of earlier terms,
+        // so `held_until` reflects any operator's transfer that made this node the leader.
         if is_ready
             && preference.was_leader
             && env.now >= preference.held_until

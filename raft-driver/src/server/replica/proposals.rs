@@ -9,6 +9,11 @@
 //!
 //! For the last rule, a node must recognise its own entries, which it does by the tag in their
 //! envelope. Bare commands have no envelope, and end as unknown instead.
+//!
+//! The replica calls [`Proposals::dispatch`] in each turn, and [`Proposals::decide`] when the
+//! protocol *delivers* a committed command. A [`Bundle`] holds several commands that are proposed
+//! together. The [`envelope`] is the header of a command's payload. Only the superseded `Member`
+//! API writes bare commands.
 
 mod memory;
 mod sending;
@@ -48,7 +53,9 @@ pub(super) struct Proposal {
 
 /// Commands that wait to be proposed or forwarded.
 enum Queued {
+    /// A command of a caller on this node.
     Local(Proposal),
+    /// Several commands of callers on this node, in one buffer.
     Bundle(Bundle),
     /// On the leader: another member's command, with its sender and the sender's number for it.
     Forwarded(NodeId, Number, Vec<u8>),
@@ -65,9 +72,11 @@ pub(super) struct Proposals {
     /// Forwarded commands whose index is not known yet, by sequence number. Each has the term of
     /// the leader that it was sent to.
     sent: BTreeMap<u64, (Term, Proposal)>,
+    /// The accounted size of the commands in `sent`.
     sent_bytes: usize,
     /// Commands that a leader has appended to its log, sorted by index.
     proposed: VecDeque<(EntryId, Proposal)>,
+    /// The bundles that this leader has appended to its log.
     pub(super) bundles: Bundles,
     /// A random number whose low half identifies this start of the node. A command's tag is the
     /// nonce plus its sequence number.
@@ -81,7 +90,9 @@ pub(super) struct Proposals {
     /// When the unanswered commands are next retransmitted, and the number of retransmissions in a
     /// row so far.
     repeat: Option<(Instant, u32)>,
+    /// On the leader: the answers to forwarded commands, so that none is proposed twice.
     forwarded: Forwarded,
+    /// On the leader: the source of the timestamps in commands.
     clock: LeaderClock,
     /// The index of the last forwarded command that this node has proposed.
     pub(super) last_forwarded: LogIndex,
@@ -120,12 +131,13 @@ impl Proposals {
         self.retries.extend(open);
     }
 
+    /// When the pause in forwarding ends, or else when the next retransmission is due.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.paused_until.or(self.repeat.map(|(at, _)| at))
     }
 
-    /// Proposes or forwards the queued commands. Returns whether the log window is too full for the
-    /// next one.
+    /// Proposes or forwards the queued commands. Returns whether the log window, the part of the
+    /// log in memory, is too full for the next one.
     ///
     /// `is_open` is false while the cluster is bootstrapping, and commands then stay queued.
     pub(super) fn dispatch(
@@ -184,7 +196,7 @@ impl Proposals {
             // `caller` is `Ok` with a local call, or `Err` with a forwarded command's sender and
             // number.
             let (mut bytes, caller) = match queued {
-                // Its call has ended with an error that promises that it had no effect.
+                // The call has already failed, and its caller was told that it had no effect.
                 Queued::Local(proposal) if !proposal.reply.enter(Phase::Sent) => continue,
                 Queued::Local(Proposal { bytes, reply }) => (bytes, Ok(reply)),
                 Queued::Forwarded(from, number, bytes) => (bytes, Err((from, number))),
@@ -206,6 +218,7 @@ impl Proposals {
             }
 
             let fits = bytes.len() <= env.payload_bytes_max(raft);
+            // The first element is `None` if the command is too long to be proposed.
             match (fits.then(|| raft.propose(&bytes)), caller) {
                 (Some(Ok(id)), Ok(reply)) => self.wait_for(id, Proposal { bytes, reply }),
                 // Nothing was appended, so the command keeps its position in the queue.
@@ -263,6 +276,7 @@ impl Proposals {
         else {
             return;
         };
+        // Only a cluster of bare commands sends messages without a group id.
         let is_ours = group.map_or(!env.format.has_envelopes, |group| group == raft.group());
         if !is_ours || !raft.members().any(|member| member.identity.node == from) {
             return;
@@ -302,7 +316,7 @@ impl Proposals {
     }
 
     /// Tells a sender at which index its command was appended, and remembers that answer for
-    /// retransmissions.
+    /// retransmissions. The index may also be [`REFUSED`] or [`FORGOTTEN`].
     fn answer(
         &mut self,
         env: &mut Env,
@@ -319,7 +333,7 @@ impl Proposals {
     }
 
     /// The first index whose entry must go through [`decide`](Self::decide), and so cannot be
-    /// delivered as part of a run.
+    /// delivered on the [fast path](super::runs). It is `u64::MAX` if there is no such entry.
     pub(super) fn first_awaited(&self) -> LogIndex {
         if self.sent.is_empty() {
             self.proposed
@@ -337,8 +351,8 @@ impl Proposals {
         let is_due = |id: EntryId| id.index <= last.index || id.term < last.term;
         if self.bundles.first().is_some_and(is_due) {
             while let Some(commands) = self.bundles.split_first() {
-                let singly = |(id, bytes, reply)| (id, Proposal { bytes, reply });
-                self.proposed.extend(commands.into_iter().map(singly));
+                let to_proposal = |(id, bytes, reply)| (id, Proposal { bytes, reply });
+                self.proposed.extend(commands.into_iter().map(to_proposal));
             }
             self.proposed
                 .make_contiguous()
@@ -376,7 +390,7 @@ impl Proposals {
         self.split_due(EntryId::new(delivered, raft.term()));
         while let Some((_, proposal)) = self.proposed.pop_front_if(|(id, _)| id.index <= delivered)
         {
-            // A witness is given no commands, so its own may have been committed unnoticed.
+            // A witness stores no payloads, so it cannot see whether its command was committed.
             if raft.is_witness() {
                 proposal.reply.fail(Error::Unknown);
             } else {
@@ -384,6 +398,7 @@ impl Proposals {
             }
         }
 
+        // The rest is needed only until an entry of the current term has been delivered.
         if self.delivered_term == raft.term() {
             return;
         }

@@ -5,6 +5,9 @@
 //! assumed to grow by no more than the log does. When that estimate reaches the limit, an early
 //! snapshot measures the state. If the estimate gets far beyond the limit, commands wait for that
 //! snapshot.
+//!
+//! The store owns the [`Quota`], and sets a flag while the state may be full. The handles then
+//! submit commands that free no space as `Request::AboveQuota`, and those are *held* here.
 
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -24,7 +27,9 @@ use crate::server::{Error, Settings, envelope};
 /// whole block of the journal, so a small log says little about the state.
 const UNMEASURED_BYTES_MIN: u64 = 1 << 20;
 
+/// The known size of the state, its limit, and the commands that wait for a measurement.
 pub(super) struct Quota {
+    /// The limit, if one is set.
     bytes_max: Option<u64>,
     /// The size that the state reports, if it does.
     pub(super) reported: Option<u64>,
@@ -33,10 +38,12 @@ pub(super) struct Quota {
     /// While the state exceeds the limit: the earliest time for another snapshot that only measures
     /// it.
     next_measurement: Instant,
-    /// When the idempotency keys in a snapshot that exceeds the limit have expired.
+    /// While the last snapshot exceeds the limit: when the idempotency keys in it will have
+    /// expired.
     keys_expiry: Option<Instant>,
     /// Commands that free no space. They wait here until it is known whether the state is full.
     held: Vec<(Vec<u8>, Reply)>,
+    /// The accounted size of the commands in `held`.
     held_bytes: usize,
 }
 
@@ -88,11 +95,13 @@ impl Quota {
         self.reported.unwrap_or(self.saved)
     }
 
+    /// Records the size of a snapshot that holds the state.
     pub(super) fn note_snapshot(&mut self, bytes: u64, next_measurement: Instant) {
         self.saved = bytes;
         self.next_measurement = next_measurement;
     }
 
+    /// Whether the reported or last measured size is above the limit.
     pub(super) fn is_exceeded(&self) -> bool {
         self.bytes_max.is_some_and(|max| self.state_bytes() > max)
     }
@@ -110,7 +119,8 @@ impl Quota {
                 // Only another snapshot can show that the state has shrunk.
                 env.now >= self.next_measurement
             } else {
-                // The minimum keeps a state just below its limit from being saved constantly.
+                // The log may have filled the remaining room. Waiting for at least an eighth of the
+                // limit keeps a state just below its limit from being saved constantly.
                 log_bytes > (max - self.saved).max(max / 8)
             }
         })
@@ -131,7 +141,8 @@ impl Quota {
         self.keys_expiry.take_if(|at| *at <= env.now).is_some()
     }
 
-    /// Whether the state exceeds its limit, or may be far beyond it.
+    /// Whether the state exceeds its limit, or may be far beyond it. `log_bytes` returns the size
+    /// of the log since the last snapshot.
     pub(super) fn may_be_full(&self, log_bytes: impl FnOnce() -> u64) -> bool {
         let is_far_beyond = |max: u64| {
             let slack = (max / 2).max(UNMEASURED_BYTES_MIN);
@@ -158,7 +169,8 @@ impl Replica {
             }
             self.env.shared.refused.fetch_add(1, Ordering::Relaxed);
             match envelope::key_in(&payload) {
-                // An earlier attempt may have been applied. Only a linearizable read can tell.
+                // An earlier attempt with this idempotency key may have been applied, and then its
+                // answer is due. Only a linearizable read can tell.
                 Some(key) => {
                     self.pacing.is_urgent = true;
                     self.reads.push(StateAccess::Key(key.into()), reply);

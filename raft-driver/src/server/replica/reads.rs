@@ -1,8 +1,12 @@
 //! Linearizable reads, by Raft's ReadIndex protocol or by the leader's lease.
 //!
-//! All reads that arrive in one turn of the event loop share one ticket, which the protocol
-//! confirms with a majority. A follower also *probes*: it takes a ticket without any read, to learn
-//! whether it is [up to date](super::health).
+//! All reads that arrive in one turn of the event loop share one *ticket*, which is one request to
+//! the protocol to confirm the commit index with a majority. [`Reads::begin`] takes the ticket, and
+//! [`Reads::finish`] passes confirmed reads to the job that owns the state.
+//!
+//! A follower also *probes*: it takes a ticket without any read, to learn whether it is [up to
+//! date](super::health). Clusters of the superseded `Member` API, whose entries have no envelopes,
+//! do not probe.
 
 use std::mem;
 
@@ -15,6 +19,7 @@ use crate::server::applier::{Batch, Item, StateAccess};
 use crate::server::call::Reply;
 use crate::server::prelude::*;
 
+/// The linearizable reads of this node that are not confirmed yet.
 #[derive(Default)]
 pub(super) struct Reads {
     /// Reads without a ticket. Every turn tries to get one for them.
@@ -28,7 +33,7 @@ pub(super) struct Reads {
     pub(super) probe_delay: Duration,
 }
 
-/// A ticket, and the reads that share it. A probe has none.
+/// A ticket, and the reads that share it. A probe has no reads.
 struct Round {
     ticket: ReadTicket,
     began: Instant,
@@ -51,8 +56,8 @@ impl Reads {
         env.election_max.saturating_add(self.probe_delay)
     }
 
-    /// Keeps an earlier confirmation current while the group is quiescent. That is safe because a
-    /// follower is quiescent only while it has the leader's whole log.
+    /// Keeps an earlier confirmation current while the group is quiescent, and sends no heartbeats.
+    /// That is safe because a follower is quiescent only while it has the leader's whole log.
     pub(super) fn note_quiet(&mut self, now: Instant) {
         self.confirmed = self.confirmed.map(|_| now);
     }
@@ -88,8 +93,8 @@ impl Reads {
         }
     }
 
-    /// Queues confirmed reads in `batch`, behind all delivered commands. Other reads wait for a new
-    /// ticket. Returns whether any ticket has ended.
+    /// Queues confirmed reads in `batch`, behind all delivered commands. Reads whose ticket has
+    /// failed wait for a new one. Returns whether any ticket has ended.
     pub(super) fn finish(&mut self, env: &mut Env, raft: &mut Machine, batch: &mut Batch) -> bool {
         let mut has_ended = false;
         while let Some(outcome) = raft.poll_read() {
@@ -99,8 +104,9 @@ impl Reads {
                 .extract_if(.., |round| round.ticket == outcome.ticket());
             for round in ended {
                 match outcome {
-                    // A lease needs no second look at the clock. It has held at an instant after
-                    // the calls began, and the state only gains committed commands from then on.
+                    // `valid_until` is set for a read under a lease, and need not be checked. The
+                    // lease has held at an instant after the calls began, and the state only gains
+                    // committed commands from then on.
                     ReadOutcome::Ready { valid_until, .. } if raft.has_matched_leader() => {
                         if valid_until.is_some() {
                             env.counters.lease_reads += round.reads.len() as u64;

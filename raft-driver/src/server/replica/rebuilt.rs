@@ -1,6 +1,11 @@
 //! Rebuilds the state when a node starts: from its snapshot and log, or from a backup.
 //!
-//! This happens before the event loop runs, so commands are applied directly, without jobs.
+//! `Replica::open` calls this before the event loop runs, so commands are applied directly, and not
+//! in background jobs. The state is brought up to the start of the *log window*, the part of the
+//! log that the protocol keeps in memory and delivers itself.
+//!
+//! A [*cut*](crate::server::storage::index) is a journal record at which that window was compacted.
+//! A snapshot's `name` is its metadata, from which the name of its file is derived.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -36,7 +41,7 @@ pub(super) struct StateRebuilder {
 }
 
 impl StateRebuilder {
-    /// Restores the newest snapshot that the journal names, and returns its last index.
+    /// Restores the newest snapshot that the journal refers to, and returns its last index.
     pub(super) fn load(&mut self, index: &Index) -> io::Result<LogIndex> {
         let files: Vec<_> = self
             .storage
@@ -79,7 +84,8 @@ impl StateRebuilder {
 
     /// Restores a snapshot file. `applied` is the index that a state on disk already contains.
     ///
-    /// Returns the unapplied commands of a salvaged backup. Other snapshots have none.
+    /// Returns the *tail* of a salvaged backup: the commands that its node had stored but not
+    /// applied. Other snapshots have no tail.
     fn restore(
         &mut self,
         last: EntryId,
@@ -117,6 +123,7 @@ impl StateRebuilder {
         let base = replayed.records().snapshot().last.index;
         let mut fetcher = Fetcher::new(replayed.journal.clone(), replayed.engine);
         while applied < base {
+            // Read about 4 MiB at a time, to bound the memory.
             fetcher.read_entries(&replayed.index.plan(applied, base, 4 << 20))?;
             let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
             self.apply(entries.inspect(|entry| applied = entry.id.index))?;
@@ -150,9 +157,9 @@ impl StateRebuilder {
 
     /// Restarts the protocol after the last command that a state on disk contains.
     ///
-    /// Those commands are committed, though the journal may not say so. A leader that waited for a
-    /// majority to confirm them could not freeze its state for the very member that it needs for
-    /// that majority.
+    /// Those commands are committed, though the journal may not say so. Waiting for a majority to
+    /// confirm them could deadlock: a leader can snapshot its state only once they are delivered,
+    /// and the member that completes the majority may need that snapshot first.
     pub(super) fn resume(
         &mut self,
         config: Config,
@@ -160,7 +167,7 @@ impl StateRebuilder {
         seed: u64,
     ) -> io::Result<Box<dyn Hosted>> {
         let base = recovered.records().snapshot().last.index;
-        // `build` refuses a state that is ahead of the log.
+        // Clamp to the end of the log. `Replica::build` then refuses a state that is ahead of it.
         let last = recovered
             .records()
             .survivor()
@@ -177,8 +184,9 @@ impl StateRebuilder {
         Ok(raft)
     }
 
-    /// Copies a backup into the directory, and restores the state from the copy. Returns the name
-    /// of the backup, and the name of the snapshot with which the new log begins.
+    /// Copies a backup into the directory, and restores the state from the copy. Returns the
+    /// metadata of the backup, and that of the snapshot with which the new log begins. The two
+    /// differ if the backup has a tail.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<(Snapshot, Snapshot)> {
         let copy = backup::copy(path, self.format, &mut self.storage)?;
         let tail = self.restore(copy.last, copy.checksum, None);
@@ -193,7 +201,7 @@ impl StateRebuilder {
     }
 
     /// Applies the unapplied commands of a salvaged backup, and saves the result as a new snapshot.
-    /// Returns its name, or `copy` if there are no such commands.
+    /// Returns that snapshot's metadata, or `copy` if there are no such commands.
     fn apply_tail(&mut self, copy: Snapshot, tail: &[Unapplied]) -> io::Result<Snapshot> {
         let Some(last) = tail.last().map(|command| command.entry().id) else {
             return Ok(copy);

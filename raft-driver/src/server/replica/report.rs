@@ -1,6 +1,8 @@
 //! Computes the node's status, including why it cannot serve calls, and reports changes as events.
 //!
-//! The status is published in each *review*, the replica's periodic housekeeping.
+//! The status is published in each *review*, the replica's periodic housekeeping, and the handles
+//! read it from there. A *seed* is a node that this one was told to contact at its start. The
+//! *list* is the [replicated list of members](crate::server::roster).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -25,8 +27,9 @@ pub(super) const REVIEW_INTERVAL_MAX: Duration = Duration::from_millis(100);
 /// this long.
 const SEED_SILENCE_MIN: Duration = Duration::from_secs(2);
 
-/// The index of the configuration, whether it is committed, and whether this node is established
-/// as the leader. Raft has no event for the last two.
+/// The index of the configuration, whether it is committed, and whether this node is a leader that
+/// has committed an entry of its term. Raft has no event for the last two, so they are polled.
+/// `None` while the node has no cluster.
 type View = Option<(LogIndex, bool, bool)>;
 
 fn view(raft: Option<&Machine>) -> View {
@@ -35,8 +38,9 @@ fn view(raft: Option<&Machine>) -> View {
     Some((index, index <= raft.commit(), raft.is_established()))
 }
 
-/// Each voter's latest answer to a pre-vote, and when that answer was last seen. Every attempt
-/// begins without answers, which must not make a healthy voter look silent.
+/// For each voter: when its latest answer to a pre-vote was last seen, and whether it granted the
+/// vote. Every round of pre-votes begins without answers, which must not make a healthy voter look
+/// silent.
 #[derive(Default)]
 struct PreVotes(BTreeMap<NodeId, (Instant, bool)>);
 
@@ -53,7 +57,8 @@ impl PreVotes {
         self.0.extend(voters(raft).filter_map(answer));
     }
 
-    /// A voter's answer to the current attempt, or else to a recent one.
+    /// Whether a voter has granted the current pre-vote, or else a recent one. `None` if it has
+    /// answered neither.
     fn support(&self, raft: &Machine, voter: NodeId) -> Option<bool> {
         let earlier = self.0.get(&voter).map(|(_, answer)| *answer);
         raft.support(voter).or(earlier)
@@ -63,18 +68,21 @@ impl PreVotes {
 /// The facts that were last published, against which changes are detected.
 #[derive(Default)]
 pub(super) struct Report {
+    /// When the next review is due. Other parts of the replica move it up after a change.
     pub(super) next_review: Instant,
     /// On a host of many groups: a summary of the latest status.
     pub(super) condition: Condition,
     view: View,
-    /// When each other seed was heard last.
+    /// When each other seed was last heard from, if ever.
     seeds: BTreeMap<NodeId, Option<Instant>>,
+    /// The leader and its term, as last reported.
     leader: Option<(NodeId, u64)>,
     /// The voters and the learners, as last reported.
     members: (Vec<NodeId>, Vec<NodeId>),
+    /// The members that were reported as unreachable.
     unreachable: BTreeSet<NodeId>,
     pre_votes: PreVotes,
-    /// Since when the node has waited, and the reason that was reported.
+    /// While the node is not ready: when that began or was last reported, and the reported reason.
     waiting: Option<(Instant, Option<Waiting>)>,
 }
 
@@ -122,16 +130,16 @@ impl Report {
 
         // Only the leader knows how long a member has been silent. Where that is unknown, the
         // member is forgotten without an event.
-        let answers =
+        let reachability =
             |member: &MemberStatus| Some((member.id, member.silence? < env.election_max.into()));
         self.unreachable.retain(|id| {
             status
                 .members
                 .iter()
-                .filter_map(answers)
+                .filter_map(reachability)
                 .any(|(member, _)| member == *id)
         });
-        for (id, is_heard) in status.members.iter().filter_map(answers) {
+        for (id, is_heard) in status.members.iter().filter_map(reachability) {
             if is_heard && self.unreachable.remove(&id) {
                 env.report(Event::MemberReachable(id));
             } else if !is_heard && self.unreachable.insert(id) {
@@ -170,10 +178,10 @@ impl Replica {
 
         let is_member = raft.is_seated();
         let has_leader = env.live_leader(raft).is_some();
-        // Shorter than the time after which a leader without a quorum steps down, so that the
-        // status can show the cause first.
+        // A voter counts as silent after three quarters of an election timeout. That is sooner than
+        // a leader without a quorum steps down, so the status can show the cause first.
         let limit = env.election_min.saturating_div(4).saturating_mul(3);
-        let silent = || {
+        let silent_voters = || {
             let silent =
                 Env::followers(raft).filter(|(_, progress)| env.silence(progress.contact) > limit);
             let nodes = silent.map(|(node, _)| node);
@@ -181,8 +189,8 @@ impl Replica {
         };
         let listing = || self.membership.list(raft)?.get(raft.identity().node);
         let is_listed_as_voter = || listing().is_some_and(|listed| listed.is_voter);
-        // Until the change is complete, the old voters alone still decide whether the cluster goes
-        // on.
+        // In a joint configuration the old voters still need a majority of their own, so an
+        // incoming voter cannot replace one of them yet.
         let is_being_promoted = |member: Seat| {
             member.identity == raft.identity() && member.standing == Standing::Incoming
         };
@@ -213,9 +221,11 @@ impl Replica {
                 }
             }
             Role::Follower if !has_leader => Waiting::Leader,
-            Role::Leader if 2 * silent().count() >= voters(raft).count() => Waiting::Quorum {
-                silent: silent().collect(),
-            },
+            Role::Leader if 2 * silent_voters().count() >= voters(raft).count() => {
+                Waiting::Quorum {
+                    silent: silent_voters().collect(),
+                }
+            }
             _ if self.applying.is_full() || self.applying.is_late(env) => Waiting::Backlog,
             Role::Leader if self.vitals.is_commit_stalled(env) => Waiting::Backlog,
             // This node is in Raft's configuration, but the entry that puts it on the list of

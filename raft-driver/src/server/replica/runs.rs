@@ -1,5 +1,6 @@
 //! The fast path of commands: a leader proposes a whole [`Bundle`] at once, and every member passes
-//! a run of consecutive committed commands to its state machine with one copy.
+//! a *run* of consecutive committed commands to its state machine with one copy. A bundle is a
+//! buffer of commands that callers on this node have submitted together.
 //!
 //! The fast path handles only a bundle that is committed exactly as it was proposed. In any other
 //! case, such as a full log window or a new term, the bundle is split, and [`Proposals`] tracks
@@ -19,18 +20,19 @@ use crate::server::call::{Phase, Reply};
 use crate::server::envelope;
 use crate::server::prelude::*;
 
-/// The bundles in the log, each with the id of its first undecided command. They are of one term,
-/// and in the order of the log.
+/// The bundles that this leader has appended, each with the id of its first command that is not
+/// delivered yet. They are of one term, and in the order of the log.
 #[derive(Default)]
 pub(super) struct Bundles(VecDeque<(EntryId, Bundle)>);
 
 impl Bundles {
-    /// The id of the first undecided command.
+    /// The id of the first command that is not delivered yet.
     pub(super) fn first(&self) -> Option<EntryId> {
         self.0.front().map(|(id, _)| *id)
     }
 
-    /// Stamps a bundle with the leader's clocks and proposes all of it, or returns it unproposed.
+    /// Stamps a bundle with the leader's wall and monotonic clocks, and proposes all of its
+    /// commands. Returns the bundle as the error if it cannot be proposed as a whole.
     pub(super) fn propose(
         &mut self,
         env: &Env,
@@ -63,8 +65,8 @@ impl Bundles {
         Err(bundle)
     }
 
-    /// Whether a committed run of one term that begins at `first` matches the bundles: they have
-    /// its term, and none begins before it.
+    /// Whether a committed run of one term that begins at `first` can take the fast path. That
+    /// requires that the bundles have the run's term, and that none begins before the run.
     fn agrees_with(&self, first: EntryId) -> bool {
         self.first()
             .is_none_or(|id| id.term == first.term && id.index >= first.index)
@@ -89,7 +91,8 @@ impl Bundles {
         }
     }
 
-    /// Removes the first bundle, and returns its commands in the order of the log.
+    /// Removes the first bundle. Returns the entry id, the payload and the call of each of its
+    /// commands, in the order of the log.
     pub(super) fn split_first(&mut self) -> Option<Vec<(EntryId, Vec<u8>, Reply)>> {
         let (first, bundle) = self.0.pop_front()?;
         let indexes = (0..bundle.calls.len()).map(|offset| first.index.plus(offset as u64));
@@ -109,8 +112,9 @@ impl Bundles {
     }
 }
 
-/// Delivers the next committed entries as one run, as far as they are user commands of one term
-/// that no single proposal waits for. Returns whether there were any.
+/// Passes the next committed entries to the state machine as one run. The run ends before an
+/// internal entry, an entry of another term, or an entry that a single proposal may wait for.
+/// Returns whether any entry was delivered.
 pub(super) fn deliver(
     env: &mut Env,
     raft: &mut Machine,
@@ -127,14 +131,15 @@ pub(super) fn deliver(
         return false;
     }
 
+    // Find the end of the run.
     let count_max = proposals.first_awaited().since(first.index);
-    // The batch is full once only this many bytes of the run are left.
+    // The state machine's batch is full once only this many bytes of the run are left.
     let left_min = run.len().saturating_sub(applying.room_bytes());
     let has_envelopes = env.format.has_envelopes;
     let mut count = 0;
     let mut rest = run;
-    while let Some((own_term, payload, after)) = split_command(rest)
-        && own_term == term
+    while let Some((entry_term, payload, after)) = split_command(rest)
+        && entry_term == term
         && !(has_envelopes && envelope::is_internal(payload))
         && count < count_max
         && rest.len() > left_min

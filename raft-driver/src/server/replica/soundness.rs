@@ -24,9 +24,11 @@ use crate::server::envelope::{self, Note, Readers};
 use crate::server::prelude::*;
 use crate::server::{Call, Error, Machine, Refusal};
 
-/// A call that asks whether a node may be stopped.
+/// A call of `ok_to_stop`, which asks whether a node can be stopped without losing the quorum.
 pub(super) struct Probe {
+    /// The node that is to be stopped.
     node: NodeId,
+    /// Whether a voter may be stopped in a group of one or two voters, which needs them all.
     small_groups: SmallGroups,
     reply: Reply,
     stage: Stage,
@@ -39,15 +41,17 @@ pub(super) struct Probe {
 enum Stage {
     Unsent,
     Proposed(Call<()>),
-    /// The entry was delivered here: an index at or after it, and the time when that was seen.
+    /// The entry is committed, and this node has delivered it. The fields are an index at or after
+    /// the entry, and the time at which the delivery was noticed.
     Delivered(LogIndex, Instant),
 }
 
-/// The members that a group is to have.
+/// The members that a group is planned to have, once its pending changes are complete.
 #[derive(Clone)]
 pub(super) struct Placement {
     pub(super) voters: Vec<NodeId>,
-    /// The members whose replicas may be about to be deleted.
+    /// On a host of many groups: the members whose replicas may be about to be deleted. They do not
+    /// count as sound.
     pub(super) doubtful: Vec<NodeId>,
 }
 
@@ -70,7 +74,7 @@ fn has_reached(env: &Env, raft: &Machine, node: NodeId, index: LogIndex) -> bool
     }
     match env.summary(node) {
         Some(summary) => summary.is_ready && summary.applied >= index.value(),
-        // Every release with hosts sends summaries.
+        // Every release that has hosts of many groups sends summaries, so this member is silent.
         None if env.is_hosted() => false,
         // The member may run a release without summaries, so go by its match index.
         None => {
@@ -102,7 +106,7 @@ fn all_voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
 
 /// The health of the group as this node sees it. `is_ready` says whether this node itself is ready.
 pub(super) fn health(env: &Env, raft: &Machine, is_ready: bool) -> Health {
-    let counts = |node| {
+    let is_healthy = |node| {
         if node == raft.identity().node {
             is_ready
         } else {
@@ -111,9 +115,9 @@ pub(super) fn health(env: &Env, raft: &Machine, is_ready: bool) -> Health {
     };
 
     // Nothing commits without a sound leader, so no voter counts then.
-    let has_leader = env.live_leader(raft).is_some_and(counts);
+    let has_leader = env.live_leader(raft).is_some_and(is_healthy);
     let judge = |node| {
-        let is_counted = has_leader && is_full_voter(raft, node) && counts(node);
+        let is_counted = has_leader && is_full_voter(raft, node) && is_healthy(node);
         (node, is_counted)
     };
     Health::new(all_voters(raft).map(judge))
@@ -130,11 +134,13 @@ impl Replica {
         self.probes = probes;
     }
 
+    /// Advances one probe: proposes its empty entry, waits for the delivery, and then judges it.
     fn review_probe(&mut self, probe: &mut Probe) {
         let Some(raft) = self.machine.raft() else {
             return;
         };
-        // Notes are proposed only after the cluster's first list of members.
+        // The empty entry is a note, which may be proposed only after the cluster's first list of
+        // members.
         let Some(list) = self.membership.list(raft) else {
             return;
         };
@@ -219,9 +225,10 @@ impl Replica {
         };
         let planned: BTreeSet<NodeId> = placement.voters.iter().copied().collect();
         health(&planned).ok_to_stop(probe.node, probe.small_groups)?;
+
         // A planned voter that is still a learner can get its vote at any moment, if it is running.
-        let runs = |node: &NodeId| *node == own || env.summary(*node).is_some();
-        let current = all_voters(raft).chain(planned.into_iter().filter(runs));
+        let is_running = |node: &NodeId| *node == own || env.summary(*node).is_some();
+        let current = all_voters(raft).chain(planned.into_iter().filter(is_running));
         health(&current.collect()).ok_to_stop(probe.node, probe.small_groups)
     }
 }

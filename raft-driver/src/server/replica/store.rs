@@ -1,12 +1,14 @@
-//! Manages the log on disk and the snapshots: when to cut the log window, when to save the state,
-//! and when to drop old log.
+//! Manages the log on disk and the snapshots: when to compact the log, when to save the state, and
+//! when to drop old log. [`Store`] does no I/O itself. It starts the *journal job*, which writes
+//! the write-ahead log, and the *save job*, which writes snapshots, and it handles their results.
 //!
-//! A [cut](crate::server::storage::index) frees the window in memory, and leaves its entries in the
-//! journal. The log before a snapshot is dropped only when the snapshot's file is checked and
-//! durable, and the record of its cut is durable too.
+//! The newest part of the log, the *window*, is also in memory. A
+//! [*cut*](crate::server::storage::index) frees the window, and leaves its entries in the journal.
+//! The log before a snapshot is dropped only when the snapshot's file is checked and durable, and
+//! the record of its cut is durable too.
 //!
-//! A state on disk usually gets a *checkpoint*, a snapshot without the state. It is *exported* into
-//! a full snapshot only for a member that needs one.
+//! A state that has its own storage, a *state on disk*, usually gets a *checkpoint*: a snapshot
+//! without the state. It is *exported* into a full snapshot only for a member that needs one.
 
 mod compaction;
 
@@ -41,6 +43,7 @@ const RETAINED_BYTES_UNSIZED: u64 = 1 << 30;
 /// A snapshot whose file exists.
 #[derive(Clone, Copy)]
 pub(super) struct StoredSnapshot {
+    /// The snapshot's metadata: its last entry, size and checksum.
     pub(super) name: Snapshot,
     /// The file holds the state, and is not known to be damaged.
     pub(super) is_sendable: bool,
@@ -49,27 +52,32 @@ pub(super) struct StoredSnapshot {
 /// The progress of the snapshot that this node is making.
 enum Saving {
     Idle,
-    /// The apply job is to freeze the state at this entry, which has this list of members.
+    /// The apply job has yet to freeze the state at this entry. The roster is the list of members
+    /// at that entry.
     Freezing(EntryId, Content, Roster),
-    /// The save job is to write the frozen state.
+    /// The save job is writing the frozen state, or is about to.
     Writing(Content),
     /// The file is durable, and waits for the record of its cut.
     Saved(StoredSnapshot),
 }
 
+/// The replica's view of its journal and snapshots.
 pub(super) struct Store {
-    /// `None` while the journal job runs.
+    /// The worker that writes the journal. `None` while the journal job runs.
     pub(super) log: Option<Box<Log>>,
     /// When the running journal job was started.
     write_started: Instant,
     /// Maintenance for the next journal job.
     maintenance: Maintenance,
+    /// Where each entry and each cut is in the journal.
     pub(super) index: Index,
-    /// The clone through which all jobs but the journal's are cancelled.
+    /// A handle of the directory, kept only to cancel all jobs but the journal's.
     storage: Storage,
-    /// `None` while the save job runs.
+    /// The worker that writes snapshots. `None` while the save job runs.
     saver: Option<Box<Saver>>,
+    /// The tasks that wait for the save job.
     tasks: VecDeque<Task>,
+    /// The current snapshot, from which a restart would begin.
     pub(super) snapshot: Option<StoredSnapshot>,
     saving: Saving,
     /// Delays the next snapshot after a failure, or after an export.
@@ -84,14 +92,15 @@ pub(super) struct Store {
     /// For a state on disk: its applied index when the node started. It cannot be frozen at an
     /// earlier entry. `None` for a state in memory.
     applied_at_start: Option<LogIndex>,
-    /// A member needs a snapshot, and none that exists will do.
+    /// Whether a member needs a snapshot, and no existing one can be sent to it.
     pub(super) is_snapshot_wanted: bool,
-    /// Whether this group may make such a snapshot now. A host of many groups lets only a few of
-    /// them do so at a time.
+    /// Whether this group may make a snapshot for a member now. A host of many groups lets only a
+    /// few groups do so at a time.
     pub(super) may_export: bool,
     /// A snapshot was being sent at the last review.
     is_sending: bool,
-    /// On a host of many groups: a checkpoint replaces the snapshot of a state on disk at once.
+    /// Whether an export of a state on disk is replaced by a checkpoint as soon as it has been
+    /// sent, to free its space. A host of many groups sets this.
     pub(super) replaces_copies: bool,
     /// Callers that wait for a snapshot at or after an index.
     requests: Vec<(LogIndex, Reply)>,
@@ -99,7 +108,8 @@ pub(super) struct Store {
     pub(super) is_window_full: bool,
     /// A write has found the disk full, and no snapshot has made room since.
     is_disk_full: bool,
-    /// The host's journal is too long, so the log is to be dropped even if a member needs it.
+    /// Whether the shared journal of a host of many groups is too long. If so, this group is to
+    /// make a snapshot and drop its log, even if a member needs that log.
     pub(super) is_shedding: bool,
 }
 
@@ -158,7 +168,8 @@ impl Store {
         idle.map(|log| log.batch = Default::default()).is_some()
     }
 
-    /// Whether a snapshot holds a second copy of a state on disk, and is to be replaced.
+    /// Whether the current snapshot is an export, and so a second copy of a state on disk, which a
+    /// checkpoint is to replace.
     fn has_copy(&self) -> bool {
         self.replaces_copies
             && self.applied_at_start.is_some()
@@ -172,12 +183,13 @@ impl Store {
             || (self.is_sending && self.applied_at_start.is_some())
     }
 
+    /// Whether a frozen state is queued for the save job, or being written by it.
     pub(super) const fn is_writing(&self) -> bool {
         matches!(self.saving, Saving::Writing(_))
     }
 
-    /// Whether the leader has to append an entry, because a checkpoint needs a later index than
-    /// the copy that it replaces. That entry serves the member that has received the copy too.
+    /// Whether the leader has to append an entry, because a checkpoint needs a later index than the
+    /// export that it replaces. The member that has received the export needs that entry too.
     pub(super) fn needs_entry(&self, env: &Env, raft: &Machine) -> bool {
         self.has_copy()
             && !self.is_sending
@@ -191,6 +203,7 @@ impl Store {
         self.log.is_none() && env.since(self.write_started) > env.election_min
     }
 
+    /// The last index of the current snapshot, or zero if there is none.
     pub(super) fn snapshot_index(&self) -> LogIndex {
         self.snapshot
             .map_or(LogIndex::ZERO, |stored| stored.name.last.index)
@@ -202,7 +215,8 @@ impl Store {
         Some(stored.name).filter(|name| name.last.index >= index)
     }
 
-    /// Tells the handles whether the state may be full, and returns that.
+    /// Publishes to the handles whether the state may exceed its quota, and returns the same
+    /// answer.
     pub(super) fn enforce_quota(&self, env: &Env) -> bool {
         let log_bytes = || self.index.bytes_since(self.snapshot_index());
         let may_be_full = self.quota.may_be_full(log_bytes);
@@ -254,7 +268,8 @@ impl Store {
 
         let is_full_record = append.summary.full.is_some();
         if let Some(name) = append.summary.replaces() {
-            // The record has replaced all earlier ones, so there is nothing left to drop.
+            // The record has a snapshot, such as one from the leader, and has replaced all earlier
+            // records. So there is nothing left to drop.
             self.maintenance.drop_before = None;
             self.is_shedding = false;
             if self
@@ -340,8 +355,8 @@ impl Store {
         };
         let index = stored.name.last.index;
         if self.index.cut(index).is_none() {
-            // If a later cut is durable, this one was never written. Give the snapshot up, and make
-            // the next review prune files again.
+            // If a later cut is durable, the cut for this snapshot was never written. Abandon the
+            // snapshot, and make the next review prune its file.
             if self.index.cuts().any(|cut| cut.name.last.index > index) {
                 self.saving = Saving::Idle;
                 self.pruned.clear();
@@ -353,8 +368,8 @@ impl Store {
         self.saving = Saving::Idle;
         self.backoff = Backoff::default();
         if self.applied_at_start.is_some() && stored.is_sendable {
-            // The member that needs this export asks for it again with the next heartbeat. No
-            // checkpoint may replace it before that.
+            // Start a pause, although nothing has failed. The member that needs this export asks
+            // for it again with the next heartbeat, and no checkpoint may replace it before that.
             self.backoff.fail(env);
         }
         if stored.is_sendable {
@@ -375,14 +390,16 @@ impl Store {
         });
     }
 
-    /// Drops the log before the snapshot, and asks for a snapshot if there is more to drop.
+    /// Drops the log before the snapshot even if a member needs it, and asks for a new snapshot if
+    /// entries after it have been delivered. A host of many groups calls this to shorten its
+    /// journal.
     pub(super) fn shed(&mut self, delivered: LogIndex) {
         self.drop_until(self.snapshot_index());
         self.is_shedding = delivered > self.snapshot_index();
     }
 
-    /// Drops the records before the first cut. A host's journal may still have records that were
-    /// dropped before the start.
+    /// Drops the records before the first cut. The shared journal of a host may still have records
+    /// that this replica had dropped before the restart.
     pub(super) fn drop_unindexed(&mut self) {
         self.maintenance.drop_before = self.index.cuts().next().map(|cut| cut.position);
     }
@@ -392,14 +409,15 @@ impl Store {
     fn drop_until(&mut self, index: LogIndex) {
         if let Some(position) = self.index.drop_until(index) {
             self.maintenance.drop_before = Some(position);
-            // A state on disk is due for a checkpoint long before its log is that large.
+            // The log will grow to the size of the snapshot before the next one is due. That does
+            // not hold for a state on disk, which gets a checkpoint much sooner.
             let snapshot = self.snapshot.filter(|_| self.applied_at_start.is_none());
             self.maintenance.cycle_bytes = snapshot.map_or(0, |stored| stored.name.size);
         }
     }
 
     /// Drops the log and the snapshots that neither this node nor a member needs. Members need the
-    /// log after `needed`, and the snapshots that are being `sent`.
+    /// log after the index `needed`, and the snapshots in `sent`, which are being transferred.
     pub(super) fn review(&mut self, needed: LogIndex, sent: impl Iterator<Item = Snapshot>) {
         let Some(StoredSnapshot { name, .. }) = self.snapshot else {
             return;
@@ -416,19 +434,21 @@ impl Store {
         let kept: Vec<Snapshot> = sent.chain([name]).collect();
         self.is_sending = kept.len() > 1;
         if self.is_sending && self.has_copy() {
-            // The pause after `adopt` has served its purpose.
+            // The transfer of the export has begun, so end the pause that `adopt` has started.
             self.backoff = Backoff::default();
         }
 
         let sizes = kept.iter().map(|name| name.size);
         let retained_max = match self.quota.state_bytes() {
             0 if self.applied_at_start.is_some() => RETAINED_BYTES_UNSIZED,
-            // Beyond this a snapshot is much cheaper to send, and the log would only fill the disk.
+            // Beyond four times the size of the state, a snapshot is much cheaper to send than the
+            // log, which would only fill the disk.
             bytes => sizes
                 .fold(bytes, u64::max)
                 .saturating_mul(4)
                 .max(RETAINED_BYTES_MIN),
         };
+        // A member that needs more log than that gets a snapshot instead.
         let needed = Some(needed.min(last)).filter(|first| retained(*first) <= retained_max);
         self.drop_until(needed.unwrap_or(last));
 

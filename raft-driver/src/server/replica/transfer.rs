@@ -1,8 +1,9 @@
-//! The flow control of one snapshot transfer: go-back-N, with an adaptive window.
+//! The flow control of one snapshot transfer: go-back-N, with an adaptive window. `Outgoing` keeps
+//! one [`Transfer`] for each receiver, asks it which bytes to send, and reports acknowledgements.
 //!
-//! The window doubles in each round trip, up to a limit. A timeout sets the limit to half of the
-//! window, and the limit then grows slowly. So a receiver that takes only one chunk at a time, as
-//! commit a278bbd8 does, is still served well.
+//! As in TCP's slow start, the window doubles in each round trip, up to a limit. A timeout sets the
+//! limit to half of the window, and the limit then grows slowly. So a receiver that takes only one
+//! chunk at a time, as the old release a278bbd8 does, is still served well.
 
 use clocks::{Duration, Instant};
 use raft_core::Snapshot;
@@ -16,9 +17,11 @@ const ACKS_PER_STEP: u64 = 32;
 
 /// The leader's state of sending one snapshot to one member.
 pub(super) struct Transfer {
+    /// The snapshot's metadata: its last entry, size and checksum.
     pub(super) name: Snapshot,
     /// The encoded configuration at the snapshot's last entry.
     pub(super) configuration: Vec<u8>,
+    /// The length of each chunk but the last.
     pub(super) chunk_bytes: usize,
     /// The number of bytes that the member is taken to have. A timeout resumes from here.
     pub(super) acknowledged: u64,
@@ -63,7 +66,8 @@ impl Transfer {
             .div_ceil(self.chunk_bytes as u64)
     }
 
-    /// The offset and length of the bytes that may be sent now, at most `chunks_max` chunks.
+    /// The offset and length of the bytes that may be sent now, at most `chunks_max` chunks. `None`
+    /// if the window is full, or all bytes have been sent.
     pub(super) fn poll_range(&self, chunks_max: u64) -> Option<(u64, usize)> {
         let offset = self.next?;
         let chunks = self.window.saturating_sub(self.in_flight());
@@ -93,7 +97,7 @@ impl Transfer {
             self.acks %= ACKS_PER_STEP;
             self.window = (self.window + chunks).min(self.limit);
 
-            // After a timeout, the member may have more than was sent again.
+            // After a timeout has rewound `next`, the member may acknowledge bytes beyond it.
             let next = self.next.map(|next| next.max(stored));
             self.next = next.filter(|next| *next < self.name.size);
             self.acknowledged = stored;
@@ -116,6 +120,7 @@ impl Transfer {
             .waits_since
             .is_some_and(|since| now.saturating_since(since) >= timeout)
         {
+            // The loss of a single chunk does not show that the window was too large.
             if self.in_flight() > 1 {
                 self.limit = self.window.div_ceil(2);
             }

@@ -7,6 +7,9 @@
 //!
 //! A member stops only if the state machine defines its own digest, and a majority of all voters
 //! has a different one for the same index and version.
+//!
+//! The replica drives the [`Verifier`] in its periodic housekeeping. It serves `Handle::verify` and
+//! the setting `verify_interval`.
 
 use std::{io, mem};
 
@@ -38,11 +41,14 @@ pub(super) struct Digested {
     is_exact: bool,
 }
 
+/// This node's digests, and the calls that wait for a comparison.
 pub(super) struct Verifier {
+    /// Stops this node, and keeps it stopped, if its state has diverged.
     pub(super) divergence: Divergence,
-    /// The end of the log when the node started. Entries up to here start no digest again.
+    /// The end of the log when the node started. A `Verify` entry up to here is being replayed, and
+    /// starts no digest unless a caller waits for it.
     pub(super) replayed: LogIndex,
-    /// The entry whose digest was begun last, and when.
+    /// The index of the entry whose digest was begun last, and when it was begun.
     pub(super) begun: (LogIndex, Instant),
     /// This node's latest finished digest.
     pub(super) digested: Digested,
@@ -70,16 +76,19 @@ impl Verifier {
         }
     }
 
+    /// Whether a digest has been begun and is not finished.
     pub(super) const fn is_digesting(&self) -> bool {
         self.begun.0.value() > self.digested.index
     }
 
+    /// Queues a call of `verify`, for which `propose` then proposes an entry.
     pub(super) fn request(&mut self, reply: Reply) {
         self.unsent.retain(|call| !call.is_done());
         self.unsent.push(reply);
     }
 
     /// Queues a digest at the delivered entry `index`, in place of any that is still queued.
+    /// `caller` is the call that has proposed the entry, if it was made on this node.
     pub(super) fn begin(
         &mut self,
         env: &Env,
@@ -135,7 +144,7 @@ impl Verifier {
         }
     }
 
-    /// The hash of a member, if it can be compared with that of this node.
+    /// A member's hash, if it is comparable with this node's: of the same index, kind and version.
     fn hash_of(&self, env: &Env, node: NodeId) -> Option<u64> {
         let own = self.digested;
         if node == env.shared.id {
@@ -190,10 +199,12 @@ impl Verifier {
 
     /// Ends the calls once no running member is still expected to send its digest.
     pub(super) fn answer_callers(&mut self, env: &Env, raft: &Machine) {
+        // `oldest` is the time at which the entry of the oldest open call was delivered.
         let (Some(latest), Some(&(_, oldest, _))) = (&self.latest, self.callers.first()) else {
             return;
         };
 
+        // Whether a digest of this member is still worth waiting for.
         let is_expected = |node| match env.summary(node) {
             // The member has a later digest. Wait if this node is still to compute one too.
             Some(summary) if summary.digested.index > latest.index => {

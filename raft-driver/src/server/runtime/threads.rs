@@ -1,4 +1,8 @@
 //! The threads of a node: the loop's own thread, the standby thread, and one for each kind of job.
+//!
+//! The loop's own thread runs the event [`Loop`] and the jobs that are expected to be quick. It
+//! unlocks the loop during such a job. The standby thread checks once per *tick*, and takes the
+//! loop over while a job is slow, so that heartbeats go on.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -15,12 +19,17 @@ use crate::server::shared::Mail;
 use crate::server::standby::SharedLoop;
 
 /// The body of the loop's own thread. It returns once the node has stopped and released everything.
+/// `wake` interrupts the loop's wait for the network.
 pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
     let shared = Arc::clone(&event_loop.shared);
+    // Both threads share the loop, and a flag that tells the standby thread to end.
     let pair = Arc::new((SharedLoop::new(event_loop), AtomicBool::new(false)));
     let (shared_loop, is_over) = &*pair;
-    let watched = Arc::clone(&pair);
-    let standby = spawn("standby", move || stand_by(&watched.0, &watched.1, tick));
+    let standby_pair = Arc::clone(&pair);
+    let standby = spawn("standby", move || {
+        let (shared_loop, is_over) = &*standby_pair;
+        stand_by(shared_loop, is_over, tick);
+    });
 
     let mut held = shared_loop.take();
     if let Err(error) = &standby {
@@ -61,7 +70,7 @@ pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
     }
     if let Some((shared_loop, _)) = Arc::into_inner(pair) {
         let event_loop = shared_loop.into_inner();
-        // A state that panics when it is dropped changes nothing any more.
+        // The node has stopped already, so a panic while the state is dropped can be ignored.
         let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
     }
     shared.finish();
@@ -70,6 +79,7 @@ pub(super) fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
 /// The body of the standby thread. It runs the loop whenever the loop's own thread has been in one
 /// job for a whole tick.
 fn stand_by(shared_loop: &SharedLoop<Loop>, is_over: &AtomicBool, tick: Duration) {
+    // The job counter at the previous tick.
     let mut seen = 0;
     while !is_over.load(Ordering::SeqCst) {
         thread::park_timeout(tick);

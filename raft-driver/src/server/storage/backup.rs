@@ -1,14 +1,15 @@
 //! The parts of a backup besides the state: the members of its cluster, and perhaps a log's tail.
 //!
-//! A backup is a [snapshot](crate::server::typed). Its list of members names the cluster that a
-//! restore replaces; commit 639d299d wrote an empty list.
+//! A backup is a [snapshot](crate::server::typed). Its list of members identifies the cluster
+//! that a restore replaces. In a backup of the old release 639d299d that list is empty.
 //!
 //! A member without a majority cannot learn whether the end of its log is committed, so it must not
 //! apply it. A backup that is *salvaged* from such a member has those commands, its *tail*, in
-//! front of the snapshot, and the restore applies them:
+//! front of the snapshot, and the restore applies them. The tail is the index, the term and the
+//! payload of each command, encoded by postcard:
 //!
 //! ```text
-//! format 2 | length 4 | the index, term and payload of each command, by postcard | snapshot
+//! FORMAT_WITH_TAIL (1 byte) | length of the tail (4 bytes) | tail | snapshot
 //! ```
 
 use std::io::{self, ErrorKind, Read, Write};
@@ -46,7 +47,7 @@ impl Unapplied {
 /// A backup that is to be written.
 pub(crate) struct Backup {
     pub(crate) path: PathBuf,
-    /// `None` stands for the members of the node's own cluster.
+    /// The list of members to store. `None` stands for the members of the node's own cluster.
     pub(crate) roster: Option<Roster>,
     tail: Vec<Unapplied>,
 }
@@ -57,8 +58,8 @@ impl Backup {
         Box::new(Backup { path, roster, tail })
     }
 
-    /// Adds the commands that are not delivered yet. The state must be frozen before any of them is
-    /// applied.
+    /// Adds the commands in the log that the state machine has not been given yet. The state must
+    /// be frozen before any of them is applied. An error is a message for the user.
     pub(crate) fn add_tail(&mut self, raft: Option<&Machine>) -> Result<(), &'static str> {
         let raft = raft.filter(|raft| raft.last().index > LogIndex::ZERO);
         let raft = raft.ok_or("this member has no data")?;
@@ -77,7 +78,8 @@ impl Backup {
         Ok(())
     }
 
-    /// Writes nothing if there is no tail, so that earlier releases can read the backup.
+    /// Writes the tail. It writes nothing for an empty tail, so that earlier releases can read the
+    /// backup.
     pub(super) fn write_tail(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.tail.is_empty() {
             return Ok(());

@@ -1,5 +1,8 @@
-//! The job that reads old entries and snapshot chunks from disk, for members that lag behind the
-//! leader's log window.
+//! The job that reads old entries and snapshot chunks from disk, for members that need more than
+//! the leader has in memory.
+//!
+//! `replica::outgoing` gives the [`Fetcher`] a [`Task`], and sends the bytes once the job has run.
+//! A node that starts also uses a fetcher, to replay its own journal.
 
 use std::io::{self, ErrorKind};
 
@@ -15,9 +18,10 @@ use crate::protocol::Engine;
 use crate::server::prelude::*;
 
 pub(crate) enum Task {
-    /// Reads the entries that a fetch asks for from the journal.
+    /// Reads the entries that the protocol has asked for. The plan says where they are in the
+    /// journal.
     Entries(Fetch, Plan),
-    /// Reads `len` bytes of a snapshot file.
+    /// Reads `len` bytes at `offset` of the snapshot `name`, for the member `to`.
     Chunks {
         to: NodeId,
         name: Snapshot,
@@ -36,10 +40,12 @@ impl Task {
     }
 }
 
+/// The worker of the fetch job. It holds the job's input, its output and its caches.
 pub(crate) struct Fetcher {
     journal: Records,
+    /// The consensus protocol, which decodes the journal's records.
     engine: Engine,
-    /// The batch that was read last, since one may serve many fetches.
+    /// The batch of journal records that was read last, since one batch may serve many fetches.
     batch: Option<(RecordAddress, Batch)>,
     /// The snapshot file that was read last, kept open for the next chunks.
     snapshot: Option<(Snapshot, Reader)>,
@@ -47,7 +53,8 @@ pub(crate) struct Fetcher {
     pub(crate) task: Option<Task>,
     /// The encoded entries or snapshot bytes that were read.
     pub(crate) bytes: Vec<u8>,
-    /// For a fetch of entries, the entry that they follow.
+    /// Whether the read has succeeded. After a read of entries, it has the id of the entry before
+    /// them.
     pub(crate) result: io::Result<EntryId>,
 }
 
@@ -71,6 +78,7 @@ impl Fetcher {
         }
     }
 
+    /// Runs the task, and leaves its output in `bytes` and `result`.
     pub(crate) fn run(&mut self) {
         let task = self.task.take();
         self.result = match &task {
@@ -132,9 +140,11 @@ impl Fetcher {
                 }
             }
         }
+
         prev.filter(|_| !self.bytes.is_empty()).ok_or_else(missing)
     }
 
+    /// Reads a range of a snapshot file into `bytes`.
     fn read_snapshot(&mut self, name: &Snapshot, offset: u64, len: usize) -> io::Result<()> {
         let directory = self.journal.directory();
         let mut reader = match self.snapshot.take() {

@@ -1,9 +1,13 @@
 //! Maps log indexes to positions in the journal, so that old entries can be read back from disk.
+//! The replica's store adds each record once it is durable, and the fetch job reads by a [`Plan`].
 //!
-//! The log window in memory is emptied by a *cut*: Raft compacts the window without a snapshot, and
-//! writes a full record whose snapshot has the size [`CUT_SIZE`]. The records before a cut stay in
-//! the journal. A snapshot is always made at a cut, and counts once its file exists. The journal
-//! begins with a cut, or with a full record that names a real snapshot.
+//! The journal is a sequence of records, each with some entries. A *full record* also has a
+//! snapshot's metadata and the configuration, so a restart can begin at it.
+//!
+//! The part of the log that is in memory, the *window*, is freed by a *cut*: Raft compacts the
+//! window without a snapshot, and writes a full record whose snapshot has the size [`CUT_SIZE`].
+//! The records before a cut stay in the journal. A snapshot is always made at a cut, and is valid
+//! once its file exists. The journal begins with a cut, or with a full record of a real snapshot.
 
 use std::collections::VecDeque;
 
@@ -38,8 +42,8 @@ impl Summary {
         }
     }
 
-    /// The real snapshot that the record names, if any. Such a record makes all earlier ones
-    /// obsolete.
+    /// The record's snapshot, if it is a real one and not the marker of a cut. Such a record makes
+    /// all earlier records obsolete.
     pub(crate) fn replaces(&self) -> Option<Snapshot> {
         let name = self.full.as_ref().map(|(name, _)| *name);
         name.filter(|name| name.size != CUT_SIZE)
@@ -52,13 +56,17 @@ pub(crate) struct Span {
     pub(crate) position: RecordAddress,
     /// The record's number within the batch at `position`.
     pub(crate) record: usize,
+    /// The index of the span's last entry.
     pub(crate) last: LogIndex,
+    /// The index before the span's first entry.
     after: LogIndex,
+    /// The size of all entries of the record, including any that were replaced.
     bytes: usize,
 }
 
 /// A full record. The journal can begin at any of these.
 pub(crate) struct Cut {
+    /// The snapshot metadata in the record. Its `last` is the entry at which the log was cut.
     pub(crate) name: Snapshot,
     pub(crate) configuration: Vec<u8>,
     pub(crate) position: RecordAddress,
@@ -72,7 +80,8 @@ pub(crate) struct Plan {
     pub(crate) after: LogIndex,
     pub(crate) last: LogIndex,
     pub(crate) bytes_max: usize,
-    /// The id of the entry `after`, if it precedes the log. Otherwise it is in the first span.
+    /// The id of the entry at `after`, if the log on disk begins just after that entry. Otherwise
+    /// the entry is in the first span.
     pub(crate) prev: Option<EntryId>,
     pub(crate) spans: Vec<Span>,
 }
@@ -94,7 +103,8 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// Adds a record that was written at `position`, and takes `bytes` on disk.
+    /// Adds the record with the number `record` in the batch at `position`. It takes `bytes` on
+    /// disk.
     pub(crate) fn push(
         &mut self,
         position: RecordAddress,
@@ -110,7 +120,7 @@ impl Index {
         let last = summary.last;
         self.end += bytes;
 
-        // A record replaces all stored entries after its `after`.
+        // A record overwrites all stored entries from its own first index on.
         while self.spans.pop_back_if(|span| span.after >= after).is_some() {}
         if let Some(span) = self.spans.back_mut() {
             span.last = span.last.min(after);
@@ -138,6 +148,7 @@ impl Index {
         }
     }
 
+    /// All cuts, oldest first.
     pub(crate) fn cuts(&self) -> impl DoubleEndedIterator<Item = &Cut> {
         self.cuts.iter()
     }
@@ -157,12 +168,12 @@ impl Index {
         self.cuts.get(count.checked_sub(1)?)
     }
 
-    /// The entry that the log on disk follows.
+    /// The id of the last entry before the log on disk.
     pub(crate) fn start(&self) -> EntryId {
         self.cuts.front().map_or(EntryId::ZERO, |cut| cut.name.last)
     }
 
-    /// The bytes on disk from the last cut at or before `index` on.
+    /// The bytes on disk after the last cut at or before `index`, or else after the first cut.
     pub(crate) fn bytes_since(&self, index: LogIndex) -> u64 {
         let cut = self.cut_until(index).or(self.cuts.front());
         cut.map_or(0, |cut| self.end - cut.offset)
@@ -193,7 +204,8 @@ impl Index {
             if span.after >= last || bytes >= bytes_max {
                 break;
             }
-            // The first span does not count, because little of it may be needed.
+            // The first span does not count towards `bytes_max`, because little of it may be
+            // needed.
             bytes += if spans.is_empty() { 0 } else { span.bytes };
             spans.push(*span);
         }

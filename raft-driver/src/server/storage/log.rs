@@ -1,5 +1,9 @@
 //! The job that writes the journal, the node's write-ahead log. Each run stores at most one record
 //! of the protocol, and does the maintenance that is due.
+//!
+//! The replica's store fills the [`Log`] with [`Log::take`], and hands it to the runtime, which
+//! calls [`Log::run`]. One record holds all that the protocol has had to persist since the last, so
+//! commands share a sync.
 
 use std::mem;
 
@@ -12,10 +16,12 @@ use super::index::Summary;
 use super::stream::RecordAddress;
 use crate::server::Machine;
 
-/// The journal's stream for all records, as in [`Files`](crate::Files).
+/// A journal can interleave several streams of records. A standalone node uses only this one, as
+/// [`Files`](crate::Files) does.
 const STREAM: u32 = 0;
 
-/// The approximate size on disk of a record of this length.
+/// The approximate size on disk of a record of this length: 64 bytes are allowed for headers, and
+/// each write takes whole blocks.
 pub(crate) const fn stored_bytes(len: usize) -> u64 {
     (len as u64 + 64).next_multiple_of(BLOCK_BYTES)
 }
@@ -25,6 +31,7 @@ pub(crate) struct Append {
     /// Returned to the protocol once the record is durable.
     pub(crate) ticket: Ticket,
     pub(crate) summary: Summary,
+    /// The record's approximate size on disk.
     pub(crate) bytes: u64,
     /// Where the record was written, once it has been.
     pub(crate) position: Option<RecordAddress>,
@@ -41,13 +48,15 @@ pub(crate) struct Maintenance {
     pub(crate) release_space: bool,
 }
 
+/// The worker of the journal job. It holds the job's input and its output.
 pub(crate) struct Log {
     /// `None` on a host of many groups, which writes the records of all its replicas in one job.
     pub(crate) journal: Option<Journal<Storage>>,
+    /// The buffer for the record's bytes.
     pub(crate) batch: Batch,
     pub(crate) append: Option<Append>,
     pub(crate) maintenance: Maintenance,
-    /// The last write found the disk full, and needed the journal's reserve.
+    /// Whether the last write found the disk full, and needed the space that the journal reserves.
     pub(crate) was_full: bool,
 }
 
@@ -84,14 +93,15 @@ impl Log {
         self.maintenance != Maintenance::default() || self.batch.len() > 256 << 10
     }
 
+    /// Does the maintenance, and then durably writes the record, if there is one.
     pub(crate) fn run(&mut self) -> Result<(), Error> {
-        let shared = Error::Misuse("only the host writes a shared journal");
-        let journal = self.journal.as_mut().ok_or(shared)?;
+        let misuse = Error::Misuse("only the host writes a shared journal");
+        let journal = self.journal.as_mut().ok_or(misuse)?;
 
         let maintenance = mem::take(&mut self.maintenance);
         if let Some(RecordAddress::Batch(position)) = maintenance.drop_before {
-            // Keep dropped segments for reuse. The log grows back to this length in any case, and
-            // new segments are written twice.
+            // Keep dropped segment files for reuse. The log grows back to this length in any case,
+            // and a new segment costs an extra write.
             let spare_bytes = maintenance
                 .cycle_bytes
                 .saturating_add(Options::new().spare_bytes);
@@ -106,6 +116,7 @@ impl Log {
         let Some(append) = &mut self.append else {
             return Ok(());
         };
+        // A record with a real snapshot makes all earlier records obsolete.
         let write = match append.summary.replaces() {
             Some(_) => Journal::replace,
             None => Journal::append,

@@ -1,4 +1,7 @@
 //! The job that stores the chunks of a leader's snapshot, and loads it once it is whole.
+//!
+//! `replica::incoming` queues the chunks, and takes the result. They are written to the temporary
+//! file [`RECEIVED`], which is renamed once its checksum matches the snapshot's metadata.
 
 use std::io::{self, ErrorKind};
 
@@ -12,13 +15,14 @@ use crate::files::snapshots::{RECEIVED, file_of};
 use crate::server::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
 
-/// The bytes at `offset` of the snapshot `of`.
+/// A part of a snapshot: the bytes at `offset` of the snapshot with the metadata `of`.
 pub(crate) struct Chunk {
     pub(crate) of: Snapshot,
     pub(crate) offset: u64,
     pub(crate) bytes: Vec<u8>,
 }
 
+/// The worker of the receive job. It holds the job's input and its output.
 pub(crate) struct Receiver {
     storage: Storage,
     format: Format,
@@ -26,9 +30,9 @@ pub(crate) struct Receiver {
     writer: Option<(Writer, u64)>,
     /// The chunks to store, in order. A chunk at offset zero begins a new snapshot.
     pub(crate) chunks: Vec<Chunk>,
-    /// The loaded snapshot once it is complete, or why its chunks were rejected. A snapshot that is
-    /// left here is dropped by the next run, because dropping takes time in proportion to the
-    /// state.
+    /// The loaded snapshot once it is complete, or why its chunks were rejected. An unused snapshot
+    /// is put back here for the next run to drop, because dropping a large state is too slow for
+    /// the event loop.
     pub(crate) result: Option<io::Result<Loaded>>,
 }
 
@@ -47,6 +51,7 @@ impl Receiver {
         }
     }
 
+    /// Stores the queued chunks, and stops at the first error.
     pub(crate) fn run(&mut self) {
         self.result = None;
         for chunk in std::mem::take(&mut self.chunks) {
@@ -59,19 +64,20 @@ impl Receiver {
         }
     }
 
-    /// Appends a chunk to the file. After the last chunk, it checks and loads the snapshot.
+    /// Appends a chunk to the file. After the last chunk, it checks the snapshot and returns its
+    /// loaded contents. Before that it returns `None`.
     pub(crate) fn store(&mut self, chunk: &Chunk) -> io::Result<Option<Loaded>> {
         let name = chunk.of;
-        let sum = self.format.checksum;
-        let begun = self.writer.take();
-        let begun = match chunk.offset {
-            0 => Some((Writer::new(RECEIVED), sum(None, &[]))),
-            offset => begun.filter(|(writer, _)| writer.size() == offset),
+        let update_checksum = self.format.checksum;
+        let previous = self.writer.take();
+        let current = match chunk.offset {
+            0 => Some((Writer::new(RECEIVED), update_checksum(None, &[]))),
+            offset => previous.filter(|(writer, _)| writer.size() == offset),
         };
-        let (mut writer, checksum) = begun.ok_or_else(|| invalid("a chunk came out of order"))?;
+        let (mut writer, checksum) = current.ok_or_else(|| invalid("a chunk came out of order"))?;
 
         writer.write(&mut self.storage, &chunk.bytes)?;
-        let checksum = sum(Some(checksum), &chunk.bytes);
+        let checksum = update_checksum(Some(checksum), &chunk.bytes);
         if writer.size() < name.size {
             self.writer = Some((writer, checksum));
             return Ok(None);
@@ -80,9 +86,12 @@ impl Receiver {
         if low_half(checksum) != name.checksum {
             return Err(invalid("its checksum is wrong"));
         }
-        // The file can get its final name now: no record names it yet, so a restart ignores it.
+        // The file can get its final name before it is loaded. No journal record refers to it yet,
+        // so a restart ignores it.
         let file = file_of(&name);
         writer.finish(&mut self.storage, &file)?;
+
+        // A checkpoint relies on the sender's own storage, so only a full snapshot is of use here.
         let loaded = self
             .storage
             .open_snapshot(&file)

@@ -1,4 +1,6 @@
-//! The job that writes snapshots and backups, computes digests, and removes old snapshots.
+//! The job that writes snapshots and backups, computes digests, and removes old snapshots. The
+//! replica's store gives the [`Saver`] one [`Task`] at a time. An [`Export`] is a frozen state, as
+//! a closure that writes it.
 //!
 //! A new file is read back before it gets its final name, so that a state that cannot read its own
 //! snapshots is noticed while the log still exists.
@@ -20,18 +22,22 @@ use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 
-/// Every snapshot of up to this size is read back. Of the larger ones, only the first after each
-/// start of the node is.
+/// Every snapshot of up to this size is read back. Among larger snapshots, only the first after
+/// each start of the node is read back.
 const CHECKED_BYTES_MAX: u64 = 64 << 20;
 
 pub(crate) enum Task {
+    /// Saves a snapshot, with the list of members and the last entry that it covers.
     Snapshot(Export, Roster, EntryId),
+    /// Writes a backup, and answers its call.
     Backup(Export, Box<Backup>, Reply),
+    /// Hashes the state that was frozen at this index.
     Digest(Hasher, LogIndex),
-    /// Removes the snapshots up to an index, except these.
+    /// Removes the snapshots up to this index, except the listed ones.
     Prune(LogIndex, Vec<Snapshot>),
 }
 
+/// The worker of the save job. It holds the job's input and its output.
 pub(crate) struct Saver {
     storage: Storage,
     format: Format,
@@ -84,8 +90,9 @@ impl Saver {
         }
     }
 
-    /// Writes the snapshot at `last`, and returns its name. A restart uses the newest file that has
-    /// a snapshot's name, so the file gets that name only after it is checked.
+    /// Writes the snapshot at `last`, and returns its metadata. The file is written as [`SAVED`],
+    /// and read back as [`CHECKED`]. It gets its final name only after that, because a restart uses
+    /// the newest file with such a name.
     pub(crate) fn save(
         &mut self,
         export: Export,
@@ -129,12 +136,14 @@ impl Saver {
     /// Writes a backup under temporary names, checks it, and only then renames it to its path.
     fn back_up(&self, export: Export, backup: &Backup) -> io::Result<()> {
         let (mut folder, file) = split(&backup.path)?;
+        // A journal and an identity mark the directory of a node.
         if folder.len(JOURNAL)?.is_some() && Identity::load(&mut folder)?.is_some() {
             let why = "it is in the directory of a node; give a path outside of it";
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
         }
 
         let mut storage = self.storage.beside(folder);
+        // The random part keeps concurrent backups to the same path apart.
         let temporary = format!("{file}.{:016x}.new", node_io::random()?);
         let unchecked = format!("{temporary}.check");
         let write = || {
@@ -147,6 +156,7 @@ impl Saver {
             Ok(file::publish(&mut storage, &unchecked, file)?)
         };
         let written = write();
+        // A failure may have left either temporary file behind.
         let _ = storage.remove(&temporary);
         let _ = storage.remove(&unchecked);
         written

@@ -1,11 +1,14 @@
-//! Reads a replica's records back. They are in a journal of its own or, on a host of many groups,
-//! in a *stream*: the replica's share of the host's journal.
+//! Reads a replica's journal records back, for a restart or for a member that lags. They are in a
+//! journal of its own or, on a host of many groups, in a *stream*: the replica's share of the
+//! host's journal. A *batch* is the records that a journal has stored with one write.
 //!
 //! The host moves old records to the end of its journal. So a replica knows a record of a stream
 //! only by its number, and the stream's table says where that record is now.
 //!
+//! A record of a stream has this layout, with little-endian numbers:
+//!
 //! ```text
-//! record of a stream: its number 8 | the number of the stream's oldest record 8 | contents
+//! its number (8 bytes) | the number of the stream's oldest record (8 bytes) | contents
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
@@ -33,6 +36,7 @@ pub(crate) enum RecordAddress {
 /// Reads a replica's records.
 #[derive(Clone)]
 pub(crate) enum Records {
+    /// The journal of a standalone node.
     Own(Box<Journal<Storage>>),
     /// A stream, and the directory with the replica's other files.
     Stream(Stream, Storage),
@@ -55,6 +59,7 @@ impl Records {
         }
     }
 
+    /// The replica's own journal, or `None` for a stream.
     pub(crate) fn into_own(self) -> Option<Journal<Storage>> {
         match self {
             Records::Own(journal) => Some(*journal),
@@ -62,6 +67,7 @@ impl Records {
         }
     }
 
+    /// The directory with the replica's snapshots.
     pub(crate) fn directory(&mut self) -> &mut Storage {
         match self {
             Records::Own(journal) => journal.directory(),
@@ -90,7 +96,7 @@ pub(crate) struct Location {
 /// The records that a stream still needs. Only the host's journal job changes where they are.
 #[derive(Default)]
 pub(crate) struct Table {
-    /// The number of the first location.
+    /// The number of the record that the first element of `locations` describes.
     pub(crate) first: u64,
     pub(crate) locations: VecDeque<Location>,
     /// The contents of some records, by number, because reading one record reads its whole batch.
@@ -105,6 +111,7 @@ impl Table {
         self.first + self.locations.len() as u64
     }
 
+    /// Where a record is, or `None` if it was dropped or is not written yet.
     pub(crate) fn location(&mut self, number: u64) -> Option<&mut Location> {
         let at = usize::try_from(number.checked_sub(self.first)?).ok()?;
         self.locations.get_mut(at)
@@ -116,7 +123,7 @@ impl Table {
 pub(crate) struct Stream {
     id: u32,
     table: Arc<Mutex<Table>>,
-    /// It is locked only to be cloned, so that no read holds the lock.
+    /// The host's journal. A read locks it only to clone it, so no lock is held during I/O.
     journal: Arc<Mutex<Journal<Storage>>>,
 }
 
@@ -139,7 +146,7 @@ impl Stream {
         table.first..table.end()
     }
 
-    /// The contents of a record.
+    /// Returns the contents of a record, from the cache or from the journal.
     pub(crate) fn read(&self, number: u64) -> Result<Vec<u8>, Error> {
         if let Some(contents) = self.table().cached.get(&number) {
             return Ok(contents.to_vec());

@@ -1,9 +1,12 @@
 //! Checks that `apply_batch` agrees with `apply`, wherever the commands are split.
+//!
+//! This is the last pass of `check_state`. A reference instance gets each command through `apply`,
+//! and a second instance gets the same commands in batches. Their answers and states must be equal.
 
 use std::fmt::Debug;
 use std::slice;
 
-use super::{Check, Difference, DifferenceKind, Follower, contexts, differ};
+use super::{Check, Difference, DifferenceKind, Instance, contexts, differ};
 use crate::server::commands::Source;
 use crate::server::prelude::*;
 use crate::server::{Commands, Context, StateMachine};
@@ -12,12 +15,14 @@ use crate::testing::network::Random;
 /// How many random splits are tried. Each allows batches twice as long as the one before.
 const RANDOM_SPLITS: u64 = 6;
 
+/// Offers a slice of commands to `apply_batch`, in place of a node's log.
 impl<S: StateMachine<Command: Clone>> Source<S> for slice::Iter<'_, (S::Command, Context)> {
     fn next(&mut self) -> Option<(S::Command, Context)> {
         Iterator::next(self).cloned()
     }
 
-    /// The other passes have checked `apply`.
+    /// The default `apply_batch` calls this. It does nothing, because the other passes have checked
+    /// `apply`.
     fn apply_each(&mut self, _: &mut S) {}
 }
 
@@ -46,15 +51,17 @@ impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'
         steps: &[(S::Command, Context)],
         mut len: impl FnMut() -> usize,
     ) -> Result<bool, Difference> {
-        let mut first = (self.make)();
+        let mut reference = (self.make)();
         let kind = DifferenceKind::Batch;
-        let mut batched = Follower {
+        let mut batched = Instance {
             state: (self.make)(),
             kind,
             origin: String::new(),
         };
         self.applied = 0;
 
+        // `rest` is the commands that are not applied yet, and `index` is the log index of the
+        // first.
         while let rest @ [(_, Context { index, .. }), ..] = &steps[self.applied..] {
             let mut offered = rest[..len().min(rest.len())].iter();
             let passed = Commands::pass(&mut batched.state, &mut offered, *index);
@@ -66,19 +73,20 @@ impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'
             let batch = self.applied..self.applied + answers.len();
             let mut has_point = false;
             batched.origin = format!("an instance that got commands[{batch:?}] as one batch");
-            for ((command, context), given) in rest.iter().zip(answers) {
-                let expected = first.apply(command.clone(), context);
+            for ((command, context), answer) in rest.iter().zip(answers) {
+                let expected = reference.apply(command.clone(), context);
                 self.applied += 1;
                 has_point |= self.is_point();
-                if let Some(contrast) = differ(&expected, &given) {
+                if let Some(contrast) = differ(&expected, &answer) {
                     let what = format!("{} gives another answer: {contrast}", batched.origin);
                     return Err(self.found(kind, &what));
                 }
             }
 
-            // The states can be compared only between batches.
+            // The states can be compared only between batches, so do it after each batch that has
+            // passed one of the points at which a comparison is due.
             if has_point {
-                self.agree(&first, &batched)?;
+                self.agree(&reference, &batched)?;
             }
         }
         Ok(true)

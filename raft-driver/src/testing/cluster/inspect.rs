@@ -1,4 +1,7 @@
 //! Looks at a cluster from outside: finds its leader, reads its states, and describes its nodes.
+//!
+//! These helpers serve `Cluster::leader` and `Cluster::assert_converged`, and the `Debug` output is
+//! part of the message when a test waits in vain.
 
 use std::fmt::{self, Debug};
 
@@ -9,8 +12,9 @@ use crate::server::{Handle, Machine, StateMachine};
 use crate::testing::host::Node;
 
 impl<S: StateMachine, P: Server> Cluster<S, P> {
-    /// The result of `view` at each running member, with its id. Returns `None` unless all of them
-    /// have the leader's whole log, and that log did not change while they were read.
+    /// Reads each running member's state through `view`, and returns the results with the members'
+    /// ids. Returns `None` unless all of them have been given the leader's whole log, and that log
+    /// did not change while they were read.
     pub(super) fn views<V: Send + 'static>(
         &mut self,
         view: &(impl Fn(&S) -> V + Clone + Send + 'static),
@@ -27,7 +31,9 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
 
         for id in members {
             let node = self.node(id);
-            node.raft().filter(|raft| raft.delivered() == last.index)?;
+            if node.raft()?.delivered() != last.index {
+                return None;
+            }
             let seen = self.block_on(self.handle(id).read_local(view.clone()));
             match seen {
                 Ok(seen) => views.push((id, seen)),

@@ -1,4 +1,6 @@
-//! Hooks into a cluster for the tests of the engine itself. None of them is a stable API.
+//! Hooks into a simulated [`Cluster`] for this workspace's own tests. They inject faults that the
+//! documented API does not offer, and expose the protocol and the frames in flight. They are hidden
+//! from the documentation, and none of them is a stable API.
 
 use std::io;
 use std::path::Path;
@@ -19,6 +21,7 @@ use crate::testing::network::{Chaos, micros};
 
 #[doc(hidden)]
 impl<S: StateMachine, P: Server> Cluster<S, P> {
+    /// Sets the random job delays, duplicated frames and congestion.
     pub const fn set_chaos(&mut self, chaos: Chaos) {
         self.host.network.chaos = chaos;
     }
@@ -56,7 +59,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         Ok(handle_of(&shared, settings))
     }
 
-    /// From its next start on, the node's clock counts this many microseconds in a second.
+    /// Gives a node's clock a drift: from its next start on, it counts `rate` microseconds in a
+    /// second. A rate of 1,000,000 is exact.
     pub fn set_clock_rate(&mut self, id: u64, rate: u64) {
         let position = self.position(id);
         self.host.nodes[position].clock_rate = rate;
@@ -68,6 +72,7 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         self.host.nodes[position].suspend(self.host.network.now);
     }
 
+    /// Resumes a [suspended](Self::suspend) machine. Only its wall clock shows the lost time.
     pub fn resume(&mut self, id: u64) {
         let position = self.position(id);
         self.host.nodes[position].resume(self.host.network.now);
@@ -87,7 +92,8 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
             .connects(NodeId::new(from), NodeId::new(to))
     }
 
-    /// Drops the frames of one kind that a node sends, as if it ran a release without them.
+    /// Drops the frames that a node sends whose first byte is `kind`, as if it ran a release
+    /// without such frames.
     pub const fn drop_frames(&mut self, id: u64, kind: u8) {
         self.host.network.dropped = Some((NodeId::new(id), kind));
     }

@@ -1,4 +1,6 @@
-//! Hooks into the simulated hosts for the tests of the engine itself. None of them is a stable API.
+//! Hooks into the simulated [`Hosts`] for this workspace's own tests. They inject faults that the
+//! documented API does not offer, and expose the frames in flight. They are hidden from the
+//! documentation, and none of them is a stable API.
 
 use std::mem;
 use std::time::Duration;
@@ -8,27 +10,29 @@ use quorum::NodeId;
 use super::Hosts;
 use crate::testing::network::{Chaos, micros};
 
-/// For the tests of the host itself.
 #[doc(hidden)]
 impl Hosts {
-    /// Sets the latency range, the share of lost frames, and each link's bytes per second.
+    /// Sets the minimum and maximum latency, the share of lost frames, and each link's bandwidth in
+    /// bytes per second, where `None` is unlimited.
     pub fn set_links(&mut self, latency: (Duration, Duration), loss: f64, bandwidth: Option<u64>) {
         self.network.latency = (micros(latency.0), micros(latency.1));
         self.network.loss = loss;
         self.network.bandwidth = bandwidth;
     }
 
+    /// Sets the random task delays, duplicated frames and congestion.
     pub const fn set_chaos(&mut self, chaos: Chaos) {
         self.network.chaos = chaos;
     }
 
-    /// From now on each turn of a replica on this host takes this long, also after a restart.
+    /// Slows a host down, also after a restart: each turn of one of its replicas takes this long.
     pub fn set_turn_time(&mut self, id: u64, time: Duration) {
         self.clock_steps.insert(id, micros(time));
     }
 
-    /// Makes the replicas with these numbers hang: they are not opened, and apply nothing more. All
-    /// others go on, and the tasks that an earlier call held back are released.
+    /// Makes the replicas with these slot numbers on the host `id` hang: they are not opened, and
+    /// apply nothing more. Replicas that an earlier call has made hang resume, unless they are
+    /// listed again.
     pub fn hang(&mut self, id: u64, replicas: &[u32]) {
         let machine = self.machines.get_mut(&id);
         if let Some(process) = machine.and_then(|machine| machine.process.as_mut()) {

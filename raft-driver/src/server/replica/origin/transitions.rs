@@ -1,5 +1,9 @@
-//! Updates the origin while the replica runs: when admission has bootstrapped or joined a cluster,
-//! when a recovery completes, and when a restored node has finished listening.
+//! Updates the [record of how the node came into its cluster](super) while the replica runs: when
+//! admission has bootstrapped or joined a cluster, when a recovery completes, and when a restored
+//! node has finished listening.
+//!
+//! A node that has restored a backup *listens* before it serves: it waits for messages from a
+//! running cluster, in case the node has only lost its disk.
 
 use std::io;
 
@@ -16,15 +20,18 @@ use crate::server::{Machine, Stop};
 /// How long a restored node listens, in multiples of the longest election timeout. In that time the
 /// members elect a leader, which finds this node silent and invites it.
 const LISTENING_TIMEOUTS: u32 = 4;
-/// The members may have the default timeouts, even if this node has shorter ones.
+/// The shortest listening time. The members may have the default timeouts, even if this node has
+/// shorter ones.
 const LISTENING_TIME_MIN: Duration = Duration::from_secs(4);
 
 impl Replica {
-    /// Stores the outcome of admission, before the journal gets a record that depends on it. That
-    /// happens only twice for a directory, so the event loop may block on it.
+    /// Stores how the node has entered its cluster, before the journal gets a record that depends
+    /// on that. The file is written only twice in a directory's lifetime, so the event loop may
+    /// block.
     pub(in crate::server::replica) fn review_origin(&mut self) -> Result<(), Stop> {
-        // Admission has either bootstrapped a cluster, which the prepared restore replaces, or
-        // joined a running one.
+        // Once the node has a cluster, the prepared restore is decided. If this node has
+        // bootstrapped the cluster, the restored one takes its place. If it has joined a running
+        // cluster, the restore is discarded, and the leader's snapshot has to replace the state.
         let has_begun = self.raft().is_some();
         if let Some(restored) = self.origin.prepared.take_if(|_| has_begun) {
             self.origin.needs_snapshot = !self.admission.is_founding();
@@ -34,6 +41,8 @@ impl Replica {
             }
         }
 
+        // The leader has sent its log from index 1 and no snapshot, so the log does not fit the
+        // state.
         let has_first_entry = |raft: &Machine| raft.entry(LogIndex::new(1)).is_some();
         if self.origin.needs_snapshot && self.raft().is_some_and(has_first_entry) {
             let why = "the running cluster has not begun with this node's backup; to join it, start \
@@ -42,11 +51,14 @@ impl Replica {
         }
 
         let Some(raft) = self.machine.raft() else {
+            // This does nothing unless the node is listening.
             if self.env.now >= self.listening_end() {
                 return self.end_listening();
             }
             return Ok(());
         };
+
+        // Record a new cluster, or the end of a bootstrap.
         let origin = &mut self.origin;
         let began = match (origin.began(), self.admission.is_founding()) {
             (None, true) => origin.founding(&self.admission),
@@ -61,8 +73,8 @@ impl Replica {
         origin.replace(raft.group(), began).map_err(Stop::storage)
     }
 
-    /// Completes a start, once the journal names its cluster. Binding the state to that cluster
-    /// completes a recovery.
+    /// Completes a start, once the journal has a record of the node's cluster. It binds the state
+    /// to that cluster, and after a recovery it forgets the lost cluster.
     pub(in crate::server::replica) fn finish_origin(&mut self) -> io::Result<()> {
         let origin = &mut self.origin;
         let Some(raft) = self.machine.raft() else {
@@ -83,6 +95,7 @@ impl Replica {
         Ok(())
     }
 
+    /// When a restored node stops listening. The replica's clock is zero at its start.
     fn listening_end(&self) -> Instant {
         let time = self
             .env
@@ -115,7 +128,7 @@ impl Replica {
     }
 
     /// Notes that a member of `cluster` knows this node. If the node is listening and has restored
-    /// another cluster, it stops for good.
+    /// another cluster, this fails, and the node refuses to start again.
     pub(crate) fn note_known(&mut self, cluster: GroupId) -> Result<(), Stop> {
         let own = self.origin.held.as_ref().map(|raft| raft.group());
         let Some(own) = own.filter(|own| *own != cluster) else {
@@ -127,8 +140,8 @@ impl Replica {
     }
 
     /// Starts the restored cluster, because no member of a running one has been heard from. A
-    /// runtime whose transport has a handshake knows that before the replica does, and calls this
-    /// early.
+    /// runtime whose transport has a handshake can be sure of that sooner than the replica, and
+    /// calls this early.
     pub(crate) fn end_listening(&mut self) -> Result<(), Stop> {
         let origin = &mut self.origin;
         if let Some(&Began::Restoring(backup)) = origin.began()

@@ -1,11 +1,14 @@
-//! Accounts for the memory of queued commands, and frees the buffers of an idle group.
+//! Accounts for the memory of the commands in [`Proposals`], and frees its buffers.
+//!
+//! [`cost`] bounds the queues of forwarded commands. The methods are for a host of many groups,
+//! which sizes each group's in-memory log by the commands that wait, and trims idle groups.
 
 use raft_core::ENTRY_HEADER_BYTES;
 
 use super::{Proposals, Queued};
 
-/// `waiting_bytes` looks at no more commands than this, because it runs in every turn and a stuck
-/// queue may be long.
+/// The most commands that `waiting_bytes` looks at. It runs in every turn of the event loop, and a
+/// stuck queue may be long.
 const COUNTED_MAX: usize = 256;
 /// The accounted overhead of a forwarded command, in bytes.
 const OVERHEAD_BYTES: usize = 256;

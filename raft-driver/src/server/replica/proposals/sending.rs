@@ -1,5 +1,9 @@
 //! The follower's side of forwarding: it numbers its commands, sends them to the leader, and
 //! retransmits them until the leader answers with their log index.
+//!
+//! The commands that await an answer are in `Proposals::sent`, by sequence number, which the
+//! messages call `count`. The leader's side is in the [parent module](super), and its deduplication
+//! in `replica::forwarded`.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -21,7 +25,7 @@ use crate::server::{Error, Machine, envelope};
 const PAUSE: Duration = Duration::from_millis(20);
 /// Forwarding stops once the unanswered commands take this many bytes, or as many as 32 frames.
 const SENT_BYTES_MAX: usize = 1 << 20;
-/// A longer command is not retransmitted. Its sender asks for its status instead.
+/// A longer command is not retransmitted. The follower only asks the leader for its status.
 const REPEATED_BYTES_MAX: usize = 1 << 10;
 
 impl Proposals {
@@ -49,7 +53,8 @@ impl Proposals {
                     self.split(bundle);
                     continue;
                 }
-                // They were refused when this node stepped down.
+                // Cannot happen: `dispatch` has refused all forwarded commands when this node
+                // stepped down.
                 Queued::Forwarded(..) => break,
             };
 
@@ -80,7 +85,8 @@ impl Proposals {
         command: &'a [u8],
     ) -> DriverMessage<'a> {
         DriverMessage::Command {
-            // Commit a278bbd8 cannot read the group.
+            // Clusters of bare commands may have nodes of release a278bbd8, which cannot read a
+            // message with a group id.
             group: env.format.has_envelopes.then(|| raft.group()),
             term: raft.term(),
             number: Number {
@@ -115,6 +121,7 @@ impl Proposals {
         }
     }
 
+    /// Removes and returns the unanswered command with the sequence number `count`.
     pub(super) fn take_sent(&mut self, count: u64) -> Option<Proposal> {
         let (_, proposal) = self.sent.remove(&count)?;
         self.sent_bytes -= cost(&proposal.bytes);
@@ -125,7 +132,7 @@ impl Proposals {
     }
 
     /// Removes and returns the unanswered commands that match, in the order in which they were
-    /// sent.
+    /// sent. `is_match` gets each command with the term in which it was sent.
     pub(super) fn take_all_sent(
         &mut self,
         is_match: impl Fn(Term, &Proposal) -> bool,
@@ -141,8 +148,9 @@ impl Proposals {
             .collect()
     }
 
-    /// Handles the leader's answer with a command's log index. Entries up to `delivered` are
-    /// already delivered.
+    /// Handles the leader's answer to the forwarded command `number`. `id` is the command's entry,
+    /// or has the index [`REFUSED`] or [`FORGOTTEN`]. This node has already passed the entries up
+    /// to `delivered` to its state machine.
     pub(in crate::server::replica) fn handle_taken(
         &mut self,
         env: &Env,
@@ -163,6 +171,7 @@ impl Proposals {
             return;
         }
 
+        // The leader responds, so reset the backoff of retransmissions.
         self.repeat = Some((repeat_time(env, 0), 0));
         if id.index == REFUSED {
             self.paused_until = Some(env.now.saturating_add(PAUSE));

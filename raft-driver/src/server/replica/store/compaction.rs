@@ -1,4 +1,9 @@
-//! Decides when to begin a snapshot, and when to cut the log window.
+//! Decides when to begin a snapshot, and when to cut the log window. The replica calls
+//! [`Store::compact`] in each turn.
+//!
+//! The *window* is the part of the log that is in memory, and a *cut* frees its delivered entries,
+//! which stay in the journal on disk. A snapshot always comes with a cut, but most cuts have no
+//! snapshot. The [parent module](super) explains *checkpoints* and *exports* of a state on disk.
 
 use raft_core::LogIndex;
 use raft_core::error::{CompactError, HandleError};
@@ -12,11 +17,11 @@ use crate::server::{Machine, Stop};
 
 impl Store {
     /// The kind of snapshot to begin at `delivered`, if one is due and can be made now.
-    fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
+    fn due_snapshot(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
         let (last, size) = self.snapshot.map_or((LogIndex::ZERO, 0), |stored| {
             // The size of an export says nothing about the cost of the next checkpoint.
-            let counts = self.applied_at_start.is_none() || !stored.is_sendable;
-            let size = if counts { stored.name.size } else { 0 };
+            let is_export = self.applied_at_start.is_some() && stored.is_sendable;
+            let size = if is_export { 0 } else { stored.name.size };
             (stored.name.last.index, size)
         });
 
@@ -26,11 +31,12 @@ impl Store {
         let log_bytes = self.index.bytes_since(last);
         let is_long =
             log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
-        let is_long = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
+        let is_needed = is_long || self.is_shedding || (self.has_copy() && !self.is_sending);
 
+        // A member needs the whole state. Otherwise a checkpoint is enough for a state on disk.
         let content = match self.applied_at_start {
             _ if self.is_snapshot_wanted && self.may_export => Content::Full,
-            _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
+            _ if !(is_needed || is_requested || self.is_disk_full) || delivered <= last => {
                 return None;
             }
             Some(_) => Content::Checkpoint,
@@ -56,19 +62,20 @@ impl Store {
         let base = raft.base();
         let delivered = raft.delivered();
         if self.planned.is_none() && delivered >= base.index {
-            let due = self.due(env, delivered);
+            let due = self.due_snapshot(env, delivered);
             if let Some(content) = due.filter(|_| !raft.is_witness()) {
                 let last = raft.last_delivered();
                 self.saving = Saving::Freezing(last, content, roster.clone());
                 batch.push(Item::Freeze(content));
             }
 
-            // A cut writes the entries after it again. So it waits while more entries are ready for
-            // delivery than it would free.
+            // A cut writes the entries after it to the journal again. So it is put off while more
+            // entries are ready for delivery than it would free.
             let is_worthwhile = || {
                 let left = raft.deliverable().since(delivered);
                 left <= delivered.since(base.index)
             };
+            // The argument is a percentage of the window.
             let is_filled = || self.is_window_full || raft.is_log_filled(50);
             // A snapshot always needs a cut at its index.
             if delivered > base.index && (due.is_some() || (is_filled() && is_worthwhile())) {
@@ -82,14 +89,19 @@ impl Store {
         // After the cut, a follower that is slightly behind would have to be served from the disk.
         // So wait up to one heartbeat interval for it, unless the window is running out of room.
         let is_behind = |matched| (base.index..index).contains(&matched);
-        let waits = Env::followers(raft)
+        let has_lagging_follower = Env::followers(raft)
             .any(|(node, progress)| is_behind(progress.matched) && env.is_heard(raft, node));
-        if waits && env.now < until && !self.is_window_full && !raft.is_log_filled(75) {
+        if has_lagging_follower
+            && env.now < until
+            && !self.is_window_full
+            && !raft.is_log_filled(75)
+        {
             return Ok(());
         }
 
         self.planned = None;
         self.is_window_full = false;
+        // `CUT_SIZE` in place of a snapshot's size marks a cut, which has no checksum either.
         match raft.compact(index, CUT_SIZE, 0) {
             Err(CompactError::Faulted(fault)) => Err(HandleError::Faulted(fault).into()),
             // The cut can fail because a leader's snapshot has replaced the log meanwhile.
