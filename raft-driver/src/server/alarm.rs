@@ -1,4 +1,7 @@
-//! Conditions that need an operator.
+//! Alarms: conditions of a node that need an operator.
+//!
+//! The replica recomputes them in its periodic health check (`replica/health.rs`). They appear in
+//! the log, in the node's status, and in the metric `raft_alarm`.
 
 use std::fmt;
 
@@ -17,8 +20,9 @@ pub enum Alarm {
     StateTooLarge,
     /// The latest [verification](super::Status::verification) has found different states.
     StatesDiffer,
-    /// At the leader: the next entry for this member is longer than its window allows. If the
-    /// entry is committed, the member gets a snapshot instead.
+    /// At the leader: the next entry for this member is too long for its log window, the buffer
+    /// that holds its newest entries in memory. If the entry is committed, the member gets a
+    /// snapshot instead.
     WindowTooSmall(NodeId),
 }
 

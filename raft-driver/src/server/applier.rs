@@ -1,9 +1,13 @@
-//! The job that owns the state: it applies commands, serves reads, freezes and restores, in order.
+//! The job that owns the application's state machine. It applies commands, serves reads, takes
+//! snapshots and restores them, in order.
 //!
 //! The replica collects operations in a [`Batch`], and hands it to the [`Applier`], which may run
 //! on another thread. One batch runs at a time, so every operation sees the state at a definite
 //! position of the log. To *freeze* the state is to take a view of it that stays fixed while
 //! further commands are applied.
+//!
+//! A *run* is a sequence of commands that the state applies in one call. A *watch* is a read that
+//! is repeated whenever the state has changed.
 
 use std::any::Any;
 use std::io::{self, Write};
@@ -24,7 +28,7 @@ use super::{Error, Position, SnapshotReader, Stop};
 
 /// A type-erased state machine, so that the rest of the node is compiled once.
 pub(crate) trait App: Send {
-    /// The user's value, for reads.
+    /// Returns the application's state machine, which a read downcasts to its own type.
     fn state(&self) -> &dyn Any;
 
     /// For a state with its own storage: the index of the last command that it contains.
@@ -35,7 +39,7 @@ pub(crate) trait App: Send {
         None
     }
 
-    /// Makes the state belong to this cluster, also after each later `restore`.
+    /// Records in the state that it belongs to this cluster, now and after each later `restore`.
     fn bind(&mut self, _cluster: GroupId) -> Result<(), Stop> {
         Ok(())
     }
@@ -71,7 +75,7 @@ pub(crate) trait App: Send {
 /// The content of a snapshot file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Content {
-    /// The state and the node's own tables.
+    /// The state, and the node's own tables, such as the list of members and the idempotency keys.
     Full,
     /// Only the node's own tables, because the state has made itself durable.
     Checkpoint,
@@ -84,12 +88,14 @@ pub(crate) type Export =
 /// Computes the digest of a frozen state. It ends early once the storage is cancelled.
 pub(crate) type Hasher = Box<dyn FnOnce(&Storage) -> io::Result<u64> + Send>;
 
-/// A snapshot that was read.
+/// The decoded contents of a snapshot or a backup.
 pub(crate) struct Loaded {
     /// The last command in the snapshot, if the format records it.
     pub(crate) last: EntryId,
+    /// The replicated list of members, as of the snapshot.
     pub(crate) roster: Roster,
-    /// The commands that the state does not contain yet. Only a salvaged backup has any.
+    /// The commands that the state does not contain yet. Only a backup that `Host::salvage` has
+    /// written from a member's raw log has any.
     pub(crate) tail: Vec<Unapplied>,
     pub(crate) content: Content,
     /// The decoded data, for [`App::restore`].
@@ -99,13 +105,14 @@ pub(crate) struct Loaded {
 /// The operations on an [`App`]'s data that need no instance of it.
 #[derive(Clone, Copy)]
 pub(crate) struct Format {
-    /// Whether entries are [envelopes](super::envelope), or bare commands as in commit a278bbd8.
+    /// Whether entries are [envelopes](super::envelope), or bare commands as in the old release
+    /// a278bbd8.
     pub(crate) has_envelopes: bool,
     /// The version of the user's state machine.
     pub(crate) version: u8,
     /// Whether the state defines its digest, so that a difference proves a divergence.
     pub(crate) has_exact_digest: bool,
-    /// As [`State::checksum`](crate::State::checksum).
+    /// Continues a checksum with more bytes, as [`State::checksum`](crate::State::checksum) does.
     pub(crate) checksum: fn(Option<u64>, &[u8]) -> u64,
     /// Reads a snapshot. The second argument is the checksum from the snapshot's descriptor, if
     /// there is one.
@@ -115,15 +122,16 @@ pub(crate) struct Format {
 /// How much of a snapshot is to be read.
 #[derive(Clone, Copy)]
 pub(crate) enum Extent {
+    /// Only the header.
     Header,
     /// The state too, unless the node's state, whose [`App::applied_index`] is `applied`, already
     /// contains all commands of the snapshot.
-    State {
-        applied: Option<u64>,
-    },
+    State { applied: Option<u64> },
 }
 
+/// The closure of a read. It gets the state, and completes its own call.
 type Read = Box<dyn FnOnce(&dyn Any) + Send>;
+/// The closure of a watch. It completes its own call once its condition holds.
 type Watch = Box<dyn FnMut(&dyn Any) + Send>;
 
 /// An operation that needs the state at one position of the log.
@@ -131,6 +139,7 @@ pub(crate) enum StateAccess {
     Read(Read),
     /// A read that is repeated after each change of the state, until its call has ended.
     Watch(Watch),
+    /// A request to freeze the state and write it to a backup file.
     Backup(Box<Backup>),
     /// The idempotency key of a command that is refused because the state is full. An earlier
     /// attempt may have been applied, so the key is looked up.
@@ -152,9 +161,13 @@ pub(super) enum Item {
     /// `entries`.
     Commands(RangeInclusive<LogIndex>, usize),
     StateAccess(StateAccess, Reply),
+    /// Freezes the state for a snapshot.
     Freeze(Content),
+    /// Calls [`App::bind`].
     Bind(GroupId),
+    /// Freezes the state, which is at this index, in order to compute its digest.
     Digest(LogIndex),
+    /// Replaces the state with a loaded snapshot.
     Restore(Box<dyn Any + Send>),
 }
 
@@ -164,13 +177,14 @@ pub(super) struct Batch {
     pub(super) items: Vec<Item>,
     /// The encoded entries of all items.
     entries: Vec<u8>,
-    /// The calls that wait for some of these entries, in order of log index.
+    /// The calls that wait for some of these entries, each with its log index, in that order.
     pub(super) replies: Vec<(u64, Reply)>,
     /// Whether any item takes time in proportion to the size of the state.
     pub(super) is_long: bool,
 }
 
 impl Batch {
+    /// Adds an operation, and marks the batch as long unless it is commands or a read.
     pub(super) fn push(&mut self, item: Item) {
         self.is_long |= !matches!(
             item,
@@ -192,7 +206,8 @@ impl Batch {
             .extend(reply.map(|reply| (index.value(), reply)));
     }
 
-    /// Adds the commands from `first` to `last`, whose encoding is in two parts.
+    /// Adds the commands from `first` to `last`, whose encoding is the concatenation of the two
+    /// `parts`.
     pub(super) fn push_entries(&mut self, first: LogIndex, last: LogIndex, parts: [&[u8]; 2]) {
         let [head, tail] = parts;
         self.entries.extend_from_slice(head);
@@ -248,7 +263,7 @@ pub(crate) struct Entries<'a> {
 }
 
 impl<'a> Entries<'a> {
-    /// The first entry, its caller, and the rest.
+    /// Returns the first entry, the call that waits for it if any, and the remaining entries.
     #[inline]
     pub(crate) fn split_first(&self) -> Option<(Entry<'a>, Option<&'a Reply>, Self)> {
         let (term, payload, encoded) = split_command(self.encoded)?;
@@ -289,11 +304,13 @@ pub(crate) struct Applier {
     pub(super) outputs: Vec<Output>,
     /// The size that the state reported after the last batch.
     pub(super) size_bytes: Option<u64>,
+    /// The watches that have begun and not ended, each with its call.
     pub(super) watches: Vec<(Watch, Reply)>,
     /// The last index of the latest run, from which the replica sees that a long batch advances. It
     /// synchronises no other data.
     pub(super) progress: Arc<AtomicU64>,
-    /// `None` on virtual time, where runs must not depend on a real clock.
+    /// The time after which a run takes no more commands. `None` in a simulation, where runs must
+    /// not depend on a real clock.
     pub(super) run_time_max: Option<Duration>,
 }
 

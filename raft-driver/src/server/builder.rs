@@ -41,6 +41,7 @@ pub struct Builder<P> {
     pub(super) directory: PathBuf,
     /// The address at which peers reach this node.
     pub(super) announce: Option<String>,
+    /// The listen address and the security of the TCP transport.
     options: Options,
     has_tls: bool,
     transport: Option<Box<dyn Transport>>,
@@ -174,7 +175,7 @@ impl<P: Server> Builder<P> {
         )
     }
 
-    /// Starts a node that is itself in the list of members.
+    /// Starts a node that must itself be in `members`. Its entry is the default announced address.
     fn start_listed<S: StateMachine>(
         mut self,
         members: &[(u64, impl ToString)],
@@ -189,8 +190,9 @@ impl<P: Server> Builder<P> {
         self.start(listed, mode, state)
     }
 
-    /// Starts a node that joins a running cluster, of which it knows some `members`. It is admitted
-    /// once [`Handle::add`] has been called for it, at any member. It never creates a cluster.
+    /// Starts a node that joins a running cluster, of which it knows some `members`. The node is
+    /// admitted once [`Handle::add`] has been called for it, at any member. It never creates a
+    /// cluster.
     ///
     /// # Errors
     ///
@@ -261,7 +263,7 @@ impl<P: Server> Builder<P> {
     }
 
     /// Validates a list of ids and addresses. A custom transport defines its own addresses, so
-    /// those are not checked.
+    /// their form is checked only for TCP.
     pub(super) fn addresses(
         &self,
         members: &[(u64, impl ToString)],
@@ -328,7 +330,8 @@ impl<P: Server> Builder<P> {
         }
     }
 
-    /// Collects the settings of the network, and takes the custom transport out of the builder.
+    /// Returns the settings of the network, and takes the custom transport out of the builder.
+    /// `program` is the [qualified name](Self::qualified_name) of the cluster.
     pub(super) fn network(
         &mut self,
         listed: &BTreeMap<NodeId, String>,
@@ -361,6 +364,8 @@ impl<P: Server> Builder<P> {
         })
     }
 
+    /// Validates the configuration, opens the directory, replays the journal, and starts the node's
+    /// threads. `listed` has the ids and addresses of the members that the caller has named.
     fn start<S: StateMachine>(
         mut self,
         mut listed: BTreeMap<NodeId, String>,
@@ -381,17 +386,20 @@ impl<P: Server> Builder<P> {
         if listed.is_empty() {
             listed.insert(id, announce.clone());
         }
+
         let transport_bytes_max = self
             .transport
             .as_ref()
             .map(|transport| transport.frame_bytes_max());
-        // A transport that carries less than the minimum is refused later, by the network.
+        // Each frame on a custom transport also carries a tag. A transport whose frames are below
+        // the minimum is refused later, when the network is opened.
         let transport_bytes_max = transport_bytes_max
             .unwrap_or(usize::MAX)
             .max(FRAME_BYTES_MIN)
             - TAG_BYTES;
         let setup = self.network(&listed, &program, announce)?;
 
+        // Lock the directory, and read its journal.
         let mut data = Data::open(&self.directory, &program, id)?;
         let storage = Storage::new(data.folder.clone());
         let replayed = ReplayedJournal::read(P::engine(), &storage, &self.settings);
@@ -453,7 +461,8 @@ fn prepare(
         claim_address(&mut data.folder, announce)?;
     }
 
-    // Whatever cluster claimed this node's id and address before, the new one does not wait for it.
+    // A node is *displaced* if another cluster has claimed its id and address, and would then wait
+    // for that cluster at its start. The node of a new cluster must not wait.
     if data.was_displaced()? {
         data.forget_displaced()?;
     }

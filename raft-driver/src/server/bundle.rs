@@ -1,9 +1,12 @@
-//! Commands that travel together from their callers into the log, in one buffer.
+//! Batches commands on their way from the callers' threads into the log.
+//!
+//! A `Handle` encodes each command into a [`Draft`], and copies it into a [`Bundle`]: one buffer
+//! with the encoded entries of many commands.
 //!
 //! A command joins the bundle that still waits in the node's mailbox, so batching adds no delay.
-//! Each command is already encoded as an entry of its own. A leader stamps a bundle in place with
-//! its term and clocks, and appends it with one copy, and the log is the same as after single
-//! proposals.
+//! Each command is already encoded as an entry of its own. The leader *stamps* a bundle, by writing
+//! its term and clocks into each entry in place, and appends it with one copy. The resulting log is
+//! the same as if each command had been proposed alone.
 
 use std::cell::Cell;
 use std::mem;
@@ -33,6 +36,8 @@ impl Draft {
     #[inline]
     pub(crate) fn new() -> Self {
         let mut bytes = SPARE.try_with(Cell::take).unwrap_or_default();
+
+        // Enough for a typical command, so that encoding it does not reallocate.
         bytes.reserve(128);
         bytes.extend_from_slice(&[0; ENTRY_HEADER_BYTES]);
         Draft(bytes)
@@ -49,6 +54,7 @@ impl Draft {
         self.0.len() - ENTRY_HEADER_BYTES
     }
 
+    /// Returns the payload without the space for the header.
     pub(super) fn into_payload(mut self) -> Vec<u8> {
         self.0.drain(..ENTRY_HEADER_BYTES);
         self.0
@@ -58,8 +64,8 @@ impl Draft {
     #[inline]
     fn into_entry(mut self) -> Vec<u8> {
         let header = command_header(Term::ZERO, self.payload_len());
-        if let Some(place) = self.0.first_chunk_mut() {
-            *place = header;
+        if let Some(space) = self.0.first_chunk_mut() {
+            *space = header;
         }
         self.0
     }
@@ -69,13 +75,14 @@ impl Draft {
 pub(crate) struct Bundle {
     /// The encoded entries.
     pub(super) bytes: Vec<u8>,
-    /// The calls of the last `calls.len()` entries. Any entries before those are already decided.
+    /// The calls of the last `calls.len()` entries. Any earlier entries are *decided*: their calls
+    /// have already been taken out.
     pub(super) calls: Vec<Reply>,
 }
 
 impl Bundle {
-    /// A bundle of one command. It reuses a spare's buffers, unless the command is too long to
-    /// copy.
+    /// Creates a bundle of one command. It reuses the buffers of one of the `spares`, unless the
+    /// command is too long to copy.
     pub(super) fn new(draft: Draft, reply: Reply, spares: &mut Vec<Bundle>) -> Self {
         if let Some(mut spare) = spares.pop_if(|spare| spare.takes(&draft)) {
             spare.push(draft, reply);
@@ -87,7 +94,8 @@ impl Bundle {
         }
     }
 
-    /// Keeps the buffers of a bundle without calls, since growing new ones is slow.
+    /// Adds the buffers of a bundle that has no calls left to `spares`, since growing new buffers
+    /// is slow.
     pub(super) fn recycle(mut self, spares: &mut Vec<Bundle>) {
         if spares.len() < SPARES_MAX && self.bytes.capacity() <= 2 * BYTES_MAX {
             self.bytes.clear();
@@ -101,6 +109,7 @@ impl Bundle {
         self.bytes.len() < BYTES_MAX && draft.0.len() <= COPIED_BYTES_MAX
     }
 
+    /// Copies a command to the end of the bundle. Check [`takes`](Self::takes) first.
     #[inline]
     pub(super) fn push(&mut self, draft: Draft, reply: Reply) {
         let mut entry = draft.into_entry();
@@ -131,7 +140,7 @@ impl Bundle {
         }
     }
 
-    /// The payload and the call of each undecided command, from the last to the first.
+    /// Returns the payload and the call of each undecided command, from the last to the first.
     pub(super) fn split(mut self) -> impl Iterator<Item = (Vec<u8>, Reply)> {
         let mut payloads = Vec::new();
         let mut rest = self.bytes.as_slice();

@@ -1,8 +1,8 @@
 //! The result of a call: a future for its caller, and a slot that the node fills exactly once.
 //!
 //! The caller's [`Call`] and the node's [`Reply`] share one [`Slot`]. The slot also records the
-//! call's [`Phase`], so that a call that is abandoned can tell its caller whether it may have had
-//! an effect.
+//! call's [`Phase`], so that after a timeout or a stop of the node the caller learns whether the
+//! call may have had an effect.
 
 use std::any::Any;
 use std::future::Future;
@@ -20,7 +20,8 @@ use super::sync::{AtomicU64, Mutex, MutexGuard, lock};
 /// A call in flight: `.await` it on any executor, or [`wait`](Self::wait) for it.
 ///
 /// The call has begun when it is returned, so one task can keep many in flight. Dropping it is safe
-/// and cancels nothing: a command may still be applied. Only a watch ends then.
+/// and cancels nothing: a command may still be applied. Only a [watch](super::Handle::watch) ends
+/// when it is dropped.
 #[must_use = "the call goes on, but nothing learns of its result"]
 pub struct Call<T>(pub(super) Arc<Slot<T>>);
 
@@ -106,11 +107,13 @@ pub(crate) enum Phase {
     Sent,
     /// A change of members is committed, and not carried out yet.
     Recorded,
+    /// The call has its result.
     Done,
 }
 
 /// Bytes that count against the node's queue limit until this is dropped.
 pub(crate) struct Charge {
+    /// The node's counter of queued bytes, from which `bytes` is subtracted on drop.
     pub(super) used: Arc<AtomicUsize>,
     pub(super) bytes: usize,
 }
@@ -127,15 +130,17 @@ type Callback<T> = Box<dyn FnOnce(Result<T, Error>) + Send>;
 /// The receiver that waits for a call's result, or the result until the caller takes it.
 #[derive(Default)]
 enum Receiver<T> {
+    /// The call has no result yet and nothing waits for it, or the result was taken.
     #[default]
     None,
+    /// An async task waits.
     Task(Waker),
     Callback(Callback<T>),
-    /// The result. An error is boxed, because it is large, and each call would have to copy that
-    /// much.
+    /// The result. An error is boxed, because it is large, and would otherwise enlarge every slot.
     Ready(Result<T, Box<Error>>),
 }
 
+/// The part of a [`Slot`] that its mutex guards.
 struct Inner<T> {
     receiver: Receiver<T>,
     /// Released when the call ends, even if its caller never takes the result.
@@ -153,6 +158,7 @@ pub(crate) struct Slot<T> {
 }
 
 impl Phase {
+    /// The inverse of `phase as u64`.
     #[inline]
     const fn from_number(number: u64) -> Self {
         match number {
@@ -170,6 +176,7 @@ impl<T> Slot<T> {
         Self::with_details(charge, false)
     }
 
+    /// Creates a slot in the phase `Queued`. `has_details` keeps the details in its errors.
     #[inline]
     pub(super) fn with_details(charge: Option<Charge>, has_details: bool) -> Arc<Self> {
         let receiver = Receiver::None;
@@ -200,6 +207,7 @@ impl<T> Slot<T> {
         slot
     }
 
+    /// Returns the caller's end of this slot.
     pub(crate) fn call(self: &Arc<Self>) -> Call<T> {
         Call(Arc::clone(self))
     }
@@ -244,7 +252,8 @@ impl<T> Slot<T> {
     }
 }
 
-/// A slot with the type of its result erased.
+/// A [`Slot`] with the type of its result erased, so that the node can keep all calls in the same
+/// queues.
 pub(crate) trait Pending: Any + Send + Sync {
     /// Moves the call to this phase, and returns whether it is still open. If it is not, its
     /// command must not be sent.

@@ -1,4 +1,8 @@
 //! The batch of commands that `StateMachine::apply_batch` iterates over and answers.
+//!
+//! The node creates it with `Commands::pass`, which also checks that the state has answered each
+//! command that it took. The default `apply_batch` does not iterate: it calls `apply_each`, which
+//! falls back to `StateMachine::apply`.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,7 +10,7 @@ use std::time::Duration;
 use super::prelude::*;
 use super::{Context, StateMachine};
 
-/// Supplies the commands of a batch, from the log or from `check_state`.
+/// Supplies the commands of a batch, from the log or from the test helper `check_state`.
 pub(crate) trait Source<S: StateMachine + ?Sized> {
     /// The next command. Once this has returned `None`, it always does.
     fn next(&mut self) -> Option<(S::Command, Context)>;
@@ -36,7 +40,7 @@ impl<'a, S: StateMachine + ?Sized> Commands<'a, S> {
         self.answers.push(answer);
     }
 
-    /// As [`Context::fail`], for the whole batch. None of its answers is sent.
+    /// Stops the node with this error, as [`Context::fail`] does. No answer of the batch is sent.
     pub fn fail(&self, error: impl fmt::Display) -> ! {
         Context::new(self.index, Duration::ZERO).fail(error)
     }

@@ -1,7 +1,11 @@
-//! Digests of states, and the result of comparing them.
+//! Digests (hashes) of states, and the result of comparing them.
 //!
-//! A digest finds accidents, not forgeries, so it is a 64-bit FNV-1a hash. Members of different
-//! releases compare digests, so the hash and the order of its input never change.
+//! For `Handle::verify`, each member hashes its state at the same log index. The module
+//! `replica::verify` exchanges and compares the digests.
+//!
+//! A digest has to detect only accidental differences, not deliberate ones, so it is a 64-bit
+//! FNV-1a hash. Members of different releases compare digests, so the hash and the order of its
+//! input never change.
 
 use std::fmt;
 use std::io::{self, BufWriter, Write};
@@ -68,14 +72,16 @@ pub(super) fn of<T: Frozen>(
 struct Value(u64);
 
 impl Value {
-    /// `kind` tells apart values of different types that have the same bytes.
+    /// Hashes one value. `kind` is a tag for its type, from 0 to 8, so that values of different
+    /// types differ even if they have the same bytes. The tags must never change.
     fn of(kind: u8, bytes: &[u8]) -> Self {
         Value(fnv1a(Some(fnv1a(None, &[kind])), bytes))
     }
 
     /// The hash of this value followed by `next`. The order matters.
     fn then(self, next: &Value) -> Self {
-        // The rotation brings the well-mixed high bits down, so that sums of these do not cancel.
+        // The rotation brings the well-mixed high bits down, so that hashes do not cancel when
+        // `visit_map` adds them up.
         Value(fnv1a(Some(self.0.rotate_left(32)), &next.0.to_le_bytes()))
     }
 }
@@ -83,6 +89,7 @@ impl Value {
 /// Hashes the bytes that are written to it. Writes fail once the node stops.
 struct HashWriter<'a> {
     hash: u64,
+    /// Used only to notice that the node has stopped.
     storage: &'a Storage,
 }
 
@@ -159,7 +166,8 @@ impl<'de> Visitor<'de> for AnyValue {
         Ok(Value::of(8, &sum.to_le_bytes()))
     }
 
-    /// An extension type of MessagePack.
+    /// Hashes the contents of a MessagePack extension type, which the decoder presents as a
+    /// newtype.
     fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
         from.deserialize_any(self)
     }

@@ -1,7 +1,9 @@
-//! The format of an entry's payload, in a cluster started by [`Builder`](super::Builder).
+//! The *envelope*: the format of a log entry's payload, in a cluster started by
+//! [`Builder`](super::Builder).
 //!
 //! An entry is a *command* of the application, a *change* of the members or the leader, or a *note*
-//! to the nodes themselves. Sizes are in bytes, and numbers are little endian.
+//! to the nodes themselves. Below, each field is followed by its size in bytes, and numbers are
+//! little endian.
 //!
 //! ```text
 //! kind 1 | version 1 | tag 8 | wall clock 8 | monotonic clock 8 | body
@@ -14,9 +16,10 @@
 //! The node that forwards a command writes the tag, by which it later recognizes the entry. The
 //! leader writes the clocks, in microseconds, and for a change the cluster id and its [`Verdict`].
 //!
-//! A node built from commit 14c6d6c0 stops at an entry of kind 4. It takes a note of kind 3 for a
-//! repetition of the first list of members, and ignores it. So notes are proposed only after the
-//! cluster's first list is committed.
+//! Releases are named by their commits. The earlier release 14c6d6c0 knows no notes, and stops at
+//! an entry of kind 4. It mistakes a note of kind 3 for a repetition of the cluster's first list of
+//! members (`Change::Begin`), and ignores it. So notes are proposed only after the cluster's first
+//! list is committed.
 
 use std::time::Duration;
 
@@ -41,12 +44,16 @@ const HEADER_BYTES: usize = 26;
 pub(super) struct Envelope<'a> {
     /// The proposer's [`VERSION`](super::StateMachine::VERSION).
     pub(super) version: u8,
+    /// Chosen by the node that has forwarded the command, in order to recognize its entry.
     pub(super) tag: u64,
+    /// The leader's wall clock, in microseconds since the Unix epoch.
     pub(super) wall: u64,
+    /// The leader's monotonic stamp, in microseconds. See `replica/clock.rs`.
     pub(super) monotonic: u64,
     pub(super) body: Body<'a>,
 }
 
+/// The part of a payload after the header.
 pub(super) enum Body<'a> {
     /// A command of the application, still encoded.
     Command {
@@ -54,6 +61,7 @@ pub(super) enum Body<'a> {
         key: Option<(&'a [u8], u64)>,
         bytes: &'a [u8],
     },
+    /// A change of the members or the leader, which the leader of the cluster `group` has judged.
     Change {
         group: GroupId,
         verdict: Verdict,
@@ -74,9 +82,9 @@ pub(super) enum Note {
 /// Which releases can continue past a note.
 #[derive(Clone, Copy)]
 pub(super) enum Readers {
-    /// The note is written as kind 3, which commit 14c6d6c0 ignores.
+    /// The note is written as kind 3, which release 14c6d6c0 ignores.
     All,
-    /// The note is written as kind 4, at which commit 14c6d6c0 stops.
+    /// The note is written as kind 4, at which release 14c6d6c0 stops.
     Current,
 }
 
@@ -87,17 +95,17 @@ pub(super) enum Verdict {
     /// The change needs a voter that does not answer.
     Refused = 1,
     /// The change needs a voter that answers but is not sound (healthy enough to be relied on), so
-    /// the caller's node proposes it again later. Releases up to commit 639d299d take this for a
-    /// refusal, and ignore any verdict on a transfer.
+    /// the caller's node proposes it again later. Releases up to 639d299d treat this as a refusal,
+    /// and ignore any verdict on a transfer.
     Postponed = 2,
-    /// An addition may take the cluster beyond seven members, because all of them can hold more.
-    /// Earlier releases ignore any verdict on an addition.
+    /// An addition may take the cluster beyond seven members, because all members run a release
+    /// that supports more. Earlier releases ignore any verdict on an addition.
     Enlarged = 3,
 }
 
 /// Takes a `u64` from the front of `rest`.
 #[inline]
-fn number(rest: &mut &[u8]) -> Option<u64> {
+fn take_u64(rest: &mut &[u8]) -> Option<u64> {
     let (bytes, after) = rest.split_first_chunk()?;
     *rest = after;
     Some(u64::from_le_bytes(*bytes))
@@ -109,7 +117,7 @@ impl<'a> Envelope<'a> {
     pub(super) fn read(payload: &'a [u8]) -> Option<Self> {
         let (header, mut rest) = payload.split_first_chunk::<HEADER_BYTES>()?;
         let (&[kind, version], mut fields) = header.split_first_chunk()?;
-        let mut field = || number(&mut fields);
+        let mut field = || take_u64(&mut fields);
         let tag = field()?;
         let wall = field()?;
         let monotonic = field()?;
@@ -120,7 +128,7 @@ impl<'a> Envelope<'a> {
                 bytes: rest,
             },
             KEYED => {
-                let retention = number(&mut rest)?;
+                let retention = take_u64(&mut rest)?;
                 let (len, rest) = rest.split_first()?;
                 let (key, bytes) = rest.split_at_checked(usize::from(*len))?;
                 let key = Some((key, retention));
@@ -139,19 +147,19 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// The encoded command, if the payload is a command without a key whose wall and monotonic clocks
-/// equal `clocks`.
+/// Returns the encoded command, if the payload is a command without a key whose wall and monotonic
+/// clocks equal `clocks`.
 #[inline]
 pub(super) fn command_at(payload: &[u8], clocks: (u64, u64)) -> Option<&[u8]> {
     let (header, bytes) = payload.split_first_chunk::<HEADER_BYTES>()?;
     let mut fields = header.get(CLOCKS..)?;
-    let own = (number(&mut fields)?, number(&mut fields)?);
-    (header.first() == Some(&COMMAND) && own == clocks).then_some(bytes)
+    let stamped = (take_u64(&mut fields)?, take_u64(&mut fields)?);
+    (header.first() == Some(&COMMAND) && stamped == clocks).then_some(bytes)
 }
 
 /// Decodes the body of a change or a note.
 fn read_internal(mut rest: &[u8]) -> Option<Body<'static>> {
-    let group = GroupId::new(number(&mut rest)?);
+    let group = GroupId::new(take_u64(&mut rest)?);
     let (verdict, rest) = rest.split_first()?;
 
     // Both begin with a change. Only a note has more bytes after it.
@@ -170,6 +178,7 @@ fn read_internal(mut rest: &[u8]) -> Option<Body<'static>> {
     })
 }
 
+/// Returns a header whose tag and clocks are still zero.
 #[inline]
 fn header(kind: u8, version: u8) -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
@@ -201,24 +210,26 @@ pub(super) fn keyed(version: u8, key: &[u8], retention: Duration, out: &mut Vec<
     Some(())
 }
 
+/// Encodes the payload of a change.
 pub(super) fn change(change: &Change) -> Vec<u8> {
     let mut payload = header(CHANGE, 0).to_vec();
     // Room for the cluster id and the verdict, which the leader fills in.
     payload.extend([0; 9]);
-    // A change has no part that postcard cannot write.
+    // Cannot fail: postcard can encode every change.
     postcard::to_extend(change, payload).unwrap_or_default()
 }
 
+/// Encodes the payload of a note: an empty `Change::Begin`, followed by the note.
 pub(super) fn note(note: Note, readers: Readers) -> Vec<u8> {
     let mut payload = change(&Change::Begin(Default::default()));
     if let Readers::Current = readers {
         put(&mut payload, 0, &[NOTE]);
     }
-    // A note has no part that postcard cannot write.
+    // Cannot fail: postcard can encode every note.
     postcard::to_extend(&note, payload).unwrap_or_default()
 }
 
-/// The membership change in a payload, with its cluster id and the leader's verdict.
+/// Returns the membership change in a payload, with its cluster id and the leader's verdict.
 pub(super) fn change_in(payload: &[u8]) -> Option<(Change, GroupId, Verdict)> {
     match Envelope::read(payload)?.body {
         Body::Change {
@@ -230,7 +241,7 @@ pub(super) fn change_in(payload: &[u8]) -> Option<(Change, GroupId, Verdict)> {
     }
 }
 
-/// The idempotency key of a command.
+/// Returns the idempotency key, if the payload is a command that has one.
 pub(super) fn key_in(payload: &[u8]) -> Option<&[u8]> {
     match Envelope::read(payload)?.body {
         Body::Command { key, .. } => Some(key?.0),
@@ -266,6 +277,7 @@ pub(super) fn set_clocks(payload: &mut [u8], wall: u64, monotonic: u64) {
     put(payload, CLOCKS + 8, &monotonic.to_le_bytes());
 }
 
+/// Fills in the cluster id and the verdict of a change. They directly follow the header.
 pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, verdict: Verdict) {
     put(payload, HEADER_BYTES, &group.value().to_le_bytes());
     put(payload, HEADER_BYTES + 8, &[verdict as u8]);

@@ -1,4 +1,7 @@
 //! The errors of calls, and the reasons for which a node stops.
+//!
+//! An [`Error`] ends one call of a `Handle` or a `Host`, and says whether the call may have had an
+//! effect. A [`Stop`] ends the whole node, and all its calls with it.
 
 use std::any::Any;
 use std::{fmt, io};
@@ -15,7 +18,8 @@ use super::{Position, Waiting};
 #[non_exhaustive]
 pub enum Error {
     /// The node's queue or the cluster's table of idempotency keys is full. Slow down, and try
-    /// again. Without detailed errors it also stands for [`StateFull`](Self::StateFull).
+    /// again. Without [detailed errors](super::Handle::with_detailed_errors) it also stands for
+    /// [`StateFull`](Self::StateFull).
     #[doc(alias = "backpressure")]
     Busy,
     /// The deadline passed while the node was waiting, for the given reason. Try again, here or at
@@ -65,7 +69,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The error for a caller that has not asked for detailed ones.
+    /// Maps a detailed error to the general one, for a caller that has not asked for details.
     pub(super) fn without_details(self) -> Self {
         match self {
             Error::StateFull => Error::Busy,
@@ -193,8 +197,9 @@ pub enum Stop {
     Storage(io::ErrorKind, String),
     /// The node has lost entries that it had acknowledged, so it must not vote again.
     Amnesia,
-    /// The node's peers have shown that it must not continue: it runs twice, from an older copy of
-    /// its directory, or in a cluster that is wrong or was replaced. Or its transport has failed.
+    /// The transport has failed, or the node's peers have shown that it must not continue: another
+    /// process runs under its id, its directory is an older copy, or its cluster is the wrong one
+    /// or was replaced.
     Network(String),
     /// The Raft state machine has found one of its invariants broken.
     Internal(String),
@@ -204,7 +209,8 @@ pub enum Stop {
 }
 
 impl Stop {
-    /// The reason to stop after a caught panic. A `Stop` that is the panic's payload is passed on.
+    /// Converts the payload of a caught panic. A payload that is already a `Stop` is returned as it
+    /// is.
     pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
         if let Some(stop) = panic.downcast_ref::<Stop>() {
             return stop.clone();

@@ -1,4 +1,7 @@
 //! A node's events, as typed values and as log lines.
+//!
+//! The replica reports each [`Event`] to the state that it shares with its handles, which keeps the
+//! latest ones. [`Events`] is a cursor into that history, which `Handle::events` returns.
 
 use std::fmt;
 use std::sync::Arc;
@@ -66,7 +69,7 @@ pub enum Event {
     SnapshotRefused(String),
     /// Stored data that a member needs is damaged. The leader makes a new snapshot for it.
     StorageDamaged(String),
-    /// The disk is full, and the node uses its reserve.
+    /// The disk is full, so the node has freed the space that its journal keeps in reserve.
     StorageFull,
     /// The node has stopped. This is the last event.
     Stopped(Stop),
@@ -75,8 +78,9 @@ pub enum Event {
 }
 
 impl Event {
-    /// Whether the failure or the replacement of one host causes this event in all groups of that
-    /// host. Hosts log such events of the application's groups only at the level `DEBUG`.
+    /// Whether this event occurs in every group of a [host](super::host) when that host fails or is
+    /// replaced. Such events would flood the log, so for the application's groups a host logs them
+    /// only at the level `DEBUG`.
     pub(super) const fn is_routine(&self) -> bool {
         matches!(
             self,
@@ -92,6 +96,7 @@ impl Event {
         )
     }
 
+    /// Logs the event through `tracing`, at a level that matches its severity.
     pub(super) fn log(&self, node: NodeId) {
         let node = node.value();
         match self {

@@ -29,13 +29,14 @@ use crate::book::ADDRESS_BYTES_MAX;
 
 /// A running node. Any member takes any call, and clones can be shared by tasks and threads.
 ///
-/// A call waits through elections, and is repeated whenever that is safe, until its deadline.
-/// Calls that are in flight together may take effect in any order. Dropping the last clone
-/// [shuts the node down](Self::shutdown), and blocks until that is done, unless a call has given up
-/// waiting for it.
+/// A call waits through elections, and is repeated whenever that is safe, until its deadline. Calls
+/// that are in flight together may take effect in any order. Dropping the last clone [shuts the
+/// node down](Self::shutdown), and blocks until that is done, unless a call such as `shutdown` has
+/// already given up waiting for a job that hangs.
 #[doc(alias("Raft", "NodeHost", "client"))]
 pub struct Handle<S> {
     node: Arc<Running>,
+    /// The time after which each call of this handle fails.
     timeout: Duration,
     key_retention: Duration,
     command_bytes_max: usize,
@@ -58,7 +59,7 @@ impl<S> fmt::Debug for Handle<S> {
     }
 }
 
-/// A call that has already failed with `error`.
+/// Returns a call that has already failed with `error`.
 pub(super) fn failed<T>(error: Error) -> Call<T> {
     let slot = Slot::new(None);
     slot.finish(Err(error));
@@ -67,7 +68,7 @@ pub(super) fn failed<T>(error: Error) -> Call<T> {
 
 /// Runs the closure of a read, and turns a panic into an error. The closure has only a shared
 /// reference, so a panic leaves the state unchanged.
-fn guarded<S: 'static, R>(state: &dyn Any, look: impl FnOnce(&S) -> R) -> Result<R, Error> {
+fn run_read<S: 'static, R>(state: &dyn Any, look: impl FnOnce(&S) -> R) -> Result<R, Error> {
     let look = panic::AssertUnwindSafe(|| state.downcast_ref().map(look));
     let result = panic::catch_unwind(look).ok().flatten();
     result.ok_or_else(|| Error::Invalid("the read has panicked".into()))
@@ -142,9 +143,9 @@ impl<S: StateMachine> Handle<S> {
         self.submit_once(key.as_ref(), command)
     }
 
-    /// A linearizable read: `look` sees every command that any member had acknowledged before this
-    /// call. It writes nothing to the log. Commands wait while `look` runs, and if it panics, only
-    /// this call fails.
+    /// A linearizable read: the closure `look` gets the state, and sees every command that any
+    /// member had acknowledged before this call. It writes nothing to the log. Commands wait while
+    /// `look` runs, and if it panics, only this call fails.
     #[doc(alias("ReadIndex", "ensure_linearizable"))]
     pub fn read<R: Send + 'static>(&self, look: impl FnOnce(&S) -> R + Send + 'static) -> Call<R> {
         self.submit_read(Request::Read, look)
@@ -203,7 +204,7 @@ impl<S: StateMachine> Handle<S> {
         let reply = Arc::new(weak.clone());
         let look = StateAccess::Watch(Box::new(move |state| {
             if let Some(slot) = weak.upgrade().filter(|slot| !slot.is_done())
-                && let Some(result) = guarded(state, &mut look).transpose()
+                && let Some(result) = run_read(state, &mut look).transpose()
             {
                 slot.finish(result);
             }
@@ -211,18 +212,18 @@ impl<S: StateMachine> Handle<S> {
 
         // Apart from the caller, only this callback keeps the slot alive. So even a dropped watch
         // counts against the queue until it begins.
-        let begun = Box::new(move |result: Result<(), Error>| {
+        let on_begin = Box::new(move |result: Result<(), Error>| {
             result.unwrap_or_else(|error| slot.fail(error));
         });
         let request = Request::Deferred(Box::new(Deferred::Watch(look, reply)));
-        let begun = Slot::with_callback(None, begun);
-        shared.post(Mail::Call(request, begun, self.timeout));
+        let begin_slot = Slot::with_callback(None, on_begin);
+        shared.post(Mail::Call(request, begin_slot, self.timeout));
         call
     }
 
     /// Adds a voter, and ends when it has caught up and votes. Start that node with
-    /// [`Builder::join`](super::Builder::join), before or after this call. For a member it changes
-    /// the address, and a learner gets a vote.
+    /// [`Builder::join`](super::Builder::join), before or after this call. If the node is already a
+    /// member, the call changes its address, and promotes it if it is a learner.
     #[doc(alias = "change_membership")]
     pub fn add(&self, id: u64, address: &str) -> Call<()> {
         self.add_member(id, address, true)
@@ -250,8 +251,9 @@ impl<S: StateMachine> Handle<S> {
         self.change(&Change::Remove(id))
     }
 
-    /// Makes this voter the leader, or with `None` any other voter. One that does not answer the
-    /// leader is refused. While it lags or is not ready, the call waits and commands go on.
+    /// Makes this voter the leader, or with `None` any other voter. A voter that does not answer
+    /// the leader is refused. While the voter lags or is not ready, the call waits and commands go
+    /// on.
     #[doc(alias = "transfer_leader")]
     pub fn transfer(&self, to: Option<u64>) -> Call<()> {
         self.change(&Change::Transfer(to))
@@ -287,8 +289,9 @@ impl<S: StateMachine> Handle<S> {
     /// Succeeds if the member `id` may be stopped or emptied now. **Any error means no.**
     ///
     /// It commits an empty entry, and succeeds once a majority without that member has stored and
-    /// applied it. During a change of the members that must hold before and after the change. Ask
-    /// any member that works. A member built from commit 14c6d6c0 is counted only by the leader.
+    /// applied it. During a change of the members, both the old and the new voters must have such a
+    /// majority. The call can be made at any healthy member. A member that runs the earlier release
+    /// 14c6d6c0 is counted only if the call is made at the leader.
     ///
     /// Success reserves nothing, so stop one member at a time and ask before each.
     #[doc(alias("safe_to_stop", "drain", "preStop"))]
@@ -315,13 +318,15 @@ impl<S: StateMachine> Handle<S> {
         Events::new(&self.node.shared)
     }
 
-    /// Stops the node gracefully. It takes no new calls, lets those in flight end, and transfers
-    /// its leadership, each for at most the shortest election timeout. The call ends when the port
-    /// and the directory are free and the state is dropped. It fails if the node had failed before.
+    /// Stops the node gracefully. It takes no new calls, waits for the calls in flight, and
+    /// transfers its leadership. Each of these two steps takes at most the shortest election
+    /// timeout. The call ends when the port and the directory are free and the state is dropped. It
+    /// fails if the node had failed before.
     ///
     /// A job such as `apply` cannot be interrupted. If one outlasts the node by this handle's
     /// timeout, and by at least five seconds, the call fails with the job's name. End the process
-    /// then. On a host, only the calls of the `Host` itself give up like this.
+    /// then. For a group on a `Host` this call does not give up; only the calls of the `Host`
+    /// itself do.
     pub fn shutdown(&self) -> Call<()> {
         self.node.shared.shutdown(self.timeout)
     }
@@ -333,7 +338,7 @@ impl<S: StateMachine> Handle<S> {
         self.node.shared.stopped(self.timeout)
     }
 
-    /// A payload that has the header of a command without a key.
+    /// Begins a payload with the header of a command without a key.
     #[inline]
     fn draft() -> Draft {
         let mut draft = Draft::new();
@@ -341,6 +346,7 @@ impl<S: StateMachine> Handle<S> {
         draft
     }
 
+    /// Submits a command with an idempotency key.
     fn submit_once<T: Send + 'static>(&self, key: &[u8], command: &S::Command) -> Call<T> {
         let mut draft = Draft::new();
         match envelope::keyed(S::VERSION, key, self.key_retention, draft.bytes()) {
@@ -395,7 +401,7 @@ impl<S: StateMachine> Handle<S> {
         self.call(|slot| {
             let slot = Arc::clone(slot);
             request(StateAccess::Read(Box::new(move |state| {
-                slot.finish(guarded(state, look));
+                slot.finish(run_read(state, look));
             })))
         })
     }

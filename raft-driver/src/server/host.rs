@@ -32,9 +32,9 @@
 //!
 //! # How it works
 //!
-//! Each replica is the same sans-IO state machine as a standalone [node](super), and produces the
-//! same jobs. One event loop serves the replicas that have work, writes all their records with one
-//! sync, and passes their other jobs to thread pools.
+//! A *replica* is one group's member on one host. Each replica is the same sans-IO state machine as
+//! a standalone [node](super), and produces the same jobs. One event loop serves the replicas that
+//! have work, writes all their records with one sync, and passes their other jobs to thread pools.
 //!
 //! The *catalog*, which is a Raft group too, records which host has which replica. An idle group
 //! stops its heartbeats and frees its buffers. The hosts exchange heartbeats instead, and wake the

@@ -1,8 +1,9 @@
 //! Jobs: work that blocks or grows with the state, which the sans-IO replica leaves to its runtime.
 //!
-//! A job owns its worker while it runs, and returns it afterwards. So at most one job of each kind
-//! exists at a time, nothing is shared, and the runtime may run a job on any thread, or at any
-//! later time.
+//! The *worker* of a job is the object that does the work, such as the owner of the journal or of
+//! the state. The replica moves it into the job, and gets it back afterwards. So at most one job of
+//! each kind exists at a time, nothing is shared, and the runtime may run a job on any thread, or
+//! at any later time.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -17,13 +18,19 @@ use super::storage::saver::Saver;
 
 /// The worker of a job, which holds both its input and its output.
 pub(crate) enum Work {
+    /// Writes and syncs the journal.
     Journal(Box<Log>),
+    /// Runs a batch of commands and reads on the state machine.
     Apply(Box<Applier>),
+    /// Writes a frozen state as a snapshot or a backup, or computes its digest.
     Save(Box<Saver>),
+    /// Stores the chunks of a snapshot from the leader, and loads it.
     Receive(Box<Receiver>),
+    /// Reads old entries or snapshot chunks for a member that catches up.
     Fetch(Box<Fetcher>),
 }
 
+/// A worker on its way to the runtime, or back to the replica with its outcome.
 pub(crate) struct Job {
     pub(crate) work: Work,
     /// The reason to stop the node, if the job has failed or panicked.
@@ -43,6 +50,7 @@ impl From<Work> for Job {
 }
 
 impl Job {
+    /// The names of the kinds of jobs, in the order of the variants of [`Work`].
     pub(crate) const KINDS: [&str; 5] = ["journal", "apply", "save", "receive", "fetch"];
 
     /// The job's position in [`KINDS`](Self::KINDS).
@@ -70,6 +78,7 @@ impl Job {
         matches!(&self.work, Work::Apply(applier) if applier.outputs.is_empty())
     }
 
+    /// Does the work on the current thread, and records an error or a panic in `failure`.
     pub(crate) fn run(&mut self) {
         // Unwind safety: after a panic the node stops, and the worker is only dropped.
         let run = AssertUnwindSafe(|| {

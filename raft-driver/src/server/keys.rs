@@ -1,5 +1,9 @@
 //! The idempotency keys of recent commands, and their answers.
 //!
+//! This table makes `Handle::execute_once` exactly-once. It is part of the replicated state: the
+//! key of each committed command is looked up before the command is applied, and snapshots include
+//! the table.
+//!
 //! The set of keys depends on the log alone, so all members skip the same commands. No key is
 //! dropped before it expires: a full table refuses new keys instead. The answers are only a cache,
 //! and the oldest are evicted when it is full.
@@ -10,13 +14,15 @@ use std::sync::Arc;
 
 use super::prelude::*;
 
-/// The capacity for keys. This limit and `OVERHEAD_BYTES` decide which commands are applied, so
-/// they are part of the format.
+/// The capacity for keys, in bytes. This limit and `OVERHEAD_BYTES` decide which commands are
+/// applied, so all members must use the same values.
 const KEYS_BYTES_MAX: usize = 256 << 20;
 /// The bytes that each key counts for in addition to its length.
 const OVERHEAD_BYTES: usize = 128;
+/// The capacity of the cache of answers.
 const ANSWERS_BYTES_MAX: usize = 64 << 20;
 
+/// One key, and the encoded answer of its command while that is cached.
 #[derive(Clone)]
 pub(super) struct Record {
     key: Arc<[u8]>,
@@ -25,6 +31,7 @@ pub(super) struct Record {
     answer: Option<Arc<[u8]>>,
 }
 
+/// The table of keys: a queue in log order, with an index by key.
 #[derive(Default)]
 pub(super) struct Keys {
     /// Oldest first. The records are numbered consecutively.
@@ -35,12 +42,14 @@ pub(super) struct Keys {
     numbers: HashMap<Arc<[u8]>, u64>,
     /// How many of the oldest records have had their answers evicted.
     evicted: usize,
+    /// The size of all keys, including `OVERHEAD_BYTES` for each.
     keys_bytes: usize,
     answers_bytes: usize,
 }
 
 /// The result of looking up a command's key.
 pub(super) enum Seen<'a> {
+    /// The key is not in the table, and there is room for it.
     New,
     /// A command with this key was applied, with this answer if it is still cached.
     Applied(Option<&'a [u8]>),
@@ -53,7 +62,8 @@ fn answer_len(answer: Option<Arc<[u8]>>) -> usize {
 }
 
 impl Keys {
-    /// Drops the oldest records as far as they have expired. The common case of an empty table is
+    /// Drops expired records from the front, up to the first one that has not expired. `now` is the
+    /// cluster's clock, in microseconds. Only the check for an empty table, the common case, is
     /// inlined.
     #[inline]
     pub(super) fn expire(&mut self, now: u64) {
@@ -133,6 +143,7 @@ impl Keys {
         })
     }
 
+    /// Rebuilds the table from the output of [`write`](Self::write).
     pub(super) fn read(from: &mut dyn Read) -> io::Result<Self> {
         let mut keys = Keys::default();
         for _ in 0..u64::from_le_bytes(read_array(from)?) {

@@ -1,7 +1,9 @@
 //! Loom models of the data that the node's threads share.
 //!
-//! The files below are compiled a second time here, where `sync` names loom's types. So the models
-//! run the shipped code, and need no build of their own. Loom reports a lost wake-up as a deadlock.
+//! Loom runs each test under all interleavings of its threads. The `#[path]` modules below compile
+//! the node's source files a second time, and here their `super::sync` resolves to loom's types. So
+//! the models run the shipped code, and need no build of their own. Loom reports a lost wake-up as
+//! a deadlock.
 
 #![allow(dead_code, unreachable_pub, clippy::duplicate_mod)]
 
@@ -16,6 +18,7 @@ mod shared;
 #[path = "standby.rs"]
 mod standby;
 
+/// Loom's versions of the primitives in `server::sync`.
 mod sync {
     pub(super) use loom::sync::atomic::AtomicU64;
     pub(super) use loom::sync::{Condvar, Mutex, MutexGuard};
@@ -57,7 +60,8 @@ use call::{Call, Pending as _, Phase, Slot};
 use shared::{Mail, Shared};
 use standby::SharedLoop;
 
-/// Stands in for the network's waker: setting it ends the current or the next wait.
+/// Stands in for the network's waker: setting it ends the current or the next wait. The flag says
+/// whether it is set.
 #[derive(Default)]
 struct Signal(Mutex<bool>, Condvar);
 
@@ -101,6 +105,7 @@ fn model(run: impl Fn() + Send + Sync + 'static) {
     builder.check(run);
 }
 
+/// Creates the shared state of node 1, with a queue limit of 1 MiB.
 fn shared() -> Arc<Shared> {
     Arc::new(Shared::new(NodeId::new(1), 1 << 20))
 }
@@ -221,6 +226,8 @@ fn the_loop_gets_back_from_a_standby_thread_that_waits_for_input() {
     use std::sync::atomic::{AtomicBool, Ordering};
     static HAS_STOOD_IN: AtomicBool = AtomicBool::new(false);
     model(|| {
+        // A standby thread may run the event loop while the loop's own thread is in a job. Here it
+        // then blocks on `signal`, as if it waited for the network, and has to be woken.
         let pair = Arc::new((SharedLoop::new(()), Signal::default()));
         let (shared_loop, signal) = &*pair;
         let for_standby = Arc::clone(&pair);

@@ -1,4 +1,7 @@
-//! Operations on the directory of a stopped node.
+//! Operations on the directory of a stopped node, which an operator needs after a disaster.
+//!
+//! [`inspect`] reports how much of the log a node has, in order to choose the node to recover a
+//! cluster from. [`resume`] lets a member of a replaced cluster start again.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -29,7 +32,8 @@ fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) ->
     open().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
-/// `server::inspect` for the protocol `P`.
+/// Replays the journal of a stopped node of the protocol `P`, and returns a summary of its log.
+/// This implements `server::inspect`.
 ///
 /// # Errors
 ///
@@ -50,8 +54,9 @@ pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
         }
 
-        // The node's own window size is unknown, so take the largest. Its pages cost nothing until
-        // they are used.
+        // The replay needs a log window (the in-memory part of the log) as large as the node's,
+        // whose size is unknown. So take the largest: its memory pages cost nothing until they are
+        // used.
         let settings = Settings::new().window_bytes(1 << 30);
         let replayed = ReplayedJournal::read(P::engine(), &Storage::new(folder), &settings)?;
         let survivor = replayed.records().survivor().map_err(io::Error::other);

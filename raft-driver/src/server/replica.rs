@@ -1,4 +1,5 @@
-//! The protocol of a server node, as a sans-IO machine.
+//! The replica: all logic of one server node, as a sans-IO state machine around the consensus
+//! protocol.
 //!
 //! Its runtime passes it requests and frames, calls [`serve`](Replica::serve), runs its
 //! [jobs](Job), and waits until [`poll_timeout`](Replica::poll_timeout). After an error the runtime
@@ -7,6 +8,10 @@
 //! One call of `serve` is a *turn*. Each turn moves commands and reads along. Slower housekeeping,
 //! such as membership, health and the published status, is done in a *review*, which runs about
 //! once per heartbeat. Each child module has one part of this work, and the parts share an `Env`.
+//!
+//! The *list of members* is the replicated list of the nodes that should be members, which the
+//! leader brings Raft's configuration in line with. The *log window* is the part of the log in
+//! memory. A *note* is an entry that the nodes propose for [their own use](super::envelope).
 
 mod applying;
 pub(super) mod backup;
@@ -77,7 +82,8 @@ use soundness::Probe;
 use store::Store;
 use verify::Verifier;
 
-/// A node without a group holds an uninitialised protocol instance.
+/// Lets the admission code hold the boxed protocol. The box already contains an uninitialised
+/// (vacant) instance before the node has a group, so `vacant` only passes it on.
 impl Holder<Box<Machine>> for Box<Machine> {
     type Target = Machine;
 
@@ -94,17 +100,22 @@ impl Holder<Box<Machine>> for Box<Machine> {
     }
 }
 
+/// One member of a group: the consensus protocol, and the state of each part of the node around it.
 pub(crate) struct Replica {
-    /// The consensus protocol, which is blank until the node has a group.
+    /// The consensus protocol, which is uninitialised until the node has a group.
     machine: admission::Machine<Box<Machine>, Box<Machine>, MEMBERS_MAX>,
     /// Finds or bootstraps the group, and asks its leader to add this node.
     admission: Admission<MEMBERS_MAX>,
     /// The durable record of how the node came into its cluster.
     origin: Origin,
     env: Env,
+    /// All open calls, with their deadlines.
     deadlines: Deadlines,
+    /// The commands that are not committed yet, whether proposed here or forwarded to the leader.
     proposals: Proposals,
+    /// The linearizable reads that wait for the leader's confirmation.
     reads: Reads,
+    /// The state machine, and the work that is queued for it.
     applying: Applying,
     /// The journal and the snapshots.
     store: Store,
@@ -112,6 +123,7 @@ pub(crate) struct Replica {
     incoming: Incoming,
     /// The old entries and snapshots that are being sent to lagging members.
     outgoing: Outgoing,
+    /// The list of members, and the changes of it that are in progress.
     membership: Membership,
     /// Raises the minimum version of the state machine.
     floor: Floor,
@@ -123,7 +135,9 @@ pub(crate) struct Replica {
     vitals: Vitals,
     /// The open calls that ask whether a member may be stopped.
     probes: Vec<Probe>,
+    /// Publishes the status, and holds the time of the next review.
     report: Report,
+    /// Holds back frames for members whose links are busy.
     pacing: Pacing,
     /// The current step of a graceful shutdown.
     closing: Option<Closing>,
@@ -141,7 +155,7 @@ impl Replica {
         group.filter(|_| self.admission.is_stored())
     }
 
-    /// The addresses in the replicated list of members, if that has changed.
+    /// Returns the addresses in the list of members, if the list has changed since the last call.
     pub(crate) fn poll_addresses(&mut self) -> Option<BTreeMap<NodeId, String>> {
         self.membership.poll_addresses(self.machine.raft()?)
     }
@@ -154,15 +168,17 @@ impl Replica {
             && self.closing.is_none()
     }
 
+    /// Takes the next job that the runtime has to run.
     pub(crate) fn poll_job(&mut self) -> Option<Job> {
         self.env.jobs.pop_front()
     }
 
+    /// Returns when `serve` is next due.
     pub(crate) fn poll_timeout(&self) -> Instant {
         self.first_timer(self.report.next_review)
     }
 
-    /// The earliest of `review` and the timers that cannot wait for a review.
+    /// Returns the earliest of the time `review` and the timers that cannot wait for a review.
     fn first_timer(&self, review: Instant) -> Instant {
         let raft = self.raft();
         let timers = [
@@ -190,10 +206,13 @@ impl Replica {
         if self.env.real() >= self.deadlines.next {
             self.expire();
         }
+
+        // Commands may be held back until a snapshot has measured the size of the state.
         if self.store.quota.is_holding() {
             self.decide_held();
         }
 
+        // Pass committed entries to the state machine, and drive the protocol.
         if self.raft().is_some() {
             self.deliver()?;
             let was_behind = self.reads.is_behind(&self.env);
@@ -218,8 +237,8 @@ impl Replica {
         let env = &mut self.env;
 
         // A node that hears from no leader may have been removed and added again without learning
-        // of either, so it asks for admission. The list of members decides that, so asking does no
-        // harm.
+        // of either, so it asks for admission. The leader admits only nodes on the list of members,
+        // so asking does no harm.
         let is_cut_off = env.silence(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt =
@@ -229,6 +248,7 @@ impl Replica {
         self.review_origin()?;
         self.review_preference();
 
+        // Let each part do its periodic work.
         let env = &mut self.env;
         self.deadlines.free_ended();
         self.applying.review(now);
@@ -244,8 +264,8 @@ impl Replica {
             if let Some(list) = self.membership.list(raft) {
                 self.floor.review(env, raft, list, proposals);
                 self.verifier.propose(env, raft, proposals);
-                // Expiring idempotency keys and making a checkpoint both need a new entry. A floor
-                // of zero changes nothing else.
+                // Expiring idempotency keys and making a checkpoint both need a new entry. A note
+                // that raises the version floor to zero serves as a no-op.
                 if self.store.quota.poll_expiry(env) || self.store.needs_entry(env, raft) {
                     let no_op = envelope::note(Note::Floor(0), Readers::All);
                     proposals.push(no_op, Slot::<()>::new(None));
@@ -267,6 +287,7 @@ impl Replica {
         self.review_probes();
         self.publish();
         self.store.answer_requests();
+
         let Some(raft) = self.machine.raft() else {
             return Ok(());
         };
@@ -290,15 +311,17 @@ impl Replica {
             raft.handle_timeout(env.now)?;
             self.pacing.is_urgent = true;
         }
+
         self.store
             .compact(env, raft, &self.membership.roster, &mut self.applying.batch)?;
         // No commands are accepted during the bootstrap, because the loss of one node would lose
         // them.
-        let is_open = !self.membership.is_bootstrapping(raft, &self.admission);
-        self.store.is_window_full |= self.proposals.dispatch(env, raft, link, is_open);
+        let accepts_commands = !self.membership.is_bootstrapping(raft, &self.admission);
+        self.store.is_window_full |= self.proposals.dispatch(env, raft, link, accepts_commands);
         self.store.start(env, raft);
         self.reads.begin(env, raft);
 
+        // Send the protocol's frames, and go on with the transfers of old entries and snapshots.
         self.pace(link);
         self.transmit(link);
         let Some(raft) = self.machine.raft_mut() else {
@@ -322,6 +345,7 @@ impl Replica {
                         .divergence
                         .handle_dropped(from, reason, raft.commit())?;
                 }
+                // Any other event may change the status, so review at once.
                 _ => self.report.next_review = self.env.now,
             }
         }

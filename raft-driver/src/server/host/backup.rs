@@ -1,5 +1,9 @@
 //! Backs up and restores all groups of a host. A backup is a directory with one file
 //! `GROUP.KIND.backup` for each group.
+//!
+//! `Host::backup` asks each local replica for its file in turn. `Host::restore` proposes a new
+//! group for each file to the [catalog](super::catalog). A *kind* is the registered name of a state
+//! machine's type, and a *salvage* is a backup that needs no majority.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -20,6 +24,7 @@ use crate::server::shared::{Mail, Request, Shared};
 use crate::server::storage::backup::Backup;
 use crate::server::{Call, Error, Waiting};
 
+/// The suffix of a backup's file name.
 const ENDING: &str = ".backup";
 /// How much of a backup is checksummed to identify it. The start of the file is enough, because it
 /// has the index and the time of the last command.
@@ -28,6 +33,7 @@ const HEAD_BYTES: u64 = 64 << 10;
 /// Combines the results of many groups into one call. Each unfinished group holds a reference, and
 /// the call ends when the last one is dropped.
 struct Tally {
+    /// Receives the names of all groups, or the first error.
     slot: Arc<Slot<Vec<String>>>,
     results: Mutex<Results>,
     /// Called when the first group has succeeded.
@@ -42,6 +48,7 @@ struct Results {
 }
 
 impl Tally {
+    /// Returns an empty tally, and the call that ends when the tally is dropped.
     fn new() -> (Arc<Self>, Call<Vec<String>>) {
         let slot = Slot::new(None);
         let call = slot.call();
@@ -53,12 +60,13 @@ impl Tally {
         (Arc::new(tally), call)
     }
 
-    /// The reply for one group's request. It records the result, and then calls `then`.
-    fn reply(self: &Arc<Self>, name: String, then: impl FnOnce() + Send + 'static) -> Reply {
+    /// Returns the reply for one group's request. The reply records the result, and then calls
+    /// `on_done`.
+    fn reply(self: &Arc<Self>, name: String, on_done: impl FnOnce() + Send + 'static) -> Reply {
         let tally = Arc::clone(self);
         let note = move |result: Result<(), Error>| {
             tally.note(name, result);
-            then();
+            on_done();
         };
         Slot::with_callback(None, Box::new(note))
     }
@@ -95,10 +103,15 @@ impl Drop for Tally {
     }
 }
 
-/// Backs up the groups in `left` one after another, from the last to the first, so that only one
-/// state is frozen at a time. The reply of each group starts the next.
-fn back_up(tally: &Arc<Tally>, mut left: Vec<(String, Request, Arc<Shared>)>, timeout: Duration) {
-    while let Some((name, request, shared)) = left.pop() {
+/// Backs up the groups in `remaining` one after another, from the last to the first, so that only
+/// one state is frozen at a time. Each item has a group's name, its request and its replica's
+/// mailbox. The reply of each group starts the next.
+fn back_up(
+    tally: &Arc<Tally>,
+    mut remaining: Vec<(String, Request, Arc<Shared>)>,
+    timeout: Duration,
+) {
+    while let Some((name, request, shared)) = remaining.pop() {
         // A call to a stopped replica would fail at once, and its reply would call this function
         // recursively. Loop instead, to keep the stack shallow.
         if shared.is_closed() {
@@ -108,15 +121,16 @@ fn back_up(tally: &Arc<Tally>, mut left: Vec<(String, Request, Arc<Shared>)>, ti
         }
 
         let next = Arc::clone(tally);
-        let reply = tally.reply(name, move || back_up(&next, left, timeout));
+        let reply = tally.reply(name, move || back_up(&next, remaining, timeout));
         return shared.post(Mail::Call(request, reply, timeout));
     }
 }
 
-/// The path of a backup, which the catalog names as `LENGTH-CHECKSUM PATH`.
+/// Extracts the path from the catalog's name for a backup, which is `LENGTH-CHECKSUM PATH`.
 ///
 /// The length and the checksum tell a repeated restore, at any host, from the restore of another
-/// backup under the same path. Commit 639d299d stores the file's time in place of the checksum.
+/// backup under the same path. The earlier release 639d299d stores the file's time in place of the
+/// checksum.
 pub(super) fn path_of(backup: &str) -> PathBuf {
     backup
         .split_once(' ')
@@ -124,8 +138,8 @@ pub(super) fn path_of(backup: &str) -> PathBuf {
         .into()
 }
 
-/// For each backup in a directory: its group, its kind, and its name in the catalog (see
-/// `path_of`).
+/// Lists the backups in a directory. Returns for each its group, its kind, and its name in the
+/// catalog (see `path_of`).
 fn list(directory: &Path) -> io::Result<Vec<(String, String, String)>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(std::path::absolute(directory)?)? {
@@ -171,7 +185,8 @@ impl Host {
         self.back_up_all(directory.as_ref(), Request::LocalRead)
     }
 
-    /// `read` chooses between a linearizable read, for a backup, and a local one, for a salvage.
+    /// Backs up every formed group that has a replica here. `read` chooses between a linearizable
+    /// read, for a backup, and a local one, for a salvage.
     fn back_up_all(&self, directory: &Path, read: fn(StateAccess) -> Request) -> Call<Vec<String>> {
         // A host lists no groups until it has joined, and an empty backup would look like a
         // success.
@@ -189,15 +204,15 @@ impl Host {
         let groups = lock(&self.board.groups);
         // In reverse, because `back_up` starts at the end.
         let formed = groups.iter().rev().filter(|(_, group)| group.is_formed);
-        let here = formed.filter_map(|(name, group)| {
+        let requests = formed.filter_map(|(name, group)| {
             let path = directory.join(format!("{name}.{}{ENDING}", group.kind));
             let backup = StateAccess::Backup(Backup::new(path, Some(roster.clone())));
             Some((name.clone(), read(backup), group.shared.clone()?))
         });
-        let here = here.collect();
+        let requests = requests.collect();
         drop(groups);
 
-        back_up(&tally, here, self.timeout);
+        back_up(&tally, requests, self.timeout);
         call
     }
 
@@ -229,9 +244,10 @@ impl Host {
             header.roster.predecessor(header.last)
         });
         let cluster = predecessor.as_ref().map(|old| old.cluster);
-        let is_own = cluster.map(|id| id.value()) == self.status().cluster.map(|id| id.value());
+        let is_own_cluster =
+            cluster.map(|id| id.value()) == self.status().cluster.map(|id| id.value());
         // If the operator has named the cluster to replace, the backups must be from it.
-        if !is_own && let Err(error) = self.setup.succession.replaces_explicitly(cluster) {
+        if !is_own_cluster && let Err(error) = self.setup.succession.replaces_explicitly(cluster) {
             return failed(Error::Invalid(error.to_string()));
         }
 

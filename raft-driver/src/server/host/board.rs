@@ -1,5 +1,8 @@
-//! The state that a host's event loop shares with other threads: its mailbox, its groups by name,
-//! and its status.
+//! The *board*: the state that a host's event loop shares with other threads.
+//!
+//! `Host` handles, replicas' handles and the thread pools post to its mailbox, and wake the loop if
+//! it waits. In the other direction, the loop publishes the host's status and its groups by name. A
+//! replica is identified by its *slot* number, which the cluster's catalog of groups assigns.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -26,10 +29,11 @@ pub(super) struct Mail {
     pub(super) done: Vec<Task>,
     /// The calls of `Host`, each with its timeout.
     pub(super) calls: Vec<(HostCall, Reply, Duration)>,
-    /// The cluster whose backups are being restored.
+    /// The cluster whose backups are being restored, and which this cluster may thus replace.
     pub(super) predecessor: Option<Predecessor>,
 }
 
+/// The mail, and the flags that keep a wake-up from being lost.
 #[derive(Default)]
 struct Mailbox {
     mail: Mail,
@@ -43,14 +47,19 @@ struct Mailbox {
 /// A group, as this host's copy of the catalog describes it.
 pub(super) struct Listing {
     pub(super) id: u32,
+    /// The registered name of the group's type of state machine.
     pub(super) kind: String,
+    /// The ids of the group's hosts, in order of preference for leadership.
     pub(super) hosts: Vec<u64>,
+    /// Whether the group has been bootstrapped, and so takes calls.
     pub(super) is_formed: bool,
+    /// Whether all its members vote, and none is moving.
     pub(super) is_settled: bool,
     /// The mailbox and the status of the group's replica on this host, if it has one.
     pub(super) shared: Option<Arc<Shared>>,
 }
 
+/// The host's mailbox, and the data that its event loop publishes.
 pub(crate) struct Board {
     /// The shared state of a node, reused for the host as a whole. It serves only for the host's
     /// shutdown, its reason to stop, and the queue limit of its own calls.
@@ -58,6 +67,7 @@ pub(crate) struct Board {
     mailbox: Mutex<Mailbox>,
     /// Interrupts the loop's wait.
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
+    /// All of the application's groups in the cluster, by name.
     pub(super) groups: Mutex<BTreeMap<String, Listing>>,
     pub(super) status: Mutex<Status>,
 }
@@ -72,8 +82,8 @@ impl Board {
             groups: Mutex::default(),
         });
 
-        // A shutdown is posted to the mailbox of `lifecycle`, which calls its waker only while it
-        // counts as asleep.
+        // A shutdown is posted to the mailbox of `lifecycle`, and that mailbox calls its waker only
+        // while it is marked as asleep. So mark it now.
         board.lifecycle.set_waker(board.waker_for(None));
         board.lifecycle.fall_asleep();
         board
@@ -83,8 +93,8 @@ impl Board {
         self.waker.get_or_init(|| waker);
     }
 
-    /// A callback that wakes the loop. With a `slot`, it also tells the loop that this replica has
-    /// mail.
+    /// Returns a callback that wakes the loop. With a `slot`, it also tells the loop that this
+    /// replica has mail.
     pub(super) fn waker_for(self: &Arc<Self>, slot: Option<u32>) -> Arc<dyn Fn() + Send + Sync> {
         let board = Arc::downgrade(self);
         Arc::new(move || {
@@ -132,7 +142,8 @@ impl Board {
         }
     }
 
-    /// Returns whether the loop may wait. If so, the next mail wakes it.
+    /// Marks the loop as waiting, unless mail has arrived since the last `collect`. Returns whether
+    /// the loop may wait. If so, the next mail wakes it.
     pub(crate) fn fall_asleep(&self) -> bool {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_asleep = !mailbox.has_news;

@@ -1,4 +1,7 @@
 //! Configures a host, checks its settings, and starts it.
+//!
+//! The options that a host has in common with a standalone node are kept in a `server::Builder`.
+//! `into_setup` validates the rest, and `runtime::start` starts the threads.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,9 +21,12 @@ use crate::server::builder::invalid_input;
 use crate::server::prelude::*;
 use crate::server::{self, Settings, StateMachine};
 
+/// The lowest value of `log_bytes_max`.
 const LOG_BYTES_MIN: u64 = 256 << 10;
+/// The highest value of `apply_threads`.
 const THREADS_MAX: usize = 256;
-/// Long, because a group's backup waits for its replica to open, which may come after all others.
+/// The deadline of an offline salvage. It is long, because a group's backup waits for its replica
+/// to open, which may come after all others.
 const SALVAGE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// Describes a host, and starts it. With a directory that has data, both
@@ -36,6 +42,7 @@ pub struct Builder {
     kinds: Vec<Kind>,
     memory_bytes_max: usize,
     log_bytes_max: u64,
+    /// The usual number of threads that apply commands.
     threads: usize,
 }
 
@@ -116,16 +123,18 @@ impl Builder {
     /// The memory for the newest entries of all groups, beyond 8 KiB for each: 512 MiB by default.
     /// Commands wait while it is used up. It may be exceeded by the entries that leaders on other
     /// hosts send, and by one command, so that groups never wait for each other in a circle.
-    /// Forwarded commands and snapshot chunks wait in another eighth of it, or 1 MiB.
+    /// Forwarded commands and snapshot chunks wait in additional memory: an eighth of this limit,
+    /// but at least 1 MiB.
     pub const fn memory_bytes_max(mut self, bytes: usize) -> Self {
         self.memory_bytes_max = bytes;
         self
     }
 
-    /// Above this size of all logs together, the longest ones are replaced by snapshots. It is
-    /// 256 MiB by default, and at least 256 KiB. The logs of stopped members do not count, nor does
-    /// one from which a member is catching up, up to four times its state. The journal takes about
-    /// twice the size of the logs on disk, and a start reads up to three times this into memory.
+    /// Limits the size of all logs together. Above it, the longest logs are replaced by snapshots.
+    /// It is 256 MiB by default, and at least 256 KiB. The logs of stopped members do not count,
+    /// nor does a log from which a member is catching up, unless it exceeds four times the size of
+    /// its state. The journal takes about twice the size of the logs on disk, and a start reads up
+    /// to three times this into memory.
     pub const fn log_bytes_max(mut self, bytes: u64) -> Self {
         self.log_bytes_max = bytes;
         self
@@ -190,6 +199,7 @@ impl Builder {
             )));
         }
 
+        // Run the host without a network, only until the backups are written.
         let mut network = self
             .node
             .network(&BTreeMap::new(), &program, String::new())?;
@@ -204,6 +214,8 @@ impl Builder {
         Ok(host.groups())
     }
 
+    /// Validates the configuration, opens the directory, and starts the host's threads. `listed`
+    /// has the hosts that were passed to `bootstrap` or `join`.
     fn start(mut self, listed: BTreeMap<NodeId, String>) -> io::Result<Host> {
         let program = self.node.qualified_name("hosts")?;
         let announce = self.node.announced()?;
@@ -216,8 +228,8 @@ impl Builder {
         setup.listening_time = network.timeout;
 
         let mut data = Data::open(&directory, &program, setup.id)?;
-        // After a restart, a displaced host would serve a second cluster until the first one dials
-        // it again.
+        // A host is *displaced* if another cluster has claimed its id and address. After a restart
+        // it would serve a second cluster until the first one dials it again.
         if data.was_displaced()? {
             return Err(data.within(invalid_input(
                 "another cluster knows this host at this address; to return to that cluster, start \
@@ -229,8 +241,7 @@ impl Builder {
         runtime::start(setup, data, network, threads)
     }
 
-    /// Checks the settings and the kinds. `listed` has the hosts that were passed to `bootstrap` or
-    /// `join`.
+    /// Validates the settings and the kinds, and returns the host's configuration.
     pub(crate) fn into_setup(self, listed: BTreeMap<NodeId, String>) -> io::Result<Setup> {
         let settings = self.node.settings;
         settings.check_for_host()?;
@@ -247,6 +258,8 @@ impl Builder {
             }
         }
 
+        // Find the first rule that the settings break. An election timeout is limited in heartbeats
+        // because an idle group counts them in a `u8` before it becomes quiescent.
         let rule = if settings.election_timeout_max / 250 > settings.heartbeat_interval {
             "the longest election timeout must be at most 250 heartbeat intervals".into()
         } else if self.log_bytes_max < LOG_BYTES_MIN {

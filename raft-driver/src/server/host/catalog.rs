@@ -45,10 +45,10 @@ pub(super) use placing::describe;
 
 /// The id of the catalog's own group. Its name is empty.
 pub(super) const CATALOG: u32 = 0;
-/// The most members of a group. A member that moves needs a second slot, and a group has at most
-/// seven slots.
+/// The most members of a group. A member that moves needs a second slot, so a group may have two
+/// more slots than this.
 pub(super) const MEMBERS_MAX: usize = 5;
-/// The whole catalog has to fit into one frame.
+/// The most groups of a cluster. The whole catalog has to fit into one frame.
 const GROUPS_MAX: usize = 100_000;
 pub(super) const HOSTS_MAX: usize = 256;
 
@@ -140,6 +140,7 @@ pub(super) struct Host {
     pub(super) address: String,
     /// The random id of the host's data directory, once it has joined.
     pub(super) disk: Option<u64>,
+    /// Whether the host takes replicas.
     pub(super) duty: HostState,
     /// The number of its slots, including the catalog's and those that are leaving.
     #[serde(rename = "seats")]
@@ -165,6 +166,7 @@ pub(super) enum Command {
         down: Vec<u64>,
     },
     Destroy(String),
+    /// Moves a group's member between hosts. If `from` equals `to`, it is deleted and copied again.
     Move {
         name: String,
         from: u64,
@@ -173,6 +175,7 @@ pub(super) enum Command {
     },
     /// Adds a host by id and address. For a known host it changes the address, and ends a drain.
     AddHost(u64, String),
+    /// Moves all members off a host, and sets its state to `duty`.
     Drain {
         host: u64,
         duty: HostState,
@@ -186,14 +189,16 @@ pub(super) enum Command {
     },
     /// For each of some groups: its id, an epoch, and its progress towards that epoch's placement.
     Report(Vec<(u32, u64, Progress)>),
+    /// Evens out the numbers of members and of leaders on the hosts.
     Rebalance,
-    /// Gives a new slot to a replica, named by group id and slot number, that is not a member. It
-    /// got its old slot back too late, or belongs to a second Raft group.
+    /// Gives a new slot to a replica that its group does not have as a member, because it got its
+    /// old slot back too late or belongs to a second Raft group. It has the group id and the slot
+    /// number.
     Rejoin(u32, u32),
-    /// Replaces `Drain` and `Rebalance`, once all hosts can decode it.
+    /// Carries out a planned drain or rebalance. It is used once all hosts can decode it.
     Apply(plan::Plan),
-    /// Replaces a `Move` within one host, once all hosts can decode it. It has a group id, the
-    /// epoch in which the group was found to have a majority without one of its slots, and that
+    /// Used in place of a `Move` within one host, once all hosts can decode it. It has a group id,
+    /// the epoch in which the group was found to have a majority without one of its slots, and that
     /// slot's number.
     Renew(u32, u64, u32),
 }
@@ -201,6 +206,7 @@ pub(super) enum Command {
 /// The address and the directory id of each initial host, by host id.
 pub(super) type Genesis = BTreeMap<u64, (String, u64)>;
 
+/// The replicated state: all hosts and groups of the cluster, by id.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Catalog {
     /// The random id of the cluster. It is never zero.
@@ -240,11 +246,11 @@ impl Catalog {
             unsettled: 0,
         };
 
-        let first: Vec<u64> = genesis.keys().copied().take(MEMBERS_MAX).collect();
+        let first_hosts: Vec<u64> = genesis.keys().copied().take(MEMBERS_MAX).collect();
         for (id, (address, disk)) in genesis {
             catalog.add_host(id, address).disk = Some(disk);
         }
-        let group = catalog.new_group(String::new(), String::new(), &first, None);
+        let group = catalog.new_group(String::new(), String::new(), &first_hosts, None);
         catalog.put(CATALOG, group);
         catalog
     }
@@ -415,6 +421,7 @@ impl Catalog {
         self.groups.insert(id, group);
     }
 
+    /// Removes a group, and subtracts it from the counts.
     fn take(&mut self, id: u32) -> Option<Group> {
         let group = self.groups.remove(&id)?;
         self.adjust_counts(&group, -1);
@@ -447,6 +454,7 @@ impl Catalog {
         [id, new_id]
     }
 
+    /// Applies `Command::Create`.
     fn create(
         &mut self,
         name: &str,

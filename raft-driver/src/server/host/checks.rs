@@ -1,10 +1,11 @@
 //! Runs the calls that must first find out whether groups keep their majority without a host:
 //! `ok_to_stop`, and `move_member` from a host to itself, which is called a *renewal* here.
 //!
-//! The catalog says only where members belong, not whether they are healthy. So the calling host
-//! brings its copy of the catalog up to date, and sends a `Question` to the hosts of each group.
-//! The group's leader [probes](super::probes) its members, and answers with a `Finding`. A finding
-//! holds for one epoch of the group's placement.
+//! The [catalog](super::catalog) says only where members belong, not whether they are healthy. So
+//! the calling host first brings its copy of the catalog up to date, by waiting for an empty
+//! command, the *barrier*. Then it sends a `Question` to the hosts of each group. The group's
+//! leader [probes](super::probes) its members, and answers with a `Finding`. A finding holds for
+//! one *epoch*, that is, until the group's placement changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +19,14 @@ use crate::server::call::{Phase, Reply, Slot, answer};
 use crate::server::prelude::*;
 use crate::server::{Call, Error, Stop, Waiting};
 
-/// A finding expires after this many of the pauses between questions.
+/// A finding expires after this many times `ReviewContext::pause`.
 const FINDING_PAUSES_MAX: u64 = 10;
 
 /// Asks whether some groups keep their majority without `host`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Question {
-    /// The start id of the asking host, and the number of its check.
+    /// The asking host's start id, which is random and changes at each restart, and the number of
+    /// its check.
     pub(super) call: (u64, u64),
     pub(super) host: u64,
     /// Whether the caller has passed `SmallGroups::AllowOutage`.
@@ -98,22 +100,24 @@ pub(super) struct Checks {
     /// By the number that their questions carry.
     open: BTreeMap<u64, Check>,
     /// The number of the newest check.
-    next: u64,
+    last_number: u64,
     /// Findings have arrived since the last review.
     pub(super) has_new_findings: bool,
 }
 
 /// The state of this host, as far as a review of the checks needs it.
 pub(super) struct ReviewContext<'a> {
+    /// This host's copy of the catalog, if it has one yet.
     pub(super) catalog: Option<&'a Catalog>,
-    /// In real time.
+    /// The current time. It is real time, not that of the groups' clock, which may be slowed.
     pub(super) now: Instant,
     /// Questions are repeated after this time.
     pub(super) pause: Duration,
     /// The random id of this start of the host.
     pub(super) start: u64,
-    /// Whether a host runs a release after commit 639d299d, and so answers questions.
-    pub(super) is_recent: &'a dyn Fn(u64) -> bool,
+    /// Whether a host runs a release later than 639d299d, and so answers questions and can decode
+    /// `Command::Renew`.
+    pub(super) answers_questions: &'a dyn Fn(u64) -> bool,
 }
 
 impl Checks {
@@ -138,11 +142,12 @@ impl Checks {
             has_stopped: false,
             objection: None,
         };
-        self.next += 1;
-        self.open.insert(self.next, check);
+        self.last_number += 1;
+        self.open.insert(self.last_number, check);
         Action::Request(Command::Report(Vec::new()), barrier, deadline)
     }
 
+    /// Records another host's answers for the check with this number.
     pub(super) fn handle_findings(&mut self, now: Instant, number: u64, findings: Findings) {
         let Some(check) = self.open.get_mut(&number) else {
             return;
@@ -163,7 +168,7 @@ impl Checks {
         self.open.values_mut().for_each(|check| check.safe.clear());
     }
 
-    /// Advances all checks, and drops those that have ended.
+    /// Advances all checks, and drops those that have ended. Returns the I/O that they need.
     pub(super) fn review(&mut self, context: &ReviewContext<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
         self.has_new_findings = false;
@@ -177,6 +182,7 @@ impl Checks {
         actions
     }
 
+    /// Ends all checks, because the host has stopped.
     pub(super) fn fail(&mut self, stop: &Stop) {
         for check in std::mem::take(&mut self.open).into_values() {
             check.reply.give_up(Error::Stopped(stop.clone()));
@@ -208,9 +214,11 @@ impl Check {
             return Err(Error::Invalid(unknown_host(self.host)));
         }
 
+        // Forget old findings, so that their groups are asked again.
         let lifetime = context.pause.saturating_mul(FINDING_PAUSES_MAX);
         let oldest = context.now.saturating_sub(lifetime);
-        self.safe.retain(|_, (_, found)| *found >= oldest);
+        self.safe.retain(|_, (_, found_at)| *found_at >= oldest);
+
         let pending = match &self.purpose {
             Purpose::Stop(_) => self.review_stop(catalog)?,
             Purpose::Renew(name) => self.review_renewal(name.clone(), catalog, context, actions)?,
@@ -231,6 +239,7 @@ impl Check {
         Ok(true)
     }
 
+    /// Returns the error for a call that is refused because `group` could lose its majority.
     fn refusal(&self, group: &Group, why: &str) -> Error {
         let why = format!("{} could lose its majority: {why}", describe(group));
         match self.purpose {
@@ -246,7 +255,8 @@ impl Check {
             .is_some_and(|(epoch, _)| *epoch == group.epoch)
     }
 
-    /// Returns the groups that have yet to answer. If there are none, the call succeeds.
+    /// Advances an `ok_to_stop` call. Returns the groups that have yet to answer, with their ids.
+    /// If there are none, the call has succeeded.
     fn review_stop<'a>(&mut self, catalog: &'a Catalog) -> Result<Vec<(u32, &'a Group)>, Error> {
         if let Some((id, why)) = self.objection.take()
             && let Some(group) = catalog.groups.get(&id)
@@ -267,7 +277,8 @@ impl Check {
         Ok(pending)
     }
 
-    /// Returns the group as long as the check has to wait for it.
+    /// Advances a renewal. Returns the group and its id as long as the check has to wait for it,
+    /// and an empty list once the call is answered or passed on to the catalog.
     fn review_renewal<'a>(
         &mut self,
         name: String,
@@ -303,14 +314,14 @@ impl Check {
             return Err(self.refusal(group, &why));
         }
 
-        // Wait for a finding only if some running member can give one. Hosts built from commit
-        // 639d299d answer no question, and decode only the released commands.
+        // Wait for a finding only if some running member can give one. Hosts that run release
+        // 639d299d answer no question.
         let mut running = group
             .hosts()
             .map(NodeId::value)
             .filter(|member| *member != self.host || !self.has_stopped);
         let is_safe = self.is_safe(id, group);
-        if !is_safe && running.any(context.is_recent) {
+        if !is_safe && running.any(context.answers_questions) {
             return Ok(vec![(id, group)]);
         }
 
@@ -327,10 +338,11 @@ impl Check {
             return Ok(vec![(id, group)]);
         }
 
-        // `Renew` is refused if the epoch changes before it is applied, but all hosts must be able
-        // to decode it. The request takes over the reply, so the check ends here.
+        // Prefer `Renew`, which the catalog refuses if the epoch changes before it is applied. Fall
+        // back to `Move` unless all hosts can decode `Renew`. The request takes over the reply, so
+        // the check ends here.
         let command = match slot_number(group) {
-            Some(slot) if catalog.hosts.keys().copied().all(context.is_recent) => {
+            Some(slot) if catalog.hosts.keys().copied().all(context.answers_questions) => {
                 Command::Renew(id, group.epoch, slot)
             }
             Some(_) | None => Command::Move {
@@ -344,7 +356,8 @@ impl Check {
         Ok(Vec::new())
     }
 
-    /// Asks all hosts of each group, since this host may not know which of them leads it.
+    /// Sends a question to all hosts of each group, since this host may not know which of them
+    /// leads it.
     fn ask(&self, call: (u64, u64), groups: &[(u32, &Group)], actions: &mut Vec<Action>) {
         let hosts: BTreeSet<NodeId> = groups.iter().flat_map(|(_, group)| group.hosts()).collect();
         for to in hosts {

@@ -1,5 +1,9 @@
 //! Running totals over a host's replicas. They are updated whenever a replica changes, so that the
 //! host's status takes constant time.
+//!
+//! The replica table stores each replica's last [`Contribution`]. After each call into a replica,
+//! it replaces the old contribution in the [`Counts`] with the new one. The *catalog* is the host's
+//! internal group, which records the placement of all others.
 
 use node_io::health::Gauges;
 
@@ -19,6 +23,7 @@ pub(super) struct Contribution {
 }
 
 impl Contribution {
+    /// Returns the contribution of a running replica.
     pub(super) fn of(replica: &Hosted, is_user_group: bool) -> Self {
         let raft = replica.raft();
         Contribution {
@@ -45,18 +50,19 @@ pub(super) struct Counts {
     /// How many replicas report that their group can commit.
     committing: usize,
     /// How many replicas report that they may be stopped.
-    dispensable: usize,
+    ok_to_stop: usize,
     /// At index `n`: how many replicas report that their group tolerates `n` more failures.
     by_tolerance: [usize; MEMBERS_MAX],
 }
 
 impl Counts {
+    /// Subtracts a replica's old contribution, and adds its new one.
     pub(super) fn replace(&mut self, old: Contribution, new: Contribution) {
         self.add(old, -1);
         self.add(new, 1);
     }
 
-    /// `step` is 1 to add the contribution, and -1 to subtract it.
+    /// Adds the contribution if `step` is 1, and subtracts it if `step` is -1.
     fn add(&mut self, contribution: Contribution, step: isize) {
         let add = |count: &mut usize, holds: bool| {
             *count = count.saturating_add_signed(step * isize::from(holds));
@@ -73,7 +79,7 @@ impl Counts {
 
         let health = condition.health;
         add(&mut self.committing, health.can_commit);
-        add(&mut self.dispensable, health.is_ok_to_stop);
+        add(&mut self.ok_to_stop, health.is_ok_to_stop);
         if let Some(tolerance) = health.failure_tolerance
             && let Some(count) = self.by_tolerance.get_mut(tolerance)
         {
@@ -81,13 +87,14 @@ impl Counts {
         }
     }
 
-    /// The worst value of each gauge among the host's `members` replicas. A replica that is not
-    /// running counts as unable to commit, and as not safe to stop.
+    /// Returns the worst value of each gauge among the host's replicas, of which there are
+    /// `members`. A replica that is not running counts as unable to commit, and as not safe to
+    /// stop.
     pub(super) fn health(&self, members: usize) -> Gauges {
         Gauges {
             can_commit: self.committing >= members,
             failure_tolerance: self.by_tolerance.iter().position(|count| *count > 0),
-            is_ok_to_stop: self.dispensable >= members,
+            is_ok_to_stop: self.ok_to_stop >= members,
         }
     }
 }

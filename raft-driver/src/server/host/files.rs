@@ -1,5 +1,6 @@
-//! Gives each replica its own view of the host's directory. The replica in slot `N` sees the files
-//! whose names begin with `replica-N.`, without that prefix.
+//! Gives each replica its own view of the host's directory. A replica is identified by its *slot*
+//! number, which the catalog assigns. The replica in slot `N` sees the files whose names begin with
+//! `replica-N.`, without that prefix.
 //!
 //! Replicas list their files often, and the directory may have tens of thousands. So the host lists
 //! it once, and keeps the names in memory. A replica has no file until it saves or receives a
@@ -57,7 +58,7 @@ impl Files {
         lock(&self.names).keys().copied().collect()
     }
 
-    /// The directory as the replica in `slot` sees it.
+    /// Returns the directory as the replica in `slot` sees it.
     pub(super) fn of(&self, slot: u32) -> Storage {
         Storage::new(Scoped {
             files: self.clone(),
@@ -91,18 +92,20 @@ struct Scoped {
 }
 
 impl Scoped {
+    /// The name that the replica's file has in the host's directory.
     fn path(&self, name: &str) -> String {
         format!("replica-{}.{name}", self.slot)
     }
 
     /// Adds a name to the index. Call it before the file is created, since even a failed operation
     /// may leave the file behind.
-    fn note(&self, name: &str) {
+    fn add_to_index(&self, name: &str) {
         let mut names = lock(&self.files.names);
         names.entry(self.slot).or_default().insert(name.into());
     }
 
-    fn forget(&self, name: &str) {
+    /// Removes a name from the index, after its file is gone.
+    fn remove_from_index(&self, name: &str) {
         if let Some(names) = lock(&self.files.names).get_mut(&self.slot) {
             names.remove(name);
         }
@@ -112,19 +115,19 @@ impl Scoped {
 impl Directory for Scoped {
     fn names(&mut self) -> Result<Vec<String>> {
         // The index may name files that were never created, so check each.
-        let noted = lock(&self.files.names).get(&self.slot).cloned();
+        let indexed = lock(&self.files.names).get(&self.slot).cloned();
         let mut names = Vec::new();
-        for name in noted.unwrap_or_default() {
+        for name in indexed.unwrap_or_default() {
             names.extend(self.len(&name)?.map(|_| name));
         }
         Ok(names)
     }
 
     fn len(&mut self, name: &str) -> Result<Option<u64>> {
-        let is_noted = lock(&self.files.names)
+        let is_indexed = lock(&self.files.names)
             .get(&self.slot)
             .is_some_and(|names| names.contains(name));
-        if is_noted {
+        if is_indexed {
             self.files.directory.len(&self.path(name))
         } else {
             Ok(None)
@@ -136,8 +139,9 @@ impl Directory for Scoped {
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
+        // A new file is written from its beginning.
         if offset == 0 {
-            self.note(name);
+            self.add_to_index(name);
         }
         self.files
             .directory
@@ -150,17 +154,17 @@ impl Directory for Scoped {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<()> {
-        self.note(to);
+        self.add_to_index(to);
         self.files
             .directory
             .rename(&self.path(from), &self.path(to))?;
-        self.forget(from);
+        self.remove_from_index(from);
         Ok(())
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
         self.files.directory.remove(&self.path(name))?;
-        self.forget(name);
+        self.remove_from_index(name);
         Ok(())
     }
 
@@ -170,7 +174,7 @@ impl Directory for Scoped {
 
     fn remove_gradually(&mut self, name: &str) -> Result<()> {
         self.files.directory.remove_gradually(&self.path(name))?;
-        self.forget(name);
+        self.remove_from_index(name);
         Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! `Host`: the API of a running host.
 //!
-//! Calls that change the cluster are posted to the host's event loop. Queries read the state that
-//! the loop has last published.
+//! Calls that change the cluster are posted to the host's event loop, which proposes them to the
+//! *catalog*: the replicated table of hosts and groups. Queries read the state that the loop has
+//! last published.
 
 use std::any::{self, TypeId};
 use std::fmt;
@@ -26,9 +27,10 @@ use crate::server::{Call, Error, Handle, SmallGroups, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.
 ///
-/// A change is committed in the catalog, and then carried out whether or not its call still waits.
-/// Each can be repeated safely, so after [`Error::Unknown`] or [`Error::Incomplete`] make the same
-/// call again. [`Error::Invalid`] says why the catalog has refused one.
+/// A change is committed in the *catalog*, the cluster's replicated table of hosts and groups, and
+/// then carried out whether or not its call still waits. Each can be repeated safely, so after
+/// [`Error::Unknown`] or [`Error::Incomplete`] make the same call again. [`Error::Invalid`] says
+/// why the catalog has refused one.
 ///
 /// Dropping the last clone and the last handle of its groups [shuts the host down](Self::shutdown),
 /// and blocks until that is done.
@@ -38,6 +40,7 @@ pub struct Host {
     /// Shared with the handles of the groups. Dropping the last reference shuts the host down.
     running: Arc<Running>,
     pub(super) setup: Arc<Setup>,
+    /// The mailbox of the event loop, and the status and groups that it publishes.
     pub(super) board: Arc<Board>,
     pub(super) timeout: Duration,
 }
@@ -103,7 +106,8 @@ impl Host {
         }
     }
 
-    /// The same host with this deadline for its calls, and for those of the handles that it gives.
+    /// Returns the same host with this deadline for its calls, and for the calls of the group
+    /// handles that it returns.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         let mut host = self.clone();
@@ -123,8 +127,8 @@ impl Host {
         self.call(self.creation(name, kind, placement, None))
     }
 
-    /// A handle for this host's member of a group. Getting one is cheap, so ask again for each
-    /// request: a handle fails with [`Stop::Gone`] once its group has left or was destroyed.
+    /// Returns a handle for this host's member of a group. Getting one is cheap, so ask again for
+    /// each request: a handle fails with [`Stop::Gone`] once its group has left or was destroyed.
     ///
     /// The hosts choose the members and the leader, so the handle refuses calls that change those.
     /// Its `shutdown` stops this member until the host is restarted.
@@ -134,8 +138,9 @@ impl Host {
     /// The group is unknown, on other hosts, or of another kind.
     pub fn group<S: StateMachine>(&self, name: &str) -> Result<Handle<S>, GroupError> {
         let groups = lock(&self.board.groups);
-        // A group takes no calls until it is formed. Before that, a founder that has lost its data
-        // could bootstrap the group again, and acknowledged commands would be lost.
+        // A group takes no calls until the catalog has recorded it as formed. Before that, its
+        // first member, if it has lost its data, could bootstrap the group again, and acknowledged
+        // commands would be lost.
         let listing = groups.get(name).filter(|listing| listing.is_formed);
         let listing = listing.ok_or(GroupError::Unknown)?;
         if self.kind_of::<S>() != Some(&listing.kind) {
@@ -188,8 +193,8 @@ impl Host {
     /// Succeeds if the host `id` may be stopped or emptied now. **Any error means no.**
     ///
     /// It is [`Handle::ok_to_stop`] for the catalog and for every group with a member there, so it
-    /// wakes those groups. Ask any host that works, with more time for thousands of groups. A group
-    /// whose hosts are all built from commit 639d299d cannot answer.
+    /// wakes those groups. Make the call at any healthy host, and allow it more time if there are
+    /// thousands of groups. A group whose hosts all run the earlier release 639d299d cannot answer.
     #[doc(alias("safe_to_stop", "preStop"))]
     pub fn ok_to_stop(&self, id: u64, small_groups: SmallGroups) -> Call<()> {
         self.submit(Ok(HostCall::Check(id, Purpose::Stop(small_groups))))
@@ -207,8 +212,8 @@ impl Host {
         self.call(command)
     }
 
-    /// Moves all members from a host to those with the fewest, and gives it no new ones. It is
-    /// refused if some group would find no host. It works for a host that is down.
+    /// Moves all members off a host, to the hosts with the fewest replicas, and gives it no new
+    /// members. It is refused if some group would find no host. It works for a host that is down.
     pub fn drain(&self, id: u64) -> Call<()> {
         self.drain_as(id, HostState::Drained)
     }
@@ -220,7 +225,7 @@ impl Host {
     }
 
     /// Moves members and leaderships, at most one of each in a group, so that all hosts have about
-    /// as many. It counts groups, and does not weigh them.
+    /// the same number. It counts groups, and ignores their size and load.
     pub fn rebalance(&self) -> Call<()> {
         self.call(Ok(Command::Rebalance))
     }
@@ -253,7 +258,7 @@ impl Host {
     }
 
     /// Waits, without a deadline, until the whole host has stopped, and says why. A failure of its
-    /// journal or its network stops it, and one of a group does not.
+    /// journal or its network stops the host. The failure of a group does not.
     pub fn stopped(&self) -> Call<Stop> {
         self.board.lifecycle.stopped(self.timeout)
     }

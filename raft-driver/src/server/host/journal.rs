@@ -1,4 +1,5 @@
-//! Writes a host's journal: the records of all replicas in one batch, with one sync.
+//! Writes a host's journal, the write-ahead log that all its groups share. The records of all
+//! replicas go into one batch, with one sync.
 //!
 //! Each replica has a [stream](crate::server::storage::stream) of records, and drops the front of
 //! it when it has a snapshot. The journal can drop only its own front, which is *pinned* by the
@@ -33,7 +34,7 @@ const CLEANED_BYTES_MIN: u64 = 256 << 10;
 /// read whole.
 const FULL_BATCH_BYTES: usize = 8 << 20;
 
-/// A batch that has records which are still needed.
+/// A *pin*: a batch on disk that cannot be dropped yet, because some of its records are needed.
 struct Pin {
     /// How many of its records are needed.
     records: u32,
@@ -43,7 +44,8 @@ struct Pin {
     bytes: u64,
 }
 
-/// The input of one write of the journal.
+/// The input of one write of the journal: a group commit, which is unrelated to Raft's commit
+/// index.
 #[derive(Default)]
 pub(crate) struct Commit {
     /// The journal jobs of replicas, each with its stream id, which is the replica's slot number.
@@ -64,6 +66,7 @@ impl Commit {
 /// The size of the journal, and totals of its writes since the host started.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Usage {
+    /// The size of the journal on disk.
     pub(super) bytes: u64,
     /// The bytes of the records that some stream still needs.
     pub(super) needed_bytes: u64,
@@ -76,6 +79,7 @@ pub(super) struct Usage {
 /// A record in the batch that is being built.
 struct Pushed {
     stream: u32,
+    /// The record's sequence number in its stream.
     number: u64,
     bytes: u64,
     /// The record replaces all earlier ones of its stream.
@@ -88,6 +92,7 @@ pub(crate) struct Journal {
     /// The clone of `journal` through which streams read their records.
     reader: Arc<Mutex<node_io::Journal<Storage>>>,
     streams: BTreeMap<u32, Stream>,
+    /// The pinned batches, oldest first.
     pins: BTreeMap<Position, Pin>,
     /// Where the journal begins and ends, on the scale of `Pin::offset`.
     start_offset: u64,
@@ -102,13 +107,14 @@ pub(crate) struct Journal {
     pub(super) usage: Usage,
 }
 
-/// Approximately the size on disk of a batch whose records have `records_bytes`.
+/// Estimates the size on disk of a batch whose records take `records_bytes`. The 64 bytes allow for
+/// the batch's header.
 const fn stored_bytes(records_bytes: u64) -> u64 {
     (records_bytes + 64).next_multiple_of(BLOCK_BYTES)
 }
 
 impl Journal {
-    /// The stream with this id, which is created if it does not exist.
+    /// Returns the stream with this id, which is created if it does not exist.
     pub(super) fn stream(&mut self, id: u32) -> Stream {
         let new = || Stream::new(id, Table::default(), &self.reader);
         self.streams.entry(id).or_insert_with(new).clone()
@@ -124,6 +130,8 @@ impl Journal {
         oldest.map_or(self.end_offset, |(_, pin)| pin.offset)
     }
 
+    /// Whether garbage outweighs the needed records, from the oldest pinned batch on, by more than
+    /// the slack.
     fn is_mostly_garbage(&self) -> bool {
         self.end_offset - self.oldest_offset() > 2 * self.usage.needed_bytes + self.slack_bytes
     }
@@ -133,8 +141,8 @@ impl Journal {
         self.is_mostly_garbage() || self.droppable().is_some()
     }
 
-    /// The position and the offset of the oldest pinned batch, if dropping all before it frees
-    /// enough to be worth a sync of the journal's manifest.
+    /// Returns the position and the offset of the oldest pinned batch, if dropping everything
+    /// before it frees enough space to be worth a sync of the journal's manifest.
     fn droppable(&self) -> Option<(Position, u64)> {
         let (position, pin) = self.pins.first_key_value()?;
         (pin.offset - self.start_offset >= self.slack_bytes).then_some((*position, pin.offset))
@@ -153,6 +161,8 @@ impl Journal {
         self.journal.close()
     }
 
+    /// Writes the records of `commit`, in one batch unless they are too many, and deletes its
+    /// closed streams.
     fn write(&mut self, commit: &mut Commit) -> Result<(), Error> {
         let mut was_full = false;
         for (id, log) in &mut commit.logs {
@@ -195,6 +205,8 @@ impl Journal {
         let bytes = stored_bytes(self.batch.len() as u64);
         let mut written = self.journal.append(&mut self.batch);
         let was_full = written.as_ref().is_err_and(Error::is_full);
+
+        // On a full disk, free the journal's reserve file and try once more.
         if was_full {
             self.journal.release_space();
             written = self.journal.append(&mut self.batch);
@@ -203,8 +215,8 @@ impl Journal {
         Ok(was_full)
     }
 
-    /// Adds the record of a replica's job to the batch, and does the job's maintenance, as
-    /// `Log::run` does for a standalone node.
+    /// Adds the record of a replica's job to the batch, and drops old records or frees the reserve
+    /// if the job asks for that, as `Log::run` does for a standalone node.
     fn push_job(&mut self, id: u32, log: &mut Log) {
         let maintenance = mem::take(&mut log.maintenance);
         if let Some(RecordAddress::Number(number)) = maintenance.drop_before {
@@ -232,6 +244,8 @@ impl Journal {
         let number = previous.map_or(numbers.end, |pushed| pushed.number + 1);
         let first = if replaces { number } else { numbers.start };
 
+        // Each record also stores its stream's oldest number, from which a restart learns that
+        // earlier records were dropped.
         let parts = [&number.to_le_bytes(), &first.to_le_bytes(), contents];
         self.batch.push(id, &parts);
         self.pushed.push(Pushed {
@@ -243,9 +257,9 @@ impl Journal {
         number
     }
 
-    /// Adds the needed records of the oldest batches to the batch.
+    /// Copies the needed records of the oldest batches into the batch that is being built.
     fn copy_oldest(&mut self) -> Result<(), Error> {
-        let mut left = CLEANED_BYTES_MIN.max(2 * self.batch.len() as u64);
+        let mut bytes_left = CLEANED_BYTES_MIN.max(2 * self.batch.len() as u64);
         for (position, pin) in &self.pins {
             for record in self.journal.read(*position)?.records() {
                 let stream = self.streams.get(&record.stream);
@@ -266,8 +280,8 @@ impl Journal {
                     });
                 }
             }
-            left = left.saturating_sub(pin.bytes);
-            if left == 0 {
+            bytes_left = bytes_left.saturating_sub(pin.bytes);
+            if bytes_left == 0 {
                 break;
             }
         }
@@ -336,6 +350,7 @@ impl Journal {
             table.first += 1;
             self.release(location);
         }
+
         table.cached.clear();
         let len = table.locations.len();
         table.locations.shrink_to(2 * len);

@@ -1,5 +1,6 @@
 //! Multiplexes the frames of all groups, and the hosts' own messages, over one link to each host. A
-//! packet has one of two forms, with sizes in bytes:
+//! *frame* is a message between two replicas of a group. A packet has one of two forms, in which
+//! the first byte is the kind, and each later field is followed by its size in bytes:
 //!
 //! ```text
 //! 32 | cluster 8 | group 4 | a replica's frame
@@ -23,9 +24,12 @@ use super::view::{Answer, Update};
 use crate::network::Link;
 use crate::server::prelude::*;
 
+// The first byte of a packet.
 const FRAME: u8 = 32;
 const MESSAGE: u8 = 33;
-/// A flag in the byte that follows a heartbeat. See `Heartbeat::reads_plans`.
+
+/// A flag in the byte that follows a heartbeat: the sender can decode the catalog's plans. See
+/// `Heartbeat::reads_plans`.
 const READS_PLANS: u8 = 1;
 /// The length of the header before a replica's frame.
 pub(super) const HEADER_BYTES: usize = 13;
@@ -33,6 +37,7 @@ pub(super) const HEADER_BYTES: usize = 13;
 const SHORT_BYTES_MAX: usize = 4 << 10;
 /// A link with this backlog is busy for each group that has more than [`SHARE_BYTES`] in it.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
+/// The bytes that one group may queue on a link, however long its backlog is.
 const SHARE_BYTES: usize = 64 << 10;
 
 /// A message between hosts. The order of the variants is part of the wire format. A later release
@@ -44,19 +49,21 @@ pub(super) enum Message {
     Pull(u64),
     /// The answer to a `Pull`.
     Update(Update),
-    /// Asks a member of the catalog's group to propose a command. It has the sender's start id and
-    /// the request's number.
+    /// Asks a member of the catalog's group to propose a command. It has the sender's start id,
+    /// which changes at each restart, and the request's number.
     Request(u64, u64, Command),
     /// The result of a `Request`, with the same start id and number.
     Answer(u64, u64, Answer),
     /// The factor by which the sender needs the clocks [to be slowed](super::pace).
     Slowdown(u8),
-    /// Hosts built from commit 639d299d drop this message and the next.
+    /// Asks whether some groups can do without a host. The earlier release 639d299d drops this
+    /// message and `Findings`.
     Question(Question),
     /// The answer to the `Question` with this `call`.
     Findings((u64, u64), Findings),
 }
 
+/// The contents of a received packet.
 pub(super) enum Packet<'a> {
     /// A frame for the group with this id.
     Frame(u32, &'a [u8]),
@@ -64,7 +71,8 @@ pub(super) enum Packet<'a> {
 }
 
 impl<'a> Packet<'a> {
-    /// Decodes a packet, and the id of the sender's cluster if it has one.
+    /// Decodes a packet. Returns the id of the sender's cluster, if it has one, and the contents.
+    /// Returns `None` if the packet is malformed.
     pub(super) fn read(bytes: &'a [u8]) -> Option<(Option<u64>, Self)> {
         let (&[kind, cluster @ ..], rest) = bytes.split_first_chunk::<9>()?;
         let packet = match kind {
@@ -128,9 +136,10 @@ impl Links {
         *end
     }
 
+    /// Sends one of the host's own messages. A short one overtakes the link's queue.
     pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, message: &Message) {
         self.begin(MESSAGE);
-        // A message has no part that postcard cannot write.
+        // Cannot fail: postcard can encode every message.
         let buffer = std::mem::take(&mut self.buffer);
         self.buffer = postcard::to_extend(message, buffer).unwrap_or_default();
         if matches!(message, Message::Heartbeat(heartbeat) if heartbeat.reads_plans) {
@@ -150,6 +159,7 @@ pub(super) struct GroupLink<'a> {
     pub(super) link: &'a mut dyn Link,
     pub(super) links: &'a mut Links,
     pub(super) group: u32,
+    /// The group's queued bytes on each link. The host keeps them between turns.
     pub(super) backlogs: &'a mut Vec<GroupBacklog>,
     /// `is_busy` has told the replica to wait. No event says when there is room again, so the host
     /// has to set a timer.
@@ -194,7 +204,8 @@ impl Link for GroupLink<'_> {
         is_busy
     }
 
-    /// The group's frames may be short, and still wait behind the long ones of other groups.
+    /// Whether the group's frames wait behind a long transfer. That may be another group's, so even
+    /// short frames can be delayed.
     fn is_delayed(&self, to: NodeId) -> bool {
         self.links.slow.contains_key(&to) && self.backlog(to) > 0
     }

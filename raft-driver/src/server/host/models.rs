@@ -1,23 +1,32 @@
 //! Loom models of a host's mailbox and thread pools. They compile the real `board` and `pool`
 //! modules against stand-ins for tasks and calls.
+//!
+//! Loom runs each test under all interleavings of its threads, and reports a lost wake-up as a
+//! deadlock. The parent module provides the loom versions of the locks, and the helpers `Signal`,
+//! `model` and `wait`. The *board* is the mailbox of the host's event loop.
 
 #[path = "board.rs"]
 mod board;
 #[path = "pool.rs"]
 mod pool;
 
+/// Stands in for the calls of a `Host`, whose contents do not matter here.
 mod checks {
     pub(super) type HostCall = ();
 }
 
+/// Stands in for the host's tasks.
 mod task {
     use std::sync::Arc;
 
     use super::Signal;
 
     pub(crate) enum Task {
+        /// Does nothing. It exists because the pool matches on this variant.
         Open(),
+        /// Blocks until the signal is set.
         Waits(Arc<Signal>),
+        /// Sets the signal.
         Sets(Arc<Signal>),
     }
 
@@ -49,7 +58,7 @@ use board::{Board, Mail};
 use pool::Pool;
 use task::Task;
 
-/// A board, and the signal that wakes its loop.
+/// Creates a board, and the signal that wakes its loop.
 fn board() -> (Arc<Board>, Arc<Signal>) {
     let board = Board::new(Shared::new(NodeId::new(1), 1 << 20));
     let signal = Arc::new(Signal::default());
@@ -89,11 +98,11 @@ fn a_host_never_sleeps_through_the_mail_of_a_replica() {
 fn a_call_that_races_with_the_stop_of_a_host_fails() {
     model(|| {
         let (board, _) = board();
-        let own = Arc::clone(&board);
+        let for_caller = Arc::clone(&board);
         let caller = spawn(move || {
             let slot = Slot::<()>::new(None);
             let call = slot.call();
-            own.post_call((), slot, Duration::MAX);
+            for_caller.post_call((), slot, Duration::MAX);
             wait(call)
         });
         board.lifecycle.close(&Stop::Removed);
@@ -106,7 +115,7 @@ fn a_call_that_races_with_the_stop_of_a_host_fails() {
 #[test]
 fn a_task_that_hangs_keeps_no_idle_thread_from_the_next_one() {
     let mut builder = loom::model::Builder::new();
-    // A third preemption takes half a minute.
+    // With three preemptions, the test would take half a minute.
     builder.preemption_bound = Some(2);
     builder.check(|| {
         let (board, signal) = board();

@@ -53,6 +53,7 @@ use fetches::{Fetches, fetched_for};
 /// replicas' records get written and incoming frames get read.
 const TURNS_MAX: usize = 256;
 
+/// A whole host. Unlike a standalone node, it has one replica for each of many groups.
 pub(crate) struct Node {
     setup: Arc<Setup>,
     board: Arc<Board>,
@@ -61,9 +62,10 @@ pub(crate) struct Node {
     now: Instant,
     /// Gives each replica its seed.
     random: clocks::Jitter,
+    /// The replicas, with their run queue and timers.
     table: Table,
     files: Files,
-    /// The memory of all calls that exceed their groups' own queues.
+    /// The bytes of all queued calls that did not fit into their groups' own small queues.
     queued_bytes: Arc<AtomicUsize>,
     /// `None` while a task is writing it.
     journal: Option<Box<Journal>>,
@@ -73,6 +75,7 @@ pub(crate) struct Node {
     commit: Commit,
     /// The tasks that the runtime has yet to take.
     tasks: VecDeque<Task>,
+    /// The reads for members that catch up, by receiving host.
     fetches: BTreeMap<NodeId, Fetches>,
     /// This host's copy of the catalog.
     view: View,
@@ -80,6 +83,7 @@ pub(crate) struct Node {
     feed: Feed,
     peers: Peers,
     requests: Requests,
+    /// The `ok_to_stop` calls made at this host. `probes` answers those of all hosts.
     checks: Checks,
     probes: Probes,
     summary: health::Summary,
@@ -89,18 +93,19 @@ pub(crate) struct Node {
     /// The group ids and slot numbers of replicas that have stopped because their groups removed
     /// them.
     removed: Vec<(u32, u32)>,
-    /// Whether the replicas follow the catalog. They do not while it lists another directory for
-    /// this host.
-    is_in_step: bool,
+    /// Whether replicas are opened and removed as the catalog says. That pauses while the catalog
+    /// lists another directory for this host.
+    follows_catalog: bool,
     /// The reply of the request that the host itself has in flight. See `own_command`.
     own_request: Option<Reply>,
-    /// The slot numbers of the replicas to wake, each perhaps with a host whose process has ended.
+    /// The slot numbers of the replicas to wake, each with the host whose process has ended, if
+    /// that is the cause.
     waking: VecDeque<(u32, Option<NodeId>)>,
     timers: Timers,
     /// The hosts or their addresses may have changed since the last `poll_hosts`.
     has_new_hosts: bool,
     /// The real time at which a graceful shutdown ends at the latest.
-    closing: Option<Instant>,
+    shutdown_deadline: Option<Instant>,
     /// The cluster whose backups were restored, until the runtime has taken it.
     pub(super) predecessor: Option<Predecessor>,
     /// The mail that `collect` has taken, until `serve` handles it.
@@ -158,12 +163,12 @@ impl Node {
             summary: health::Summary::default(),
             progress: BTreeMap::new(),
             removed: Vec::new(),
-            is_in_step: false,
+            follows_catalog: false,
             own_request: None,
             waking: VecDeque::new(),
             timers: Timers::default(),
             has_new_hosts: true,
-            closing: None,
+            shutdown_deadline: None,
             predecessor: None,
             mail: Mail::default(),
             replica_mail: Vec::new(),
@@ -190,7 +195,7 @@ impl Node {
         self.view.cluster().map(GroupId::new)
     }
 
-    /// The hosts and their addresses, if those may have changed.
+    /// Returns the hosts and their addresses, if they may have changed since the last call.
     pub(crate) fn poll_hosts(&mut self) -> Option<BTreeMap<NodeId, String>> {
         let catalog = self.view.catalog.as_ref()?;
         let hosts = mem::take(&mut self.has_new_hosts).then_some(&catalog.hosts)?;
@@ -210,8 +215,8 @@ impl Node {
         self.tasks.pop_front()
     }
 
-    /// The lane in which a task must run. The catalog has its own, so that it can still destroy or
-    /// move groups whose tasks hang.
+    /// Returns the lane (thread pool) for a task. The catalog has a lane of its own, so that it can
+    /// still destroy or move groups whose tasks hang.
     pub(crate) fn lane_of(&self, task: &Task) -> Lane {
         match task.slot() {
             Some(slot) if self.table.slots.get(&CATALOG) == Some(&slot) => Lane::Catalog,
@@ -219,16 +224,17 @@ impl Node {
         }
     }
 
-    /// The real time at which `serve` is next due.
+    /// Returns the real time at which `serve` is next due.
     pub(crate) fn poll_timeout(&self) -> Instant {
         let waking = Some(self.timers.waking).filter(|_| !self.waking.is_empty());
         let timers = [waking, self.timers.fetches];
         let first = self.table.poll_timeout().min(self.timers.heartbeat);
         let first = timers.into_iter().flatten().fold(first, Instant::min);
         let first = self.table.pace.real_at(first);
-        first.min(self.closing.unwrap_or(Instant::MAX))
+        first.min(self.shutdown_deadline.unwrap_or(Instant::MAX))
     }
 
+    /// Handles a packet from another host, which has arrived at the real time `now`.
     pub(crate) fn handle_packet(
         &mut self,
         now: Instant,
@@ -376,8 +382,8 @@ impl Node {
         Ok(())
     }
 
-    /// Gives a replica one turn: passes it its mail, steers it towards its placement in the
-    /// catalog, lets it do its work, and collects its jobs.
+    /// Gives a replica one turn: passes it its mail, *steers* its members and leader towards the
+    /// placement in the catalog, lets it do its work, and collects its jobs.
     fn serve_replica(&mut self, slot: u32, clock: &dyn Fn() -> Instant, link: &mut dyn Link) {
         let entry = self.table.entries.get_mut(&slot);
         let Some(entry) = entry.filter(|entry| entry.replica.is_some()) else {
@@ -397,8 +403,8 @@ impl Node {
         }
         let now = self.now;
 
-        // Steer at most four times in a heartbeat interval. A quiet replica is always steered,
-        // because a leader that has fallen quiet may get no further turn.
+        // Steer at most four times in a heartbeat interval. A quiescent replica is always steered,
+        // because a leader that has become quiescent may get no further turn.
         let raft = entry.replica.as_ref().and_then(|replica| replica.raft());
         let steers = now >= entry.next_steering || raft.is_some_and(|raft| raft.is_quiet());
         if steers && raft.is_some() {
@@ -409,7 +415,7 @@ impl Node {
             .view
             .catalog
             .as_ref()
-            .filter(|_| steers && self.closing.is_none());
+            .filter(|_| steers && self.shutdown_deadline.is_none());
         let group = catalog.and_then(|catalog| catalog.groups.get(&id));
 
         let me = self.setup.id;
@@ -425,9 +431,9 @@ impl Node {
 
             let is_down = |host| host != me && !peers.is_up(host);
             if let Some(group) = group
-                && let Some(made) = replica.steer(now, turn.link, group, &is_down)?
+                && let Some(new_progress) = replica.steer(now, turn.link, group, &is_down)?
             {
-                progress.insert(id, (group.epoch, made));
+                progress.insert(id, (group.epoch, new_progress));
             }
 
             let due = replica.serve(turn)?;
@@ -450,6 +456,7 @@ impl Node {
             entry.has_mail = true;
         }
 
+        // Measure the turn, so that the host can slow its clock when it is overloaded.
         let ended = clock();
         let is_idle = !has_mail && jobs.is_empty() && self.commit.logs.len() == writes_before;
         let weight = if is_idle { IDLE_TURN_WEIGHT } else { 1 };
@@ -462,7 +469,7 @@ impl Node {
                 .entry(slot)
                 .and_modify(|entry| entry.tasks_in_flight += 1);
             match fetched_for(&job) {
-                // Reads for a member that catches up are rationed by `start_fetches`.
+                // Reads for a member that catches up are limited by `start_fetches`.
                 Some(to) => {
                     let fetches = self.fetches.entry(to).or_default();
                     fetches.waiting.push_back((slot, job));

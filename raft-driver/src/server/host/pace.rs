@@ -18,12 +18,14 @@ use quorum::NodeId;
 
 /// A heartbeat interval should be long enough for this many turns of each replica that is awake.
 const TURNS_IN_A_HEARTBEAT: u64 = 16;
-/// The weight, in the mean length of a turn, of one without a call or a job. Other turns may be
-/// much longer than one for a heartbeat. So their weight is one, and they matter only when there
-/// are no idle turns, as at a start.
+/// The weight of an idle turn, one without a call or a job, in the mean length of a turn. The mean
+/// should estimate the cost of a heartbeat, and other turns may be much longer. So they have the
+/// weight 1, and matter only when there are no idle turns, as at a start.
 pub(super) const IDLE_TURN_WEIGHT: u64 = 16;
-/// The most weight that the turns of all earlier intervals keep together.
+/// At each review, the total weight of all earlier turns is reduced to this, so that they fade from
+/// the mean.
 const WEIGHT_KEPT: u64 = 16 * IDLE_TURN_WEIGHT;
+/// The highest factor by which the clock is slowed.
 const SLOWDOWN_MAX: u8 = 64;
 /// A turn counts as at most this long, so that one pause of the process slows nothing.
 const TURN_TIME_MAX: Duration = Duration::from_millis(10);
@@ -94,7 +96,7 @@ impl Pace {
         self.last.real.saturating_since(self.last.slowed)
     }
 
-    /// The real time at which the slowed clock will show `at`.
+    /// Returns the real time at which the slowed clock will show `at`.
     pub(super) fn real_at(&self, at: Instant) -> Instant {
         let passed = at.saturating_since(self.base.slowed);
         let passed = passed.saturating_mul(self.slowdown.into());
@@ -108,12 +110,15 @@ impl Pace {
         self.turn_weight += weight;
     }
 
+    /// Records the slowdown that another host has announced. It holds until the time `until` on the
+    /// slowed clock.
     pub(super) fn handle_slowdown(&mut self, host: NodeId, slowdown: u8, until: Instant) {
         self.others
             .insert(host, (slowdown.min(SLOWDOWN_MAX), until));
     }
 
-    /// Computes the slowdown for `awake` replicas. Call it once in each real heartbeat interval.
+    /// Recomputes the slowdown, given the number of replicas that are `awake`. `is_heard` says
+    /// whether a host is reachable. Call it once in each real heartbeat interval.
     pub(super) fn review(
         &mut self,
         awake: usize,

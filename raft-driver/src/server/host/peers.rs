@@ -1,8 +1,12 @@
-//! The failure detector between hosts. Its heartbeats stand in for those of all quiet groups, which
-//! send none of their own.
+//! The failure detector between hosts. An idle group is *quiet* (quiescent), and sends no
+//! heartbeats of its own. One heartbeat between each pair of hosts stands in for those of all such
+//! groups.
 //!
 //! These heartbeats only decide when a group is woken, and so when an election may begin. They
 //! count for no vote, commit or read.
+//!
+//! The event loop reports every packet here, and wakes the groups of the hosts that `poll_changed`
+//! returns.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -18,6 +22,7 @@ use crate::server::prelude::*;
 /// that it shares with the sender.
 const STOPS_MAX: usize = 32;
 
+/// The message that each host sends to every other host in each heartbeat interval.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Heartbeat {
     /// The random id of the sender's data directory.
@@ -34,8 +39,9 @@ pub(super) struct Heartbeat {
     pub(super) stops: u64,
     /// The group ids of the replicas that have stopped recently.
     pub(super) stopped: Vec<u32>,
-    /// Whether the sender can decode the catalog's plans. This is sent as a byte after the message,
-    /// which commit 639d299d neither sends nor reads.
+    /// Whether the sender can decode the catalog's commands that carry a planned placement. This is
+    /// sent as a byte after the message, which the earlier release 639d299d neither sends nor
+    /// reads.
     #[serde(skip)]
     pub(super) reads_plans: bool,
 }
@@ -54,6 +60,7 @@ struct Peer {
     empty_disk: Option<u64>,
 }
 
+/// This host's view of the other hosts, and the data for its own heartbeats.
 pub(super) struct Peers {
     /// This host's start id.
     pub(super) start: u64,
@@ -122,7 +129,7 @@ impl Peers {
     }
 
     /// Records evidence that a host's process has ended. Returns whether the host was heard from
-    /// recently enough for that to be news.
+    /// within the last four timeouts. If not, its groups have long noticed the failure.
     pub(super) fn note_down(&mut self, now: Instant, host: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&host) else {
             return false;
@@ -133,6 +140,7 @@ impl Peers {
         now.saturating_since(peer.last_heard) < self.timeout.saturating_mul(4)
     }
 
+    /// Records a heartbeat from `host`, whose cluster is `cluster` if it has one.
     pub(super) fn handle_heartbeat(
         &mut self,
         host: NodeId,
@@ -176,11 +184,12 @@ impl Peers {
         self.stopped.retain(|(_, at)| *at >= oldest);
     }
 
+    /// Returns the hosts that have failed, restarted or returned since the last call.
     pub(super) fn poll_changed(&mut self) -> Vec<NodeId> {
         mem::take(&mut self.changed)
     }
 
-    /// The next heartbeat for a host. The caller sets `is_unfit`.
+    /// Builds the next heartbeat for a host. The caller sets `is_unfit`.
     pub(super) fn heartbeat(&self, to: NodeId, disk: u64, version: u64) -> Heartbeat {
         Heartbeat {
             disk,

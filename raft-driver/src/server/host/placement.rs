@@ -1,4 +1,6 @@
-//! The caller's choice of hosts for a new group.
+//! The caller's choice of hosts for a new group, which `Host::create` and `Host::restore` take.
+//!
+//! It becomes part of a command of the catalog, the cluster's replicated table of hosts and groups.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,14 +22,15 @@ pub(super) enum Choice {
 }
 
 impl Placement {
-    /// This many members, on the hosts with the fewest replicas. Leaders are spread evenly.
+    /// Places this number of members on the hosts with the fewest replicas. Leaders are spread
+    /// evenly.
     #[must_use]
     pub const fn any(members: usize) -> Self {
         Placement(Choice::Any(members))
     }
 
-    /// One member on each of these hosts. The first of them that is ready leads. A drain or a
-    /// rebalance may move them later.
+    /// Places one member on each of these hosts. The first of them that is ready leads. A drain or
+    /// a rebalance may move them later.
     #[must_use]
     pub fn on(hosts: &[u64]) -> Self {
         Placement(Choice::On(hosts.to_vec()))

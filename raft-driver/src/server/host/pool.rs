@@ -1,4 +1,6 @@
-//! A thread pool that runs one lane of a host's tasks, in the order in which they were submitted.
+//! A thread pool that runs one *lane* (class) of a host's tasks, in the order in which they were
+//! submitted. The event loop pushes tasks to `submitted` and calls `serve`. The threads post
+//! finished tasks back to the loop's mailbox, the `Board`.
 //!
 //! A task cannot be interrupted. So if all threads have been busy for a while and another task is
 //! waiting, the pool has *stalled*, and adds a thread, up to a limit. Extra threads end when they
@@ -30,11 +32,13 @@ struct State {
     /// How many tasks have begun.
     begun: u64,
     /// The threads end once the queue is empty.
-    is_over: bool,
+    is_closing: bool,
 }
 
+/// The event loop's end of the pool.
 pub(super) struct Pool {
     name: &'static str,
+    /// The queue, and the condition variable on which idle threads wait.
     shared: Arc<(Mutex<State>, Condvar)>,
     board: Arc<Board>,
     threads: Vec<JoinHandle<()>>,
@@ -42,9 +46,10 @@ pub(super) struct Pool {
     limits: (usize, usize),
     /// The tasks that the next `serve` adds to the queue.
     pub(super) submitted: Vec<Task>,
-    /// Set while tasks may be waiting: the value of `State::begun`, and the time at which the pool
-    /// has stalled if that value is still the same.
-    watch: Option<(u64, Instant)>,
+    /// The timer that detects a stall, set while tasks may be waiting. It has a value of
+    /// `State::begun`, and a deadline. If `begun` still has that value at the deadline, the pool
+    /// has stalled.
+    stall_timer: Option<(u64, Instant)>,
 }
 
 impl Pool {
@@ -56,15 +61,17 @@ impl Pool {
             threads: Vec::new(),
             limits,
             submitted: Vec::new(),
-            watch: None,
+            stall_timer: None,
         }
     }
 
+    /// Returns when `serve` has to be called to check for a stall.
     pub(super) fn poll_timeout(&self) -> Instant {
-        self.watch.map_or(Instant::MAX, |(_, at)| at)
+        self.stall_timer.map_or(Instant::MAX, |(_, at)| at)
     }
 
-    /// Queues the new tasks, and adds a thread if one is needed.
+    /// Queues the new tasks, and adds a thread if one is needed. Fails only if the pool has no
+    /// thread and cannot start one.
     pub(super) fn serve(&mut self, now: Instant) -> io::Result<()> {
         if self.submitted.is_empty() && now < self.poll_timeout() {
             return Ok(());
@@ -76,18 +83,18 @@ impl Pool {
         let begun = state.begun;
         let waiting = state.queue.len();
 
-        // The watch is void if a task has begun since it was set.
-        let watch = self.watch.filter(|(seen, _)| *seen == begun);
-        let is_stalled = watch.is_some_and(|(_, at)| now >= at) && state.idle == 0;
+        // The stall timer is void if a task has begun since it was set.
+        let stall_timer = self.stall_timer.filter(|(seen, _)| *seen == begun);
+        let is_stalled = stall_timer.is_some_and(|(_, at)| now >= at) && state.idle == 0;
         let limit = if is_stalled { most } else { usual };
         let grows = waiting > state.idle && state.threads < limit;
         state.threads += usize::from(grows);
 
-        // Keep a watch that has not expired, or start a new one. None is needed if nothing waits,
+        // Keep a timer that has not expired, or start a new one. None is needed if nothing waits,
         // or if the pool cannot grow.
-        let watch = watch.filter(|(_, at)| now < *at);
-        let watch = watch.unwrap_or((begun, now.saturating_add(STALL_TIME)));
-        self.watch = Some(watch).filter(|_| waiting > 0 && state.threads < most);
+        let stall_timer = stall_timer.filter(|(_, at)| now < *at);
+        let stall_timer = stall_timer.unwrap_or((begun, now.saturating_add(STALL_TIME)));
+        self.stall_timer = Some(stall_timer).filter(|_| waiting > 0 && state.threads < most);
 
         // One notification is enough: a thread that takes a task wakes the next one.
         let must_notify = waiting > 0 && state.idle > 0;
@@ -114,7 +121,7 @@ impl Pool {
     pub(super) fn finish(self) {
         let mut state = lock(&self.shared.0);
         state.queue.retain(|task| !matches!(task, Task::Open(..)));
-        state.is_over = true;
+        state.is_closing = true;
         drop(state);
         self.shared.1.notify_all();
         for thread in self.threads {
@@ -139,7 +146,7 @@ fn work((mutex, wakeup): &(Mutex<State>, Condvar), board: &Board, usual: usize) 
             board.post_done(task.run());
             state = lock(mutex);
             continue;
-        } else if state.is_over {
+        } else if state.is_closing {
             return;
         }
 

@@ -1,5 +1,10 @@
 //! Answers the [questions](super::checks) of hosts, by probing the groups that this host leads. A
 //! probe is the group's own `ok_to_stop` call.
+//!
+//! A question asks whether some groups keep their majority without one host, and the answer for
+//! each group is a *finding*. It holds only for the *epoch*, or version, of the group's placement
+//! that the question names. The event loop passes questions to `push`, and calls `review` in each
+//! heartbeat interval.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,7 +23,8 @@ use crate::server::{Call, Error, Stop};
 /// A probe wakes its group, so only this many run at a time.
 const RUNNING_MAX: usize = 256;
 
-/// Identifies a check: the asking host, its start id, and the number of the check.
+/// Identifies a check, the call that has caused a question: the asking host, the random id of that
+/// host's current start, and the number of the check.
 pub(super) type Asker = (NodeId, (u64, u64));
 
 /// The question whether one group, in one epoch, can do without `host`.
@@ -30,19 +36,21 @@ struct Probe {
     small_groups: SmallGroups,
 }
 
+/// The probes of this host, for all hosts that ask.
 #[derive(Default)]
 pub(super) struct Probes {
     waiting: VecDeque<Probe>,
     running: Vec<(Probe, Call<()>)>,
-    /// The probes in `waiting` and `running`. A question is repeated until it is answered, and must
-    /// not start a second probe.
+    /// The check and the group id of each probe in `waiting` and `running`. A question is repeated
+    /// until it is answered, and must not start a second probe.
     known: BTreeSet<(Asker, u32)>,
     /// When each check last asked. Probes are not started for a check that has stopped asking.
     asked: BTreeMap<Asker, Instant>,
 }
 
 impl Probes {
-    /// Queues a probe for each group of a question, unless it has one.
+    /// Queues a probe for each group of a question, unless the same check already has one for that
+    /// group.
     pub(super) fn push(&mut self, now: Instant, from: NodeId, question: &Question) {
         let asker = (from, question.call);
         self.asked.insert(asker, now);
@@ -83,8 +91,9 @@ impl Probes {
             let group = catalog.groups.get(&probe.group);
             group.is_some_and(|group| group.epoch == probe.epoch)
         };
-        // A finding is dropped if the group's placement has changed since the question.
-        let mut end = |probe: &Probe, finding: Option<Finding>| {
+        // Ends a probe, and records its finding. The finding is dropped if the group's placement
+        // has changed since the question.
+        let mut end_probe = |probe: &Probe, finding: Option<Finding>| {
             self.known.remove(&(probe.asker, probe.group));
             if let Some(finding) = finding.filter(|_| is_current(probe)) {
                 let list = findings.entry(probe.asker).or_default();
@@ -92,6 +101,7 @@ impl Probes {
             }
         };
 
+        // Collect the results of the finished probes.
         for (probe, call) in self.running.extract_if(.., |(_, call)| call.is_finished()) {
             let finding = match call.wait() {
                 Ok(()) => Some(Finding::Safe),
@@ -99,15 +109,16 @@ impl Probes {
                 // The group has no leader, or its leader has changed. The asker will ask again.
                 Err(_) => None,
             };
-            end(&probe, finding);
+            end_probe(&probe, finding);
         }
 
+        // Start waiting probes, as far as the limit allows.
         while self.running.len() < RUNNING_MAX
             && let Some(probe) = self.waiting.pop_front()
         {
             let is_wanted = self.asked.contains_key(&probe.asker) && is_current(&probe);
             let Some((_, entry)) = table.of_group(probe.group).filter(|_| is_wanted) else {
-                end(&probe, None);
+                end_probe(&probe, None);
                 continue;
             };
 
@@ -121,11 +132,11 @@ impl Probes {
                 self.running.push((probe, call));
             } else {
                 // This replica does not probe. If it is the one in question and has stopped, say
-                // so, because a renewal depends on that.
+                // so, because `move_member` needs to know that in order to replace it.
                 let has_stopped = entry.stop.as_ref().is_some_and(|stop| *stop != Stop::Gone);
                 let is_in_question = probe.host == entry.shared.id;
                 let finding = (has_stopped && is_in_question).then_some(Finding::Stopped);
-                end(&probe, finding);
+                end_probe(&probe, finding);
             }
         }
         findings

@@ -1,5 +1,5 @@
-//! Requests to change the catalog: those that this host makes, and those that it proposes on behalf
-//! of other hosts.
+//! Requests to change the [catalog](super::catalog), the replicated table of hosts and groups:
+//! those that this host makes, and those that it proposes on behalf of other hosts.
 //!
 //! A request goes to any member of the catalog's group, and is repeated until it is answered. Its
 //! number is its idempotency key, so repeating it is safe. The call ends when this host's own copy
@@ -25,16 +25,19 @@ const SENT_MAX: usize = 512;
 /// After this many refused plans, the original command is sent, and the catalog chooses the hosts.
 const PLANS_MAX: u8 = 4;
 
+/// A command for the catalog, and the call that waits until it is carried out.
 struct Request {
     command: Command,
     /// The plan that is sent in place of `command`.
     planned: Option<Command>,
+    /// How many plans for this command the catalog has refused.
     refused_plans: u8,
     reply: Reply,
     deadline: Instant,
 }
 
-/// A request moves from `unsent` to `sent`, and then to `refused` or `recorded`.
+/// The open requests of this host. A request moves from `unsent` to `sent`, and then to `refused`
+/// or `recorded`.
 #[derive(Default)]
 pub(super) struct Requests {
     unsent: VecDeque<Request>,
@@ -46,16 +49,16 @@ pub(super) struct Requests {
     /// that contains it.
     recorded: Vec<(Request, u64)>,
     /// The number of the latest request that was sent.
-    next: u64,
+    last_number: u64,
     /// This host's replica of the catalog, if it has one.
     pub(super) catalog: Option<Handle<State>>,
-    /// The open calls to that replica. Each is identified by the requesting host, the id of that
-    /// host's start, and the request's number.
+    /// The open calls to that replica. Each is identified by the requesting host, the random id of
+    /// that host's current start, and the request's number.
     proposed: VecDeque<((NodeId, u64, u64), Call<Answer>)>,
 }
 
-/// Whether a command that the catalog has accepted has been carried out. Fails if a later command
-/// has made that impossible.
+/// Returns whether a command that the catalog has accepted has been carried out. Fails if a later
+/// command has made that impossible.
 fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
     let group = |name: &str| {
         let gone = || Error::Invalid(format!("the group {name:?} was destroyed meanwhile"));
@@ -95,6 +98,7 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
 }
 
 impl Requests {
+    /// Queues a request, which `poll_unsent` later returns.
     pub(super) fn push(&mut self, command: Command, reply: Reply, deadline: Instant) {
         let request = Request {
             command,
@@ -115,7 +119,8 @@ impl Requests {
     /// Returns the next request to send, with its new number. Until the catalog's group is formed,
     /// only the host's own requests are sent.
     ///
-    /// `reads_plans` says whether a host's release can decode a plan of moves.
+    /// `reads_plans` says whether a host's release can decode a plan of moves. The request is
+    /// repeated at `resend_at` unless it has been answered.
     pub(super) fn poll_unsent(
         &mut self,
         catalog: &Catalog,
@@ -138,9 +143,9 @@ impl Requests {
 
         let command = request.proposal().clone();
         request.reply.enter(Phase::Sent);
-        self.next += 1;
-        self.sent.insert(self.next, (request, resend_at));
-        Some((self.next, command))
+        self.last_number += 1;
+        self.sent.insert(self.last_number, (request, resend_at));
+        Some((self.last_number, command))
     }
 
     /// The commands that the catalog may have accepted, and that this copy of it may lack.
@@ -153,7 +158,8 @@ impl Requests {
         requests.map(Request::proposal)
     }
 
-    /// Ends the calls whose deadline has passed, and returns the requests to repeat.
+    /// Ends the calls whose deadline has passed, and returns the requests to repeat, with their
+    /// numbers. They are next repeated after `pause`.
     pub(super) fn handle_timeout(&mut self, now: Instant, pause: Duration) -> Vec<(u64, Command)> {
         // Plan these again. The copy of the catalog may have caught up meanwhile.
         self.unsent.extend(self.refused.drain(..));
@@ -163,9 +169,12 @@ impl Requests {
             }
         });
 
-        let due = self.sent.iter_mut().filter(|(_, (_, at))| *at <= now);
-        due.map(|(number, (request, at))| {
-            *at = now.saturating_add(pause);
+        let due = self
+            .sent
+            .iter_mut()
+            .filter(|(_, (_, resend_at))| *resend_at <= now);
+        due.map(|(number, (request, resend_at))| {
+            *resend_at = now.saturating_add(pause);
             (*number, request.proposal().clone())
         })
         .collect()
@@ -235,8 +244,8 @@ impl Requests {
         }
     }
 
-    /// Returns the next answer to send to a host. A request that may yet succeed gets no answer, so
-    /// that its host repeats it.
+    /// Returns the next answer to send to a host, with the identity of its request as in
+    /// `proposed`. A request that may yet succeed gets no answer, so that its host repeats it.
     pub(super) fn poll_answer(&mut self) -> Option<((NodeId, u64, u64), Answer)> {
         loop {
             let (id, call) = self.proposed.pop_front_if(|(_, call)| call.is_finished())?;
@@ -259,7 +268,8 @@ impl Request {
     const fn is_internal(&self) -> bool {
         match &self.command {
             Command::Register { .. } | Command::Rejoin(..) => true,
-            // An empty report changes nothing. A user's call sends it as a barrier.
+            // An empty report changes nothing. A user's call, such as `ok_to_stop`, sends one to
+            // wait until this host's copy of the catalog is up to date.
             Command::Report(groups) => !groups.is_empty(),
             _ => false,
         }
@@ -268,10 +278,13 @@ impl Request {
     /// Ends the call if the catalog has reached `version` and shows the result. Returns whether the
     /// call is still open.
     fn is_open(&self, version: u64, catalog: &Catalog) -> bool {
-        match (catalog.version >= version).then(|| is_done(&self.command, catalog)) {
-            None | Some(Ok(false)) => return true,
-            Some(Ok(true)) => answer(&self.reply, ()),
-            Some(Err(error)) => self.reply.fail(error),
+        if catalog.version < version {
+            return true;
+        }
+        match is_done(&self.command, catalog) {
+            Ok(false) => return true,
+            Ok(true) => answer(&self.reply, ()),
+            Err(error) => self.reply.fail(error),
         }
         false
     }

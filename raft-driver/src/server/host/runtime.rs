@@ -1,7 +1,8 @@
 //! Runs a host on threads, with a real directory and network.
 //!
-//! One thread runs the event loop, which leaves the disk and the state machines to tasks. Each
-//! [lane](Lane) of tasks has a thread pool.
+//! The host's logic is in the sans-IO [`Node`]. One thread runs the event loop around it, and
+//! leaves the disk and the state machines to tasks. Each [lane](Lane), or class of tasks, has a
+//! thread pool.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -30,7 +31,8 @@ const HUNG_THREADS_MAX: usize = 1024;
 /// The usual and the maximum number of threads of a lane that reads or writes files.
 const FILE_THREADS: (usize, usize) = (1, 8);
 
-/// Starts a host whose directory is locked.
+/// Reads the host's directory, which `data` has locked, opens the network, and spawns the event
+/// loop. `threads` is the usual number of threads that apply commands.
 pub(super) fn start(
     setup: Setup,
     mut data: Data,
@@ -68,14 +70,17 @@ pub(super) fn start(
     Ok(Host::new(setup, board, Some(thread)))
 }
 
+/// The event loop, with everything that its thread owns.
 struct Loop {
     node: Node,
     network: Network,
+    /// The locked data directory.
     data: Data,
     /// One pool for each lane, in the order of the variants of `Lane`.
     pools: [Pool; 6],
     /// The zero of the host's clock.
     began: time::Instant,
+    /// A reused buffer for the packets and events that the network has received.
     inbound: Inbound,
     /// Whether the operator has named the cluster that a restore replaces.
     is_replacing: bool,
@@ -95,13 +100,15 @@ impl Loop {
         self.node.serve(&clock, &mut self.network)?;
 
         if let (Some(hosts), Some(cluster)) = (self.node.poll_hosts(), self.node.cluster()) {
-            // This writes only once for each directory, so the loop may block on it.
+            // Recording the cluster id writes to the disk only once for each directory, so the loop
+            // may block on it.
             self.data.note_group(Some(cluster)).map_err(Stop::storage)?;
             self.network.update_hosts(cluster, &hosts);
         }
         self.follow_restore();
         self.network.flush();
 
+        // Hand the new tasks to their pools.
         let [journal, apply, catalog, open, save, transfer] = &mut self.pools;
         while let Some(task) = self.node.poll_task() {
             match self.node.lane_of(&task) {
@@ -114,6 +121,7 @@ impl Loop {
             }
         }
 
+        // Let the pools start their tasks, and find the earliest timer.
         let now = clock();
         let mut due = self.node.poll_timeout();
         for pool in &mut self.pools {

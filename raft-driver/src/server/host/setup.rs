@@ -1,4 +1,8 @@
 //! A host's configuration, and the directories that it keeps for states on disk.
+//!
+//! The host's `Builder` creates the [`Setup`], which the event loop, its tasks and the `Host`
+//! handles then share. A state machine with storage of its own gets the directory `states/N`, where
+//! `N` is its replica's number, also called its *slot*.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -60,11 +64,13 @@ impl Replica {
     }
 }
 
+/// The application's function that opens the state of a replica, with the state's type erased.
 type Open = Box<dyn Fn(&Replica) -> io::Result<Box<dyn App>> + Send + Sync>;
 
 /// A type of state machine that the host's groups can have, with the function that opens one.
 pub(crate) struct Kind {
     pub(super) name: String,
+    /// The type of the state machine, by which `Host::create` and `Host::group` find the kind.
     pub(super) state: TypeId,
     pub(super) open: Open,
     pub(super) format: Format,
@@ -84,6 +90,7 @@ impl Kind {
     }
 }
 
+/// The validated configuration of a host. It does not change while the host runs.
 pub(crate) struct Setup {
     pub(crate) id: NodeId,
     /// The ids and addresses of the initial hosts, or of some existing hosts if this one joins.
@@ -96,12 +103,15 @@ pub(crate) struct Setup {
     pub(super) memory_bytes_max: usize,
     pub(super) log_bytes_max: u64,
     pub(super) kinds: Vec<Kind>,
+    /// Names the cluster that a restore replaces, if the operator has chosen one.
     pub(super) succession: Succession,
-    /// Whether the host was started only to salvage its groups.
+    /// Whether the host was started only to salvage its groups: to write backups of them, without a
+    /// network.
     pub(super) is_offline: bool,
 }
 
-/// Accepts only plain names, because they appear in logs, metrics and the file names of backups.
+/// Validates the name of a group or a kind; `what` says which, for the error message. Only plain
+/// names are accepted, because they appear in logs, metrics and the file names of backups.
 pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     if (1..=64).contains(&name.len()) && name.bytes().all(is_plain) {
@@ -115,18 +125,18 @@ pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
 }
 
 impl Setup {
-    /// The settings of the catalog's group. The limits that were chosen for the users' commands and
-    /// states must not stop the catalog.
+    /// Returns the settings of the catalog's group, the internal group that records all others. The
+    /// limits that were chosen for the users' commands and states must not stop the catalog.
     pub(super) fn catalog_settings(&self) -> Settings {
-        let own = &self.settings;
+        let user = &self.settings;
         let defaults = Settings::new();
         Settings {
-            window_bytes: Some(own.window()),
-            command_bytes_max: own.window() / 8,
+            window_bytes: Some(user.window()),
+            command_bytes_max: user.window() / 8,
             state_bytes_max: None,
             key_retention: defaults.key_retention,
-            call_timeout: defaults.call_timeout.max(own.election_timeout_max * 4),
-            ..own.clone()
+            call_timeout: defaults.call_timeout.max(user.election_timeout_max * 4),
+            ..user.clone()
         }
     }
 

@@ -1,5 +1,6 @@
-//! The status of a host, and its export to Prometheus. Each group's member reports the same status
-//! as a standalone node.
+//! The status of a host, and its export to Prometheus. The event loop publishes it in each
+//! heartbeat interval, and `Host::status` returns a copy. Each group's member also reports the same
+//! status as a standalone node.
 
 use std::fmt::Write as _;
 
@@ -23,8 +24,8 @@ pub struct Status {
     /// Whether the catalog lists this host with its current directory. If that stays false, call
     /// [`add_host`](super::Host::add_host), and check that most hosts with the catalog are up.
     pub has_joined: bool,
-    /// Whether the cluster's bootstrap has ended. If the lowest initial host loses its directory
-    /// before that, empty all directories and begin again.
+    /// Whether the cluster's bootstrap has ended. If the initial host with the lowest id loses its
+    /// directory before that, empty all directories and begin again.
     pub is_formed: bool,
     /// Whether all members of the catalog's own group have become voters, and none is moving. They
     /// may have failed since, so ask [`ok_to_stop`](super::Host::ok_to_stop) before a stop.
@@ -51,8 +52,8 @@ pub struct Status {
     /// The number of replicas that are open and have not stopped. [`groups`](super::Host::groups)
     /// says why the others do not run.
     pub running: usize,
-    /// The number of replicas that know a leader. If it stays below `replicas`, some accept no
-    /// calls.
+    /// The number of replicas that know a leader. If it stays below `replicas`, some replicas
+    /// accept no calls.
     pub with_leader: usize,
     /// The number of replicas that are [ready](server::Status::is_ready).
     pub ready: usize,
@@ -65,7 +66,7 @@ pub struct Status {
     /// The factor, from 1 to 64, by which heartbeats and elections are slower than in the settings.
     /// It is above 1 while some host has more members awake than it could otherwise keep up with.
     pub slowdown: usize,
-    /// The memory of the log windows, which counts against
+    /// The memory of the log windows, which hold each group's newest entries. It counts against
     /// [`memory_bytes_max`](super::Builder::memory_bytes_max).
     pub window_bytes: u64,
     /// The size of the commands and snapshot chunks from other hosts that wait for room in a window
@@ -132,7 +133,7 @@ impl Status {
     }
 
     /// Whether the host takes part in its cluster, and [is up](Peer::is_up), for a readiness probe.
-    /// Single groups may not be ready.
+    /// Individual groups may still not be ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         let is_up = self
@@ -153,6 +154,8 @@ impl Status {
     /// of the health begin with `raft_host_`.
     #[must_use]
     pub fn to_prometheus(&self) -> String {
+        // Each metric has a name, a help text and a value. The two lists differ only in the type of
+        // the value.
         let counts = [
             (
                 "ready",

@@ -1,10 +1,11 @@
 //! The replicas of a host, with a queue of those that have work and a heap of their timers.
 //!
-//! Replicas are keyed by *slot*, the number that the catalog gives to one incarnation of a member.
+//! Replicas are keyed by *slot*, the number that the [catalog](super::catalog) gives to one
+//! incarnation of a member.
 //!
-//! A turn of the event loop costs time only for the replicas that have work. An error or a panic in
-//! a replica stops only that replica. Its state is dropped by a task, once all its other tasks have
-//! returned.
+//! The event loop gives each replica that has work a *turn*, through [`Table::call`]. So the loop
+//! spends time only on the replicas that have work. An error or a panic in a replica stops only
+//! that replica. Its state is dropped by a task, once all its other tasks have returned.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -35,9 +36,11 @@ pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(2);
 pub(super) struct Entry {
     /// The catalog's id of the replica's group.
     pub(super) group: u32,
+    /// The replica's mailbox and status, which its handles share.
     pub(super) shared: Arc<Shared>,
     /// `None` while the replica is being opened, and after it has stopped.
     pub(super) replica: Option<Box<Hosted>>,
+    /// Why the replica has stopped, if it has.
     pub(super) stop: Option<Stop>,
     /// The number of its tasks that have not returned yet.
     pub(super) tasks_in_flight: u32,
@@ -45,6 +48,7 @@ pub(super) struct Entry {
     pub(super) to_drop: Vec<Box<dyn Send>>,
     /// Whether the catalog no longer has its slot, so that its files have to be removed.
     pub(super) is_gone: bool,
+    /// Whether its mailbox has to be emptied in its next turn.
     pub(super) has_mail: bool,
     /// When its members and its leader are next compared with the catalog.
     pub(super) next_steering: Instant,
@@ -54,11 +58,13 @@ pub(super) struct Entry {
     due: Instant,
     /// The time of its earliest item in `Table::timers`, which may be before `due`.
     scheduled: Instant,
+    /// The bytes that it has queued on the link to each other host.
     backlogs: Vec<GroupBacklog>,
     /// Its current contribution to `Table::counts`.
     counted: Contribution,
 }
 
+/// All replicas of the host, and the resources that they borrow for their turns.
 pub(super) struct Table {
     /// The replicas, by slot.
     pub(super) entries: BTreeMap<u32, Entry>,
@@ -76,7 +82,9 @@ pub(super) struct Table {
     pub(super) stopped: Vec<u32>,
     pub(super) counts: Counts,
     pub(super) links: Links,
+    /// The memory that the logs of all replicas share.
     pub(super) budget: Budget,
+    /// The clock of the groups, which is slowed while the host is overloaded.
     pub(super) pace: Pace,
     /// The wall clock when the host started.
     pub(super) wall: SystemTime,
@@ -160,6 +168,8 @@ impl Table {
         Some(entry)
     }
 
+    /// Returns when a replica may next need a turn: `Instant::ZERO` if one is ready now, and
+    /// `Instant::MAX` if no timer is set.
     pub(super) fn poll_timeout(&self) -> Instant {
         match self.timers.peek() {
             _ if !self.ready.is_empty() => Instant::ZERO,
@@ -220,8 +230,8 @@ impl Table {
 
     /// Runs `call` on a replica, and stops the replica if that fails or panics.
     ///
-    /// Returns the result and whether a link was busy, or `None` if the replica does not run any
-    /// more, or not yet.
+    /// Returns the result, and whether the replica has found a link too busy to send on. Returns
+    /// `None` if the replica is not open yet, or has stopped.
     pub(super) fn call<T>(
         &mut self,
         slot: u32,
@@ -251,7 +261,7 @@ impl Table {
         // Unwind safety: after a panic the replica is only halted.
         let result = catch_unwind(AssertUnwindSafe(|| call(replica, turn)));
         let was_busy = link.was_busy.get();
-        entry.count(&mut self.counts);
+        entry.update_counts(&mut self.counts);
         match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
             Ok(value) => Some((value, was_busy)),
             Err(stop) => {
@@ -271,7 +281,7 @@ impl Table {
             return;
         };
 
-        let stop = with_cure_for_one_member(stop);
+        let stop = with_advice_for_host(stop);
         match entry.replica.take() {
             Some(mut replica) => {
                 // The message of `Removed` asks for an empty directory, but a host's directory
@@ -292,7 +302,7 @@ impl Table {
                     .fail_waiting(&Error::Stopped(stop.clone()), std::time::Duration::MAX);
             }
         }
-        entry.count(&mut self.counts);
+        entry.update_counts(&mut self.counts);
 
         // The task that drops `to_drop` also tells the handles that the replica has finished.
         // This placeholder ensures that there is such a task.
@@ -305,7 +315,7 @@ impl Table {
 
 impl Entry {
     /// Updates this replica's contribution to the host's counts.
-    fn count(&mut self, counts: &mut Counts) {
+    fn update_counts(&mut self, counts: &mut Counts) {
         let contribution = |replica| Contribution::of(replica, self.group != CATALOG);
         let new = self
             .replica
@@ -320,12 +330,14 @@ impl Entry {
 
 /// Rewrites the advice in an error message. A standalone node is told to start with an empty
 /// directory, which on a host would lose the replicas of all groups.
-fn with_cure_for_one_member(stop: Stop) -> Stop {
+fn with_advice_for_host(stop: Stop) -> Stop {
     const CURE: &str = "replace only this member, with `move_member` from this host to itself";
     /// The first words of the advice in `node_io::Error::Damaged`.
     const DAMAGED: &str = "remove this node from its cluster";
 
-    let with_cure = |why: &str| {
+    // Cuts the message where the standalone advice begins, and appends the advice for a host. Gives
+    // `None` if the message has no such advice.
+    let replace_advice = |why: &str| {
         let start = why
             .find(REJOIN)
             .into_iter()
@@ -335,12 +347,13 @@ fn with_cure_for_one_member(stop: Stop) -> Stop {
     };
 
     match stop {
-        Stop::State(why) => Stop::State(with_cure(&why).unwrap_or(why)),
-        Stop::Storage(kind @ ErrorKind::InvalidData, why) => {
-            Stop::Storage(kind, with_cure(&why).unwrap_or(format!("{why}; {CURE}")))
-        }
+        Stop::State(why) => Stop::State(replace_advice(&why).unwrap_or(why)),
+        Stop::Storage(kind @ ErrorKind::InvalidData, why) => Stop::Storage(
+            kind,
+            replace_advice(&why).unwrap_or(format!("{why}; {CURE}")),
+        ),
         Stop::Storage(kind @ ErrorKind::Unsupported, why) => {
-            Stop::Storage(kind, with_cure(&why).unwrap_or(why))
+            Stop::Storage(kind, replace_advice(&why).unwrap_or(why))
         }
         stop => stop,
     }

@@ -20,10 +20,12 @@ pub(super) type Open = Box<dyn FnOnce() -> io::Result<Box<Hosted>> + Send>;
 pub(crate) enum Task {
     /// Writes the records of all replicas to the shared journal. The result is that of the write.
     Journal(Box<Journal>, Result<(), Stop>),
+    /// A job of a replica, such as applying commands or saving a snapshot.
     Job(u32, Job),
+    /// Opens a replica, and becomes `Opened`.
     Open(u32, Open),
     Opened(u32, Result<Box<Hosted>, Stop>),
-    /// Drops a state, or removes files.
+    /// Drops a state or removes files, and becomes `Closed`.
     Close(u32, Box<dyn FnOnce() + Send>),
     Closed(u32),
 }
@@ -32,9 +34,11 @@ pub(crate) enum Task {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Lane {
     Journal,
+    /// Applying commands, and serving reads.
     Apply,
-    /// All tasks of the catalog's replica.
+    /// All tasks of the replica of the catalog, the internal group that records all others.
     Catalog,
+    /// Opening replicas.
     Open,
     /// Saving snapshots, and closing replicas.
     Save,
@@ -43,17 +47,19 @@ pub(crate) enum Lane {
 }
 
 /// Calls `run`, and turns a panic into an error.
-fn guarded<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
+fn catch_panic<T>(run: impl FnOnce() -> Result<T, Stop>) -> Result<T, Stop> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
 }
 
 impl Task {
     /// Drops a value that may own a state machine. A panic in its destructor is ignored, because
     /// the replica has already stopped.
-    pub(super) fn discard<T>(remains: T) {
-        let _ = catch_unwind(AssertUnwindSafe(|| drop(remains)));
+    pub(super) fn discard<T>(value: T) {
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(value)));
     }
 
+    /// Returns the lane for this kind of task. `Node::lane_of` overrides it for the catalog's
+    /// tasks.
     pub(crate) const fn lane(&self) -> Lane {
         match self {
             Task::Journal(..) => Lane::Journal,
@@ -68,6 +74,7 @@ impl Task {
         }
     }
 
+    /// Returns the slot of the task's replica, or `None` for the journal, which all replicas share.
     pub(crate) const fn slot(&self) -> Option<u32> {
         match self {
             Task::Journal(..) => None,
@@ -83,7 +90,7 @@ impl Task {
     pub(crate) fn run(self) -> Self {
         match self {
             Task::Journal(mut journal, _) => {
-                let written = guarded(|| journal.run().map_err(Stop::storage));
+                let written = catch_panic(|| journal.run().map_err(Stop::storage));
                 Task::Journal(journal, written)
             }
             Task::Job(slot, mut job) => {
@@ -92,7 +99,7 @@ impl Task {
             }
             Task::Open(slot, open) => {
                 // The I/O error may wrap a `Stop`, for example if the state machine has failed.
-                let opened = guarded(|| {
+                let opened = catch_panic(|| {
                     open().map_err(|error| error.downcast().unwrap_or_else(Stop::storage))
                 });
                 Task::Opened(slot, opened)

@@ -1,9 +1,10 @@
-//! A host's own copy of the catalog, which it keeps in the first stream of its journal.
+//! The *view*: a host's own copy of the [catalog](super::catalog), which it keeps in the first
+//! stream of its journal. This module also has the state machine of the catalog's group.
 //!
 //! Committed commands reach the copy from the catalog's replica, if the host has one, or from any
-//! host with a later copy. The host acts on a change only once it is durable. So the copy serves as
-//! the tombstone of each replica that it no longer lists, and groups can start while the catalog's
-//! group is unavailable.
+//! host with a later copy. The host acts on a change only once it is durable. So a replica that the
+//! copy no longer lists stays deleted after a restart, without a tombstone. And groups can start
+//! while the catalog's group is unavailable.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -28,6 +29,7 @@ const COMMANDS_BYTES_MIN: usize = 16 << 10;
 /// A change of the copy. The order of the variants is part of the stored format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Update {
+    /// A complete catalog, which replaces the copy.
     Whole(Box<Catalog>),
     /// A version, and the accepted commands that follow it.
     Commands(u64, Vec<Command>),
@@ -42,7 +44,8 @@ pub(super) type Answer = Result<u64, String>;
 /// The updates that the catalog's replica has applied, and that the event loop has not taken yet.
 pub(super) type Feed = Arc<Mutex<Vec<Update>>>;
 
-/// The state machine of the catalog's group.
+/// The state machine of the catalog's group: the catalog, and the queue through which it passes
+/// each change to this host's copy.
 pub(super) struct State(pub(super) Catalog, pub(super) Feed);
 
 impl StateMachine for State {
@@ -138,19 +141,21 @@ impl View {
         self.catalog.as_ref().map(|catalog| catalog.cluster)
     }
 
+    /// The version of the durable copy, or zero if there is none.
     pub(super) fn version(&self) -> u64 {
         self.catalog.as_ref().map_or(0, |catalog| catalog.version)
     }
 
-    /// The catalog, if it lists `host` with this directory. An earlier version may tell the host to
-    /// bootstrap groups that it has already bootstrapped.
+    /// Returns the catalog if it lists `host` with this directory. Until then the host must not act
+    /// on it: a version from before that listing may tell the host to bootstrap groups that it has
+    /// already bootstrapped.
     pub(super) fn catalog_if_listed(&self, host: u64) -> Option<&Catalog> {
         let catalog = self.catalog.as_ref()?;
         let listed_disk = catalog.hosts.get(&host)?.disk;
         (listed_disk == Some(self.disk)).then_some(catalog)
     }
 
-    /// Queues the part of an update that is new for the next write.
+    /// Queues an update for the next journal write, without the parts that were already received.
     pub(super) fn receive(&mut self, update: Update) {
         match (update, &mut self.received) {
             (Update::Whole(catalog), Some((cluster, known)))
@@ -162,11 +167,11 @@ impl View {
             (Update::Commands(after, mut commands), Some((_, known))) => {
                 // Skip the commands that are already known. If there is a gap before the first
                 // command, the update is of no use.
-                let old = known.checked_sub(after).map(usize::try_from);
-                if let Some(Ok(old)) = old
-                    && old < commands.len()
+                let overlap = known.checked_sub(after).map(usize::try_from);
+                if let Some(Ok(overlap)) = overlap
+                    && overlap < commands.len()
                 {
-                    commands.drain(..old);
+                    commands.drain(..overlap);
                     let after = mem::replace(known, *known + commands.len() as u64);
                     self.waiting.push(Update::Commands(after, commands));
                 }
@@ -175,7 +180,8 @@ impl View {
         }
     }
 
-    /// The update that brings a copy with this version up to date, unless it already is.
+    /// Returns the update for another host whose copy has this version, or `None` if this copy is
+    /// not newer.
     pub(super) fn since(&self, version: u64) -> Option<Update> {
         let catalog = self
             .catalog

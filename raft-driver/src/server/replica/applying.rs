@@ -1,4 +1,5 @@
-//! Queues work for the state machine while it is busy with the previous batch.
+//! Queues work for the state machine while it is busy with the previous batch. This is the
+//! replica's side of the [`Applier`], which does that work in a job.
 //!
 //! There are two batches: the running job owns one, and committed commands and reads are added to
 //! the other. The state machine applies the commands of a batch in *runs*, and answers their calls
@@ -21,12 +22,13 @@ use crate::server::applier::{App, Applier, Batch, Item, Output};
 use crate::server::job::Work;
 use crate::server::prelude::*;
 
-/// Once the queued batch is this large, committed entries stay in the log window. When the window
-/// is full too, new commands wait.
+/// Once the queued batch is this large, committed entries stay in the log window (the part of the
+/// log in memory). When the window is full too, new commands wait.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// A run takes no more commands after this long, because its answers are delayed until it ends.
 const RUN_TIME_MAX: Duration = Duration::from_millis(10);
 
+/// The queued batch, and the progress of the running one.
 pub(super) struct Applying {
     /// The owner of the state. `None` while a job has it.
     applier: Option<Box<Applier>>,
@@ -36,11 +38,13 @@ pub(super) struct Applying {
     pub(super) applied: LogIndex,
     /// The applied index once the running job has finished.
     running_until: LogIndex,
+    /// When the running job began.
     started_at: Instant,
     /// Shared with [`Applier::progress`], so that it can be read while the job runs.
     progress: Arc<AtomicU64>,
     /// When the running job began, or was last seen to advance.
     progress_at: Instant,
+    /// The local reads and watches that wait for a log position, or for the node to be ready.
     pub(super) local: LocalReads,
     /// Whether the queued batch restores a snapshot.
     is_restore_queued: bool,
@@ -73,13 +77,15 @@ impl Applying {
         }
     }
 
-    /// Binds the state to its cluster at once. Only for the start, while no job is running.
+    /// Records in the state which cluster it belongs to, without a job. Call it only while the node
+    /// starts, when no job is running.
     pub(super) fn bind(&mut self, cluster: GroupId) -> Result<(), Stop> {
         self.applier
             .as_mut()
             .map_or(Ok(()), |applier| applier.app.bind(cluster))
     }
 
+    /// How many more bytes the queued batch takes.
     pub(super) fn room_bytes(&self) -> usize {
         BATCH_BYTES_MAX.saturating_sub(self.batch.bytes())
     }
@@ -94,7 +100,8 @@ impl Applying {
         is_late && !self.is_restore_running
     }
 
-    /// The last index of the running batch, if none of its runs has ended for too long.
+    /// Returns the last index of the running batch if the batch has stalled: no run of it has ended
+    /// within the stall timeout.
     pub(super) fn stalled_at(&self, env: &Env) -> Option<LogIndex> {
         let is_stalled = self.is_late(env) && env.since(self.progress_at) > env.stall_timeout();
         is_stalled.then_some(self.running_until)
@@ -122,7 +129,8 @@ impl Applying {
         self.is_restore_queued = true;
     }
 
-    /// Starts a job for the queued batch, unless one is running. The batch ends at `delivered`.
+    /// Starts a job for the queued batch, unless one is running. `delivered` is the last index that
+    /// the protocol has handed out as committed, and so the last one that the batch covers.
     fn start(&mut self, env: &mut Env, delivered: LogIndex) {
         if self.batch.items.is_empty() {
             // Entries without a command never reach the state, but count as applied.

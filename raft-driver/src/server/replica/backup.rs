@@ -1,4 +1,7 @@
 //! Reads the backup that a cluster is restored from.
+//!
+//! A backup is a snapshot file outside the data directory. A restore copies it into the directory,
+//! where it becomes the first snapshot of the new cluster.
 
 use std::io::{self, ErrorKind, Read as _};
 use std::path::Path;
@@ -12,7 +15,7 @@ use crate::server::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
 use crate::server::storage::{Storage, saver};
 
-/// Adds the backup's path to an error.
+/// Returns an error like `error`, whose message names the backup's path.
 pub(super) fn within(path: &Path, error: &io::Error) -> io::Error {
     let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         // This error's own message has advice for a data directory, which does not fit a backup.
@@ -35,14 +38,16 @@ pub(crate) fn inspect(path: &Path, format: Format) -> io::Result<Loaded> {
     (format.load)(reader, None, Extent::Header)
 }
 
-/// Passes all bytes of a backup to `each`, block by block. Returns the description that the backup
-/// has as a snapshot: its last entry, size and checksum.
+/// Passes all bytes of a backup to `on_block`, block by block. Returns the description that the
+/// backup has as a snapshot: its last entry, size and checksum.
 pub(super) fn read(
     path: &Path,
     format: Format,
-    mut each: impl FnMut(&[u8]) -> io::Result<()>,
+    mut on_block: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Snapshot> {
     let header = inspect(path, format)?;
+
+    // A checkpoint is the snapshot of a state that has its own storage, and omits that state.
     if header.content != Content::Full {
         let why = "it is a checkpoint, and holds no state";
         return Err(io::Error::new(ErrorKind::InvalidData, why));
@@ -55,10 +60,11 @@ pub(super) fn read(
     while let len @ 1.. = reader.read(&mut block)? {
         let bytes = block.get(..len).unwrap_or_default();
         checksum = Some((format.checksum)(checksum, bytes));
-        each(bytes)?;
+        on_block(bytes)?;
     }
 
-    // A snapshot must end at an entry, and a backup from before the first command names none.
+    // A snapshot must end at an entry, but a backup that was taken before the first command names
+    // none. Such a backup counts as ending at index 1 of term 1.
     let last = if header.last == EntryId::ZERO {
         EntryId::new(LogIndex::new(1), Term::new(1))
     } else {
@@ -71,10 +77,10 @@ pub(super) fn read(
     })
 }
 
-/// Copies a backup into the directory, as a snapshot.
+/// Copies a backup into the data directory as a snapshot, and returns that snapshot's description.
 pub(super) fn copy(path: &Path, format: Format, storage: &mut Storage) -> io::Result<Snapshot> {
     let mut writer = Writer::new(RECEIVED);
-    let name = read(path, format, |bytes| Ok(writer.write(storage, bytes)?))?;
-    writer.finish(storage, &file_of(&name))?;
-    Ok(name)
+    let snapshot = read(path, format, |bytes| Ok(writer.write(storage, bytes)?))?;
+    writer.finish(storage, &file_of(&snapshot))?;
+    Ok(snapshot)
 }

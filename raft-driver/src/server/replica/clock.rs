@@ -1,9 +1,11 @@
-//! The leader's contribution to the cluster's clock.
+//! The leader's contribution to the cluster's clock: the monotonic time that commands see, and by
+//! which idempotency keys expire. All members derive that clock from the stamps in the log.
 //!
-//! A leader stamps each command with the time that has passed since its log last changed before its
-//! term began. All earlier commands had been stamped by then. So its first stamp is at most the
-//! time since the previous command, whichever leader accepted that one, and the clocks of two nodes
-//! are never compared.
+//! A leader stamps each command with the time since an *origin*: the last moment before its term at
+//! which its log changed. All commands of earlier terms had been stamped by that moment. So the
+//! first stamp of a term is at most the real time since the previous command, whichever leader
+//! accepted that command. The cluster's clock thus never runs fast, and the clocks of two nodes are
+//! never compared.
 
 use std::time::SystemTime;
 
@@ -14,9 +16,11 @@ use super::Replica;
 use super::env::Env;
 use crate::server::Machine;
 
-/// The wall clock may gain this much on the monotonic one just because they are read in turn.
+/// If the wall clock gains more than this on the monotonic clock, the machine may have been
+/// suspended. A smaller gain can come from reading the two clocks one after the other.
 const SUSPENSION_MIN: Duration = Duration::from_micros(200);
 
+/// Finds the origin of this node's stamps. Every node keeps one, since any may become leader.
 #[derive(Default)]
 pub(super) struct LeaderClock {
     /// The last entry of the log, and when it was first seen there.
@@ -38,7 +42,7 @@ impl LeaderClock {
         }
     }
 
-    /// The wall time and the monotonic stamp for a command, in microseconds.
+    /// Returns the wall time and the monotonic stamp for a command, in microseconds.
     pub(super) const fn stamps(&self, env: &Env) -> (u64, u64) {
         let wall = env.real().as_micros().saturating_add(env.wall_offset);
         (wall, env.real().saturating_since(self.origin.1).as_micros())
@@ -46,7 +50,8 @@ impl LeaderClock {
 }
 
 impl Replica {
-    /// Whether the runtime has to [set the wall clock](Self::set_wall_clock) before every input.
+    /// Whether leader leases are enabled. If so, the runtime has to [set the wall
+    /// clock](Self::set_wall_clock) before every input.
     pub(crate) const fn takes_leases(&self) -> bool {
         self.env.settings.lease_drift_ppm.is_some()
     }
@@ -60,7 +65,8 @@ impl Replica {
         self.env.wall_offset = offset;
 
         // The monotonic clock may stand still while the machine is suspended, which would stretch a
-        // lease. The wall clock goes on. If it was only corrected, a few reads go without a lease.
+        // lease. The wall clock goes on, so revoke the lease when it jumps ahead. If the wall clock
+        // was only corrected, the cost is a few reads without a lease.
         if gained > SUSPENSION_MIN.as_micros()
             && let Some(raft) = self.machine.raft_mut()
         {

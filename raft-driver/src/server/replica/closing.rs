@@ -1,4 +1,8 @@
 //! How a replica stops: a graceful shutdown, the end of all calls, and closing the journal.
+//!
+//! A graceful shutdown waits for the open calls, transfers leadership, and then makes `serve`
+//! return `Stop::Shutdown`. After that or any other error, the runtime calls `halt`, and finally
+//! `close_journal`.
 
 use std::mem;
 
@@ -20,8 +24,8 @@ pub(super) enum Closing {
 }
 
 impl Replica {
-    /// Advances a graceful shutdown. Returns [`Stop::Shutdown`] when there is nothing more to wait
-    /// for.
+    /// Advances a graceful shutdown. Returns `Ok` while it has to go on, and [`Stop::Shutdown`]
+    /// when there is nothing more to wait for.
     pub(super) fn close(&mut self, closing: Closing) -> Result<(), Stop> {
         let env = &self.env;
         let now = env.now;
@@ -29,6 +33,8 @@ impl Replica {
         match closing {
             Closing::Draining(until) => {
                 self.deadlines.free_ended();
+
+                // Without a leader the open calls cannot succeed, so waiting for them is of no use.
                 if now < until && raft.leader().is_some() && !self.deadlines.is_empty() {
                     return Ok(());
                 }
@@ -58,13 +64,13 @@ impl Replica {
         self.env.shared.close(stop);
         self.store.cancel();
 
-        // The mailbox is closed now. Its last calls join the open ones, to fail with them, and its
-        // finished jobs are kept for `close_journal`.
+        // The mailbox is closed now. The calls that are still in it are added to the open calls,
+        // which all fail below. Finished jobs are kept for `close_journal`.
         let error = Error::Stopped(stop.clone());
         let mut mail = Vec::new();
         self.env.shared.collect(&mut mail);
-        for mail in mail {
-            match mail {
+        for item in mail {
+            match item {
                 Mail::Call(_, reply, _) => self.deadlines.push(Instant::MAX, &[reply]),
                 Mail::Commands(bundle, _) => self.deadlines.push(Instant::MAX, &bundle.calls),
                 Mail::Done(job) => self.env.jobs.push_back(job),

@@ -1,8 +1,9 @@
 //! Tracks all open calls, wherever they wait, so that each ends at its deadline or when the node
 //! stops.
 //!
-//! A call that ends normally is not removed at once. Its item stays until a later sweep finds it
-//! done.
+//! The replica registers each call here when it arrives. Deadlines are in real time, even on a host
+//! that slows the replica's clock. A call that ends normally is not removed at once. Its item stays
+//! until a later sweep finds it done.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,6 +15,7 @@ use super::Replica;
 use crate::server::call::Reply;
 use crate::server::{Error, Position, Waiting};
 
+/// The open calls of one replica.
 pub(super) struct Deadlines {
     /// Each call with its deadline, in order of arrival. That is roughly the order in which they
     /// end.
@@ -79,7 +81,8 @@ impl Deadlines {
         }
     }
 
-    /// Fails the calls whose deadline has passed, and returns their number.
+    /// Fails the calls whose deadline has passed, and returns their number. `error_of` gives the
+    /// error for a call that has had no effect.
     pub(super) fn expire(&mut self, now: Instant, error_of: impl Fn(&Reply) -> Error) -> u64 {
         let mut expired = 0;
         let mut next = Instant::MAX;
@@ -96,8 +99,8 @@ impl Deadlines {
             false
         });
 
-        // The scan is linear. Pause in proportion, so that it does not take most of the time while
-        // many calls expire one after the other.
+        // The scan is linear, so delay the next one by 1 ms plus 1 µs for each open call. Otherwise
+        // scans would take most of the time while many calls expire one after the other.
         let pause = Duration::from_micros(1000 + self.calls.len() as u64);
         self.next = next.max(now.saturating_add(pause));
         expired
@@ -118,8 +121,8 @@ fn address(reply: &Reply) -> *const () {
 }
 
 impl Replica {
-    /// The timeout errors of the calls that wait for something other than this node, by `address`:
-    /// a log position, or a member that lags.
+    /// Returns the timeout errors of the calls that wait for a log position or for a member that
+    /// lags. The map is keyed by each call's [`address`].
     fn specific_errors(&self) -> BTreeMap<*const (), Error> {
         let Some(raft) = self.raft() else {
             return BTreeMap::new();

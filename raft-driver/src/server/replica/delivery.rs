@@ -1,6 +1,9 @@
-//! Takes committed entries from the protocol, and passes them on. Commands go to the state machine.
-//! Internal entries, which the nodes propose themselves, also go to the list of members or the
-//! verifier.
+//! Delivery: takes committed entries from the protocol in each turn, and passes them on.
+//!
+//! Commands go to the state machine's next batch. [Internal entries](crate::server::envelope),
+//! which the nodes propose themselves, also take effect here: a *change* edits the replicated list
+//! of members, and a *note* starts a comparison of digests or raises the [version
+//! floor](super::floor). A snapshot from the leader replaces the list and the state.
 
 use raft_core::{Committed, LogIndex};
 
@@ -15,13 +18,16 @@ impl Replica {
         let Some(raft) = self.machine.raft_mut() else {
             return Ok(());
         };
-        // Paxos can also find a contradiction outside `handle_frame`, once it has room to learn.
+        // The protocol may have found that this node or its leader has lost entries (*amnesia*).
+        // That is usually noticed in `handle_frame`, but Paxos can also notice it later, once its
+        // log has room for the entries that it learns.
         if raft.has_amnesia() {
             let from = raft.leader().unwrap_or(raft.identity().node);
             return Err(self.verifier.divergence.explain_amnesia(raft, from));
         }
+
         let env = &mut self.env;
-        let before = raft.delivered();
+        let delivered_before = raft.delivered();
 
         while !self.applying.is_full() {
             // The fast path takes many ordinary commands at once. All other entries come singly.
@@ -44,8 +50,8 @@ impl Replica {
                             Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
                             Note::Floor(version) => {
                                 self.membership.roster.raise_floor(version);
-                                // Health probes commit such a note, and wait for the members'
-                                // summaries to show its index.
+                                // `ok_to_stop` commits such a note, and waits until the status
+                                // summaries of the other members show its index.
                                 env.peers.awaited = entry.id.index;
                                 reply.iter().for_each(|reply| answer(reply, ()));
                             }
@@ -60,15 +66,16 @@ impl Replica {
                     } else {
                         env.counters.commands_committed += 1;
                     }
+
                     let reply = proposal.map(|proposal| proposal.reply);
                     self.applying.batch.push_command(&entry, reply);
                 }
-                Some(Committed::Snapshot(name)) => {
-                    let mut loaded = self.incoming.take_installed(env, &name)?;
-                    // Keep the known version floor: a leader of commit 14c6d6c0 writes none into
-                    // its snapshots.
+                Some(Committed::Snapshot(snapshot)) => {
+                    let mut loaded = self.incoming.take_installed(env, &snapshot)?;
+                    // Keep the known version floor: a leader that runs the earlier release 14c6d6c0
+                    // writes none into its snapshots.
                     loaded.roster.raise_floor(self.membership.roster.floor);
-                    self.proposals.skip_to(name.last);
+                    self.proposals.skip_to(snapshot.last);
                     self.membership.replace(loaded.roster);
                     self.applying.restore(loaded.value);
                     self.report.next_review = env.now;
@@ -77,14 +84,16 @@ impl Replica {
             }
         }
 
-        if raft.delivered() > before {
+        if raft.delivered() > delivered_before {
             // Retry or fail the proposals that the delivered entries have displaced.
             self.proposals.settle(env, raft);
 
-            // The protocol delivers only commands, so a new term's first entry is looked up.
+            // Record where each term begins, for the next snapshot. The protocol delivers only
+            // commands, and a term may begin with another entry, so read the log.
             let terms = &mut self.membership.roster.terms;
             if !terms.covers(raft.last_delivered()) {
-                let indexes = before.max(raft.base().index).value()..raft.delivered().value();
+                let start = delivered_before.max(raft.base().index);
+                let indexes = start.value()..raft.delivered().value();
                 let entries = indexes.filter_map(|index| raft.entry(LogIndex::new(index).next()));
                 entries.for_each(|entry| terms.note(entry.id));
             }

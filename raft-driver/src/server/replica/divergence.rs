@@ -1,11 +1,11 @@
 //! Stops a member whose state has diverged from that of the others. A marker file keeps it stopped,
-//! because a restart would cure nothing.
+//! because a restart would not repair its state.
 //!
 //! There are two causes. Either a comparison of digests shows that a majority has another state, or
 //! a leader's log or snapshot contradicts an entry that this node has committed.
 //!
-//! The second happens only if some member has started from an older copy of its directory. This
-//! node may then have the only copy of some commands, and its reads would be wrong.
+//! A contradiction happens only if some member has started from an older copy of its directory.
+//! This node may then have the only copy of some commands, and its reads would be wrong.
 
 use std::io::{self, ErrorKind};
 
@@ -25,6 +25,7 @@ use crate::server::{Machine, Stop};
 const FILE: &str = "diverged";
 const CONTRADICTED: &[u8] = b"contradicted";
 
+/// Checks for contradictions, and manages the marker file.
 pub(super) struct Divergence {
     storage: Storage,
     /// The index that a state on disk had applied at the start. It may have been committed in a
@@ -35,6 +36,7 @@ pub(super) struct Divergence {
     is_in_doubt: bool,
 }
 
+/// The error message for a node whose digest differs from that of a majority.
 fn outvoted() -> String {
     format!(
         "this node's state differs from that of a majority (the file `{FILE}` says so); keep a \
@@ -42,6 +44,7 @@ fn outvoted() -> String {
     )
 }
 
+/// The error message for a node whose committed entries a leader has contradicted.
 fn contradicted() -> String {
     format!(
         "this node may hold acknowledged commands that the others have lost, because another \
@@ -90,10 +93,14 @@ impl Divergence {
         Stop::State(why)
     }
 
+    /// Marks the directory and returns the reason to stop, after this node's digest at `index` has
+    /// differed from that of a majority.
     pub(super) fn stop_outvoted(&mut self, index: u64) -> Stop {
         self.stop(b"", format!("at index {index}, {}", outvoted()))
     }
 
+    /// Marks the directory and returns the reason to stop, after node `by` has contradicted a
+    /// committed entry.
     fn stop_contradicted(&mut self, by: NodeId) -> Stop {
         let why = format!("node {by} has lost committed commands: {}", contradicted());
         self.stop(CONTRADICTED, why)
@@ -111,13 +118,16 @@ impl Divergence {
             return Ok(());
         }
 
-        // The commit index is not merely that of the state on disk, so the conflict is real.
+        // The commit index has advanced since the start, or did not come from a state on disk
+        // (`None` compares below any index). So this node knows the term of the commit, and the
+        // conflict is real.
         if Some(commit) > self.applied_at_start {
             return Err(self.stop_contradicted(from));
         }
 
-        // A node that has forgotten the term of a commit may accept messages from an earlier
-        // leader. `check_frame` decides whether this is such a case.
+        // This node took its commit index from the state on disk, and may not know the term of that
+        // commit. So the sender may merely be a deposed leader of an earlier term. `check_frame`
+        // decides whether this is such a case.
         self.is_in_doubt = true;
         Ok(())
     }
@@ -151,13 +161,15 @@ impl Divergence {
             return Ok(());
         }
 
-        // No record names the file, so it does no harm if it stays.
+        // Ignore a failure: no journal record refers to the snapshot's file, so it does no harm if
+        // it stays.
         let _ = self.storage.remove(&file_of(snapshot));
         let why = format!("a snapshot lacks committed commands: {}", contradicted());
         Err(self.stop(CONTRADICTED, why))
     }
 
-    /// The reason to stop after the protocol has found that this node or `from` has lost entries.
+    /// Returns the reason to stop after the protocol has found that this node or `from` has lost
+    /// entries.
     pub(super) fn explain_amnesia(&mut self, raft: &Machine, from: NodeId) -> Stop {
         if raft.is_contradicted() {
             return self.stop_contradicted(from);

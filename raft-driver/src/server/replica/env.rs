@@ -1,4 +1,8 @@
 //! The context that all parts of a replica share: the time, the settings and the outputs.
+//!
+//! On a [host](crate::server::host) of many groups, time needs care. The host may slow the
+//! replica's clock, so it differs from *real* time. And an idle group becomes *quiescent* (quiet):
+//! it sends no heartbeats, so the silence of a member does not mean that it has failed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,6 +22,7 @@ use crate::server::prelude::*;
 use crate::server::shared::Shared;
 use crate::server::{Counters, Error, Event, Settings};
 
+/// The context of one replica, which it passes to each of its parts.
 pub(super) struct Env {
     /// The replica's clock, as of the current input or turn.
     pub(super) now: Instant,
@@ -32,14 +37,18 @@ pub(super) struct Env {
     pub(super) quiet: Option<(Instant, Instant)>,
     /// The commit index at the last two samples, the older first, and when the next sample is due.
     pub(super) commit_samples: ([LogIndex; 2], Instant),
+    /// The heartbeat interval.
     pub(super) heartbeat: Duration,
     /// The shortest election timeout.
     pub(super) election_min: Duration,
     /// The longest election timeout.
     pub(super) election_max: Duration,
     pub(super) settings: Settings,
+    /// The latest status summaries of the other members.
     pub(super) peers: Peers,
+    /// The format of the application's entries and snapshots.
     pub(super) format: Format,
+    /// The mailbox and the published status, which the node's handles share.
     pub(super) shared: Arc<Shared>,
     pub(super) counters: Counters,
     /// The jobs that the runtime has not taken yet.
@@ -55,6 +64,7 @@ pub(super) struct Env {
 }
 
 impl Env {
+    /// Encodes a driver message, and sends it.
     pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, message: DriverMessage<'_>) {
         self.message.clear();
         message.write_to(&mut self.message);
@@ -67,6 +77,7 @@ impl Env {
         self.jobs.push_back(work.into());
     }
 
+    /// Publishes an event to the node's handles.
     pub(super) fn report(&self, event: Event) {
         self.shared.report(event);
     }
@@ -86,9 +97,12 @@ impl Env {
         self.quiet.is_some()
     }
 
-    /// How long a member that was last heard from `at` has been silent. The time in which the group
-    /// was quiescent does not count, unless the member was already silent before.
+    /// Returns how long a member has been silent, if it was last heard from at the time `at`. The
+    /// time in which the group was quiescent does not count, unless the member was already silent
+    /// before.
     pub(super) fn silence(&self, at: Instant) -> Duration {
+        // A member that was heard within an election timeout before the quiescence began counts as
+        // heard until its end.
         let quiet = self
             .quiet
             .filter(|(from, _)| at.saturating_add(self.election_max) >= *from);
@@ -104,7 +118,8 @@ impl Env {
         }
     }
 
-    /// A member whose log reaches this index lags by less than an election timeout.
+    /// Returns a recent commit index. A member whose log reaches it lags by less than an election
+    /// timeout, and counts as caught up.
     pub(super) const fn caught_up_index(&self) -> LogIndex {
         let ([older, _], _) = self.commit_samples;
         older
@@ -115,8 +130,8 @@ impl Env {
         self.now.saturating_add(self.election_min)
     }
 
-    /// A node that makes no progress for this long is not ready. That is well before its calls time
-    /// out, but no sooner than the longest election timeout.
+    /// Returns the time without progress after which a node is not ready: half the timeout of a
+    /// call, but from one to four times the longest election timeout.
     pub(super) fn stall_timeout(&self) -> Duration {
         let half_call = Duration::from(self.settings.call_timeout).saturating_div(2);
         half_call.clamp(self.election_max, self.election_max.saturating_mul(4))
@@ -128,8 +143,10 @@ impl Env {
         raft.leader().filter(|_| is_live)
     }
 
-    /// The longest payload, which is the same at the leader and at a follower.
+    /// Returns the maximum length of an entry's payload, which is the same at the leader and at a
+    /// follower.
     pub(super) fn payload_bytes_max(&self, raft: &Machine) -> usize {
+        // A follower has to forward the payload in one frame, behind a header and the group id.
         let header_bytes = COMMAND_HEADER_BYTES + size_of::<u64>();
         let frame_limit = self.frame.len().saturating_sub(header_bytes);
         // A witness holds no commands, so its own window says nothing about the group's limit.
@@ -174,6 +191,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
+    /// Records a failure, and begins the next pause.
     pub(super) fn fail(&mut self, env: &Env) {
         let longest = env.election_max.saturating_mul(64);
         self.pause = self
@@ -183,6 +201,7 @@ impl Backoff {
         self.until = env.now.saturating_add(self.pause);
     }
 
+    /// Whether the pause has ended, so that another attempt may begin.
     pub(super) fn is_over(&self, env: &Env) -> bool {
         env.now >= self.until
     }

@@ -1,14 +1,15 @@
 //! Raises the version floor: the [`VERSION`](crate::server::StateMachine::VERSION) below which a
 //! program must not apply the log.
 //!
-//! Callers send new kinds of commands once `common_version` allows it, and an older program might
-//! decode those and ignore a field. So `common_version` reports only a floor that is committed, and
-//! an older program stops at the entry that raises it. Snapshots need no extra protection, because
-//! each records the version of its writer.
+//! In a rolling upgrade, the application sends new kinds of commands once `common_version` in the
+//! node's status allows it. An older program might decode such a command and silently ignore a
+//! field. So the status reports only a floor that is committed, and an older program stops at the
+//! entry that raises it. Snapshots need no extra protection, because each records the version of
+//! its writer.
 //!
-//! The release at commit 14c6d6c0 knows no floor. While a member may run that release, or the
-//! setting `version_held` is in use, the entry has a form that the release ignores. Otherwise it
-//! has a form at which the release stops, so that a rollback to it is safe too.
+//! The earlier release 14c6d6c0 of this library knows no floor. While a member may run that
+//! release, or `Settings::hold_version` is in use, the entry has a form that the release ignores.
+//! Otherwise it has a form at which the release stops, so that a rollback to it is safe too.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -21,6 +22,7 @@ use crate::server::call::{Reply, Slot};
 use crate::server::envelope::{self, Note, Readers};
 use crate::server::roster::Roster;
 
+/// This node's attempt to raise the floor.
 #[derive(Default)]
 pub(super) struct Floor {
     /// Since when all members have announced a version above the floor.
@@ -30,7 +32,8 @@ pub(super) struct Floor {
 }
 
 impl Floor {
-    /// Proposes a higher floor once all members support it.
+    /// Proposes a higher floor once all members support it. `list` is the replicated list of
+    /// members, which also holds the committed floor.
     pub(super) fn review(
         &mut self,
         env: &Env,
@@ -45,16 +48,19 @@ impl Floor {
             return;
         }
 
-        // A member that sends summaries runs a release that knows the floor.
+        // A member that sends status summaries runs a release that knows the floor. If some member
+        // sends none, wait for as long as a summary could take to arrive.
         let sends_summaries = |node| env.summary(node).is_some();
         let has_waited =
             env.since(*self.exceeded_since.get_or_insert(env.now)) > env.summary_age_max();
-        let is_certain = raft.is_leader() && others(raft).all(sends_summaries);
-        let readers = if is_certain && env.settings.version_held == u8::MAX {
+        let all_know_floor = raft.is_leader() && others(raft).all(sends_summaries);
+
+        // `u8::MAX` means that no version is held.
+        let readers = if all_know_floor && env.settings.version_held == u8::MAX {
             Readers::Current
-        } else if is_certain || has_waited {
+        } else if all_know_floor || has_waited {
             // After the wait a follower proposes too, because it may have lost the floor in a
-            // snapshot from commit 14c6d6c0.
+            // snapshot from release 14c6d6c0.
             Readers::All
         } else {
             return;

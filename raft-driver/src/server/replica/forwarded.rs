@@ -1,10 +1,11 @@
 //! The leader's deduplication of forwarded commands, so that it proposes none twice.
 //!
 //! A follower numbers the commands that it forwards, and repeats them until they are answered. Each
-//! names the term that it is meant for. No node leads twice in one term, so the history need only
-//! cover the current term, and is not stored.
+//! command names the term that it is meant for. No node leads twice in one term, so the leader's
+//! history of numbers need only cover the current term, and is not stored on disk.
 //!
-//! The messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
+//! The messages are the same as those of the embedded driver, [`Node`](crate::Node), which keeps a
+//! shorter history in fixed memory.
 
 use std::collections::VecDeque;
 
@@ -36,7 +37,8 @@ pub(super) enum ForwardedStatus {
     Answered(LogIndex),
 }
 
-/// A sliding window over the commands of one node since one of its starts.
+/// A sliding window over the sequence numbers of one process of a follower. Each restart of the
+/// follower begins a new sequence.
 struct Sender {
     node: NodeId,
     /// The highest number received.
@@ -47,6 +49,7 @@ struct Sender {
     span: u32,
 }
 
+/// The leader's history of the commands that were forwarded to it in its term.
 #[derive(Default)]
 pub(super) struct Forwarded {
     /// The last term in which this node has led since its start.
@@ -63,30 +66,31 @@ impl Forwarded {
         }
     }
 
-    /// Forgets the oldest start of the node that has started most often. That process no longer
-    /// runs, so it repeats no commands.
-    fn forget_one(&mut self) {
-        let starts = |sender: &Sender| {
+    /// Makes room for a sender, by evicting the oldest sender of the node that has restarted most
+    /// often. That process no longer runs, so it repeats no commands.
+    fn evict_sender(&mut self) {
+        let start_count = |sender: &Sender| {
             self.senders
                 .iter()
                 .filter(|other| other.node == sender.node)
                 .count()
         };
-        let most = self.senders.iter().map(starts).max();
+        let most = self.senders.iter().map(start_count).max();
         let oldest = self
             .senders
             .iter()
-            .position(|sender| Some(starts(sender)) == most);
+            .position(|sender| Some(start_count(sender)) == most);
         self.senders.remove(oldest.unwrap_or(0));
     }
 
-    /// The slot for a command's result, or `None` if its number is too old.
+    /// Returns the status of a command for the caller to read or update, or `None` if its number is
+    /// too old to be remembered. An unknown sender is added.
     pub(super) fn status(&mut self, node: NodeId, number: Number) -> Option<&mut ForwardedStatus> {
         let is_sender =
             |sender: &Sender| sender.node == node && sender.latest.start == number.start;
         if !self.senders.iter().any(is_sender) {
             if self.senders.len() >= SENDERS_MAX {
-                self.forget_one();
+                self.evict_sender();
             }
             self.senders.push(Sender {
                 node,
@@ -110,12 +114,15 @@ impl Forwarded {
             sender.span = SPAN.min(sender.span + added);
         }
 
-        let back = sender.latest.count.wrapping_sub(number.count);
-        let back = (back < sender.span).then_some(back as usize)?;
-        if back >= sender.statuses.len() {
-            sender.statuses.resize(back + 1, ForwardedStatus::Absent);
+        // Look the number up by its distance back from the latest one.
+        let distance = sender.latest.count.wrapping_sub(number.count);
+        let distance = (distance < sender.span).then_some(distance as usize)?;
+        if distance >= sender.statuses.len() {
+            sender
+                .statuses
+                .resize(distance + 1, ForwardedStatus::Absent);
         }
-        sender.statuses.get_mut(back)
+        sender.statuses.get_mut(distance)
     }
 
     /// Frees the memory of an idle group. All numbers so far count as forgotten.
@@ -127,8 +134,8 @@ impl Forwarded {
     }
 }
 
-/// When a sender next repeats its unanswered commands, if it has already repeated them `times`
-/// times in a row.
+/// Returns when a follower next repeats its unanswered commands, if it has already repeated them
+/// `times` times in a row. The pause begins at a quarter of an election timeout, and doubles.
 pub(super) fn repeat_time(env: &Env, times: u32) -> Instant {
     let pause = env
         .election_min

@@ -5,6 +5,9 @@
 //! never exceeds its last entry. So it makes a linearizable read once per election timeout, and is
 //! ready only while those reads succeed. A leader is ready while it commits. Both must also keep
 //! applying commands.
+//!
+//! The replica calls `review_health` about once per heartbeat. A *summary* is the status that
+//! members [send each other](super::peers), and the *log window* is the part of a log in memory.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -24,10 +27,12 @@ pub(super) struct Vitals {
     uncommitted: Option<(LogIndex, Instant)>,
     /// No leadership transfer begins before this instant.
     next_transfer: Instant,
+    /// The alarms that the last review has raised.
     pub(super) alarms: Vec<Alarm>,
 }
 
 impl Vitals {
+    /// Whether this leader has uncommitted entries, and has committed none for too long.
     pub(super) fn is_commit_stalled(&self, env: &Env) -> bool {
         self.uncommitted
             .is_some_and(|(_, since)| env.since(since) > env.stall_timeout())
@@ -54,10 +59,12 @@ impl Replica {
             return;
         };
 
+        // Time how long the commit index stands still while entries wait. Progress restarts the
+        // timer.
         let commit = raft.commit();
-        let before = vitals.uncommitted.filter(|(index, _)| *index == commit);
+        let unchanged = vitals.uncommitted.filter(|(index, _)| *index == commit);
         let is_waiting = raft.is_leader() && raft.last().index > commit;
-        vitals.uncommitted = is_waiting.then(|| before.unwrap_or((commit, env.now)));
+        vitals.uncommitted = is_waiting.then(|| unchanged.unwrap_or((commit, env.now)));
 
         let mut alarms = Vec::new();
         if let Some(index) = self.applying.stalled_at(env) {
@@ -65,7 +72,7 @@ impl Replica {
 
             // Transfer leadership only to a voter that has applied the stalled batch. If every
             // member is stuck on the same command, another leader would not help.
-            let is_further = |node| {
+            let has_applied_batch = |node| {
                 let summary = env.summary(node);
                 summary.is_some_and(|summary| summary.is_ready && summary.applied >= index.value())
             };
@@ -74,7 +81,7 @@ impl Replica {
                 .filter(|member| member.standing == Standing::Voter);
             let candidates = voters
                 .map(|member| member.identity.node)
-                .filter(|node| is_further(*node));
+                .filter(|node| has_applied_batch(*node));
             if let Some(to) = candidates.max_by_key(|node| raft.matched(*node))
                 && env.now >= vitals.next_transfer
                 && raft.is_leader()

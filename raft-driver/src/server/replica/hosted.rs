@@ -1,7 +1,7 @@
-//! A replica on a host of many groups.
+//! A replica on a [host](crate::server::host) of many groups.
 //!
-//! `Hosted` wraps the replica of a standalone node. It borrows the host's buffers for each turn,
-//! has a clock that the host may slow, and sleeps while its group is
+//! `Hosted` wraps the replica of a standalone node. It borrows the host's buffers for each *turn*
+//! (one call of `serve`), has a clock that the host may slow, and sleeps while its group is
 //! [quiescent](raft_core::ConfigBuilder::quiet_after).
 //!
 //! A sleeping replica has no timer, no periodic review and no buffers. It does not monitor the
@@ -52,20 +52,25 @@ pub(crate) struct Turn<'a> {
     /// The wall clock when the host started.
     pub(crate) wall: SystemTime,
     pub(crate) link: &'a mut dyn Link,
+    /// The buffer for outgoing frames.
     pub(crate) frame: &'a mut Vec<u8>,
     pub(crate) budget: &'a mut Budget,
 }
 
+/// A `Replica`, with the state that it needs to share a host with other groups.
 pub(crate) struct Hosted {
     replica: Replica,
     /// The replica's records in the host's shared journal.
     stream: Stream,
     clock: Clock,
-    /// Whether the placement wants this member to lead. It is set only after a restart, until the
-    /// first record is written.
+    /// Whether the catalog prefers this member as the leader. It is `Some` only after a restart,
+    /// until `next_turn` has adjusted the clock for the first election.
     is_preferred_leader: Option<bool>,
+    /// Sizes the log window, the part of the log in memory.
     window: Window,
+    /// Brings the members and the leader in line with the host's catalog of groups.
     steering: Steering,
+    /// The state of the snapshot that is made for a lagging member, if any.
     export: Export,
     /// Whether the group was quiescent at the previous input.
     was_quiet: bool,
@@ -82,8 +87,8 @@ impl ReplayedJournal {
     ) -> io::Result<(Self, usize)> {
         let engine = Engine::small();
 
-        // All records are indexed, but only the tail, from the last full record on, has to fit into
-        // the window.
+        // All records are indexed, but only the tail, from the last full record on (one that
+        // restates the whole state of the protocol), has to fit into the window.
         let mut index = Index::default();
         let mut tail = Vec::new();
         for number in stream.numbers() {
@@ -120,7 +125,8 @@ impl ReplayedJournal {
 }
 
 impl Hosted {
-    /// Builds a replica from its stream and its files. It blocks, and runs the state's code.
+    /// Builds a replica from its stream of the journal and its files. `slot` identifies it on the
+    /// host, and `seed` is for its randomness. This blocks, and runs the application's code.
     pub(crate) fn open(
         parts: Parts,
         (stream, storage): (Stream, &Storage),
@@ -157,12 +163,12 @@ impl Hosted {
         self.replica.limit_run_time();
     }
 
-    /// Names the member that should lead. Call it before the first turn.
-    pub(crate) fn prefer(&mut self, first: Option<NodeId>) {
+    /// Names the member that should lead after this restart, if any. Call it before the first turn.
+    pub(crate) fn prefer(&mut self, preferred: Option<NodeId>) {
         let raft = self.replica.raft().filter(|raft| raft.is_voter());
         self.is_preferred_leader = raft
-            .zip(first)
-            .map(|(raft, first)| raft.identity().node == first);
+            .zip(preferred)
+            .map(|(raft, preferred)| raft.identity().node == preferred);
     }
 
     /// Sets how far the host's clock is behind real time. Call it before each use of the replica.
@@ -188,8 +194,9 @@ impl Hosted {
         self.is_asleep
     }
 
-    /// The size of the replica's records in the journal, or zero while a member needs them to catch
-    /// up. Under load, that member would otherwise start over for ever.
+    /// Returns how many bytes of the journal `shed_log` may free: the size of the replica's
+    /// records, or zero while a member needs them to catch up. Under load, that member would
+    /// otherwise start over for ever.
     ///
     /// This takes time in proportion to the number of records.
     pub(crate) fn sheddable_bytes(&self) -> u64 {
@@ -212,7 +219,7 @@ impl Hosted {
             .replica
             .outgoing
             .snapshots()
-            .map(|name| name.last.index);
+            .map(|snapshot| snapshot.last.index);
         let on_disk = store.index.start().index..raft.base().index;
         let responsive =
             Env::followers(raft).filter(|(_, progress)| env.since(progress.contact) < SILENCE_MAX);
@@ -230,7 +237,7 @@ impl Hosted {
 
     /// Brings the replica's clock and its record of quiescence up to date. Call it before each
     /// input, with the host's time. Returns the replica's own time.
-    fn prepare(&mut self, now: Instant) -> Instant {
+    fn advance_clock(&mut self, now: Instant) -> Instant {
         self.replica.env.lag = self.clock.lag(now);
         let now = self.clock.read(now);
         let replica = &mut self.replica;
@@ -268,7 +275,7 @@ impl Hosted {
         let woken = if needs_leader { self.wake(now) } else { Ok(()) };
 
         // Pass the mail on even if waking has failed, so that `halt` finds its call and ends it.
-        let now = self.prepare(now);
+        let now = self.advance_clock(now);
         self.replica.handle_mail(now, mail).and(woken)
     }
 
@@ -278,7 +285,7 @@ impl Hosted {
         from: NodeId,
         frame: &[u8],
     ) -> Result<(), Stop> {
-        let now = self.prepare(turn.now);
+        let now = self.advance_clock(turn.now);
         if self.handle_claim(from, frame) {
             return Ok(());
         }
@@ -302,7 +309,7 @@ impl Hosted {
 
     /// Ends quiescence. A follower then campaigns unless it hears from its leader.
     pub(crate) fn wake(&mut self, now: Instant) -> Result<(), Stop> {
-        let now = self.prepare(now);
+        let now = self.advance_clock(now);
         let raft = self.replica.machine.raft_mut();
         if let Some(raft) = raft.filter(|raft| raft.is_quiet()) {
             raft.wake(now)?;
@@ -312,7 +319,7 @@ impl Hosted {
 
     /// Reports that the process of another host seems to have ended.
     pub(crate) fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
-        let now = self.prepare(now);
+        let now = self.advance_clock(now);
         self.replica.handle_peer_down(now, peer);
     }
 
@@ -325,7 +332,7 @@ impl Hosted {
 
     /// Does all pending work, and returns when the next turn is due, by the host's clock.
     pub(crate) fn serve(&mut self, turn: Turn<'_>) -> Result<Instant, Stop> {
-        let now = self.prepare(turn.now);
+        let now = self.advance_clock(turn.now);
         let replica = &mut self.replica;
         let wall = turn.wall.checked_add(self.clock.began.into());
         replica.set_wall_clock(Instant::ZERO, wall.unwrap_or(turn.wall));
@@ -350,6 +357,7 @@ impl Hosted {
             self.export.review(replica, &mut turn.budget.exports);
         }
 
+        // Run the turn with the frame buffer that is borrowed from the host.
         self.window.fit(replica, turn.budget);
         mem::swap(&mut replica.env.frame, turn.frame);
         let served = replica.serve(now, turn.link);
@@ -368,8 +376,9 @@ impl Hosted {
         }
     }
 
-    /// When a sleeping leader wakes for `verify_interval`. The groups of a host do so at different
-    /// times, up to a quarter of the interval late.
+    /// Returns when a sleeping leader has to wake for the periodic comparison of states
+    /// (`verify_interval`). The groups of a host are staggered by slot number, over a quarter of
+    /// the interval.
     fn next_verification(&self, now: Instant) -> Instant {
         let leads = self.raft().is_some_and(Machine::is_leader);
         let Some(interval) = self.replica.env.settings.verify_interval.filter(|_| leads) else {
@@ -377,16 +386,16 @@ impl Hosted {
         };
 
         let interval = Duration::from(interval);
-        let last = self.replica.verifier.begun.1;
+        let (_, last_begun) = self.replica.verifier.begun;
         let stagger = interval
             .saturating_div(1024)
             .saturating_mul(u64::from(self.window.slot % 256));
         let soonest = self.replica.report.next_review;
-        let due = last.saturating_add(interval).saturating_add(stagger);
+        let due = last_begun.saturating_add(interval).saturating_add(stagger);
         self.clock.host_at(now, due.max(soonest))
     }
 
-    /// When a replica that is awake needs its next turn, by the host's clock.
+    /// Returns when a replica that is awake needs its next turn, by the host's clock.
     fn next_turn(&mut self, now: Instant, slowdown: u64) -> Instant {
         let replica = &self.replica;
         let env = &replica.env;
@@ -404,7 +413,8 @@ impl Hosted {
             None => {}
         }
 
-        // The regular review takes no turn of its own if one for a heartbeat comes soon.
+        // Postpone the periodic review while heartbeats flow, so that it shares a turn with one of
+        // them.
         let mut review = replica.report.next_review;
         if review > env.now && with_leader.is_some_and(|raft| !raft.is_quiet()) {
             review = review.saturating_add(env.heartbeat.min(REVIEW_INTERVAL_MAX));

@@ -1,4 +1,8 @@
 //! Assigns the slots of new groups to hosts, and moves members between hosts.
+//!
+//! These methods are part of applying the [catalog's](super) commands. A *slot* assigns one member
+//! of a group to a host, and the *founder* is the slot whose replica bootstraps the group. `down`
+//! lists the hosts that the proposer of a command considers down.
 
 use super::{Applied, Catalog, Group, HostState, ReplicaSlot, unknown_host};
 use crate::server::host::placement::Choice;
@@ -12,6 +16,7 @@ impl Catalog {
             .is_some_and(|known| known.duty == HostState::Serving && known.disk.is_some())
     }
 
+    /// Fails, with advice for the operator, unless the host can take replicas.
     pub(super) fn check_serving(&self, host: u64) -> Result<(), String> {
         match self.hosts.get(&host) {
             None => Err(unknown_host(host)),
@@ -31,8 +36,8 @@ impl Catalog {
         groups.map(|(id, _)| *id).collect()
     }
 
-    /// The hosts of a new group, with its founder first. `founder` is the host that has the group's
-    /// backup, if it is restored from one.
+    /// Chooses or validates the hosts of a new group, and returns them with its founder first.
+    /// `founder` is the host that has the group's backup, if it is restored from one.
     pub(super) fn place(
         &self,
         placement: &Choice,
@@ -59,7 +64,8 @@ impl Catalog {
     }
 
     /// Marks the member on `from` as leaving. Its successor on `to`, if any, takes its position in
-    /// the order of leaders. Returns the group's old and new id.
+    /// the order of leaders. Returns the group's old and new id, which differ if the group was not
+    /// formed yet.
     pub(super) fn replace(&mut self, id: u32, from: u64, to: Option<u64>) -> [u32; 2] {
         self.change_slots(id, |catalog, slots| {
             let Some(position) = slots.iter().position(|slot| slot.host == from) else {
@@ -82,7 +88,8 @@ impl Catalog {
         })
     }
 
-    /// The group with this name, if it has a member that stays on this host.
+    /// Returns the id and the record of the group with this name. Fails unless the group has a
+    /// member on `host` that is not leaving.
     pub(in crate::server::host) fn find_member(
         &self,
         name: &str,
@@ -98,13 +105,16 @@ impl Catalog {
     /// Applies `Command::Move`. If `from` equals `to`, the member is deleted and copied again.
     ///
     /// Stored commands are replayed through this function, so its test for a majority must not
-    /// change. The reliable test is in the module `checks`.
+    /// change, although it relies only on `down`. The module `checks` has the reliable test, which
+    /// asks the group itself.
     pub(super) fn move_member(&mut self, name: &str, from: u64, to: u64, down: &[u64]) -> Applied {
         let unknown = || format!("there is no group {name:?}");
         let (id, group) = self.find(name).ok_or_else(unknown)?;
-        let is_sound =
+
+        // Whether the established members on other hosts that are up form a majority.
+        let is_reliable =
             |slot: &&ReplicaSlot| slot.host != from && !slot.is_new && !down.contains(&slot.host);
-        let others_suffice = 2 * group.slots.iter().filter(is_sound).count() > group.slots.len();
+        let others_suffice = 2 * group.slots.iter().filter(is_reliable).count() > group.slots.len();
 
         match (group.stays(from), group.stays(to)) {
             (false, _) if !self.hosts.contains_key(&from) => Err(unknown_host(from)),

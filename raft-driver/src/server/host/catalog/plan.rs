@@ -1,11 +1,11 @@
-//! Plans placements before they are proposed.
+//! Plans which hosts a command of the [catalog](super) uses, before the command is proposed.
 //!
 //! The host that takes a call chooses the hosts once, so the log holds the choice and not its
 //! inputs. A stored command then keeps its effect, whatever placement rule a later release has.
 //!
 //! The hosts of a new group fit into the `Create` command that all releases know. A drain or a
-//! rebalance becomes a [`Plan`], which hosts built from commit 639d299d cannot decode. Today the
-//! planner makes the same choices as the [released rule](super::released).
+//! rebalance becomes a [`Plan`], which the earlier release 639d299d cannot decode. The planner
+//! makes the same choices as [that release's rule](super::released).
 
 use std::collections::BTreeMap;
 
@@ -20,17 +20,20 @@ use crate::server::prelude::*;
 /// The outcome of a drain or a rebalance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(in crate::server::host) struct Plan {
-    /// For a drain: the host that is to keep no slot, and its new duty.
+    /// For a drain: the host that is to keep no slot, and its new state.
     drained: Option<(u64, HostState)>,
-    /// For each group that changes: its id, the epoch that the plan is based on, and its hosts in
-    /// order of preference for leadership. At most one host differs from those of that epoch.
+    /// For each group that changes: its id, the epoch (version of its placement) that the plan is
+    /// based on, and its hosts in order of preference for leadership. At most one host differs from
+    /// those of that epoch.
     groups: Vec<(u32, u64, Vec<u64>)>,
 }
 
+/// The ids of the group's hosts, without those that it is leaving.
 fn staying(group: &Group) -> Vec<u64> {
     group.staying().map(NodeId::value).collect()
 }
 
+/// The error for a plan that no longer fits the catalog.
 fn outdated() -> String {
     "the catalog has changed since the plan was made".into()
 }
@@ -63,9 +66,9 @@ impl Catalog {
         // A scratch catalog with only the hosts, to which the loads in flight are added.
         let mut loads = Catalog::new(self.cluster, BTreeMap::new());
         loads.hosts.clone_from(&self.hosts);
-        let mut groups = self.names.len();
+        let mut group_count = self.names.len();
         for hosts in in_flight.filter_map(|command| self.hosts_of_new_group(command)) {
-            groups += 1;
+            group_count += 1;
             for (position, id) in hosts.iter().enumerate() {
                 loads.hosts.entry(*id).and_modify(|host| {
                     host.staying += 1;
@@ -75,7 +78,9 @@ impl Catalog {
         }
 
         let founder = backup.as_ref().map(|(host, _)| *host);
-        let hosts = loads.choose_hosts(*members, founder, down, groups).ok()?;
+        let hosts = loads
+            .choose_hosts(*members, founder, down, group_count)
+            .ok()?;
         Some(Command::Create {
             name: name.clone(),
             kind: kind.clone(),
@@ -97,7 +102,8 @@ impl Catalog {
         }
     }
 
-    /// The plan for a `Drain` or a `Rebalance`, unless this copy of the catalog would refuse it.
+    /// Turns a `Drain` or a `Rebalance` into a `Command::Apply` with its plan. Returns `None` for
+    /// other commands, or if this copy of the catalog would refuse the command.
     pub(in crate::server::host) fn plan_moves(&self, command: &Command) -> Option<Command> {
         // Run the command on a copy. The plan is the difference between that copy and this catalog.
         let (outcome, drained) = match command {
@@ -128,8 +134,8 @@ impl Catalog {
         Some(Command::Apply(Plan { drained, groups }))
     }
 
-    /// Fails if the plan is outdated. The catalog may then be partly changed, and must be
-    /// discarded.
+    /// Carries out a plan, and returns the ids of the changed groups. Fails if the plan is
+    /// outdated. The catalog may then be partly changed, and must be discarded.
     pub(super) fn apply_plan(&mut self, plan: &Plan) -> Applied {
         if let Some((host, duty)) = plan.drained {
             self.hosts.get_mut(&host).ok_or_else(outdated)?.duty = duty;

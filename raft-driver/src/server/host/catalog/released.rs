@@ -1,4 +1,5 @@
-//! The placement rule of commit 639d299d. **It is frozen**, down to the order in which it breaks
+//! The rule by which the [catalog](super) chooses hosts for groups, as released in version 639d299d
+//! (releases are named by their commits). **It is frozen**, down to the order in which it breaks
 //! ties.
 //!
 //! That release stores `Create`, `Drain` and `Rebalance` without their outcome, which is computed
@@ -7,14 +8,15 @@
 //! [planner](super::plan) a rule of its own.
 //!
 //! The rule takes the hosts with the fewest replicas, and as leader the one of them that leads the
-//! fewest groups.
+//! fewest groups. A *slot* assigns one member of a group to a host.
 
 use super::placing::{check_move, describe};
 use super::{Applied, CATALOG, Catalog, Group, HostState, MEMBERS_MAX, ReplicaSlot, unknown_host};
 use crate::server::prelude::*;
 
 impl Catalog {
-    /// The number of replicas and the id of each host that takes replicas, the least loaded first.
+    /// Returns the number of replicas and the id of each host that takes replicas, the least loaded
+    /// first.
     fn by_load(&self) -> Vec<(u32, u64)> {
         let hosts = self.hosts.iter().filter(|(id, _)| self.is_serving(**id));
         let mut hosts: Vec<_> = hosts.map(|(id, host)| (host.staying, *id)).collect();
@@ -27,7 +29,8 @@ impl Catalog {
         self.hosts.get(&host).map_or(0, |known| known.leading)
     }
 
-    /// The hosts of a new group, with its leader first. `groups` is the number of existing groups.
+    /// Chooses `members` hosts for a new group, and returns them with its leader first. `founder`
+    /// is the host that has the group's backup, if any. `groups` is the number of existing groups.
     pub(super) fn choose_hosts(
         &self,
         members: usize,
@@ -49,13 +52,14 @@ impl Catalog {
 
         // The second host takes over when the first fails, so vary it between groups too.
         hosts.rotate_left(groups / members % members);
-        let leader = (0..hosts.len()).min_by_key(|at| hosts.get(*at).map(|id| self.leading(*id)));
+        let leader = (0..hosts.len())
+            .min_by_key(|position| hosts.get(*position).map(|id| self.leading(*id)));
         hosts.swap(0, leader.unwrap_or(0));
         Ok(hosts)
     }
 
-    /// A host that should get a member of the catalog's group. That group has a member on every
-    /// serving host, up to `MEMBERS_MAX`.
+    /// Returns a host that should get a member of the catalog's group. That group has a member on
+    /// every serving host, up to `MEMBERS_MAX`.
     pub(super) fn host_lacking_catalog(&self) -> Option<u64> {
         let group = self
             .groups
@@ -65,8 +69,8 @@ impl Catalog {
         hosts.find(|host| self.is_serving(*host) && group.slot_on(*host).is_none())
     }
 
-    /// Moves all members off `host`. After an error the catalog may be partly changed, and must be
-    /// discarded.
+    /// Sets the state of `host` to `duty`, moves all members off it, and returns the ids of the
+    /// changed groups. After an error the catalog may be partly changed, and must be discarded.
     pub(super) fn drain(&mut self, host: u64, duty: HostState, down: &[u64]) -> Applied {
         match self.hosts.get_mut(&host) {
             Some(known) => known.duty = duty,
@@ -81,11 +85,11 @@ impl Catalog {
                 continue;
             };
 
-            // The least loaded host without a member. Prefer one that the group has room for, and
-            // then one that is up.
-            let free = self.by_load().into_iter().map(|(_, host)| host);
+            // Choose the least loaded host without a member of this group. Prefer a host for which
+            // the group has a slot or room for one, and then a host that is up.
+            let candidates = self.by_load().into_iter().map(|(_, host)| host);
             let lacks_room = |to: u64| group.is_full() && group.slot_on(to).is_none();
-            let to = free
+            let to = candidates
                 .filter(|to| !group.stays(*to))
                 .min_by_key(|to| (lacks_room(*to), down.contains(to)));
             match to {
@@ -105,7 +109,7 @@ impl Catalog {
     }
 
     /// Evens out the hosts' loads, by moving at most one member and the leadership of each settled
-    /// group.
+    /// group. Returns the ids of the changed groups.
     pub(super) fn rebalance(&mut self) -> Vec<u32> {
         let movable =
             |(id, group): (&u32, &Group)| (*id != CATALOG && group.is_settled).then_some(*id);

@@ -1,5 +1,9 @@
 //! Gives members new slots on the same host, and records the progress of groups towards their
 //! placements.
+//!
+//! These methods apply commands of the [catalog](super), whose documentation defines the terms. In
+//! short, a *slot* is one incarnation of a member, and a new slot number makes its host begin with
+//! an empty replica. Each change of a group's slots begins a new *epoch*.
 
 use super::{Applied, Catalog, Group, describe, unknown_host};
 use crate::server::prelude::*;
@@ -10,8 +14,9 @@ use crate::server::replica::hosted::Progress;
 const FIRST_DIRECTORIES_MAX: usize = 3;
 
 impl Catalog {
-    /// Records that host `id` runs with the directory `disk`, and changes all its slots
-    /// accordingly.
+    /// Records that host `id` runs with the directory `disk`, in place of `previous`. Each slot of
+    /// the host gets a new number, or the number that it had with this directory before. Returns
+    /// the ids of the changed groups.
     pub(super) fn register(&mut self, id: u64, disk: u64, previous: Option<u64>) -> Applied {
         let host = self.hosts.get_mut(&id).ok_or_else(|| unknown_host(id))?;
         // The command is a duplicate, or is based on an outdated catalog.
@@ -21,8 +26,8 @@ impl Catalog {
         host.disk = Some(disk);
 
         let mut changed = Vec::new();
-        for group in self.groups_on(id) {
-            changed.extend(self.change_slots(group, |catalog, slots| {
+        for group_id in self.groups_on(id) {
+            changed.extend(self.change_slots(group_id, |catalog, slots| {
                 for slot in slots.iter_mut().filter(|slot| slot.host == id) {
                     // A directory that returns gets its old slot back, and so keeps its replica.
                     let returned = slot.former.extract_if(.., |(old, _)| *old == disk).next();
@@ -37,15 +42,16 @@ impl Catalog {
         Ok(changed)
     }
 
-    /// The host of slot `number`, if that slot is not leaving and group `id` has another member
-    /// from which the replica could be copied.
+    /// Returns the host of slot `number`, if that slot is not leaving and group `id` has another
+    /// member from which the replica could be copied.
     pub(in crate::server::host) fn may_rejoin(&self, id: u32, number: u32) -> Option<u64> {
         let group = self.groups.get(&id).filter(|group| group.slots.len() > 1)?;
         let slot = group.slots.iter().find(|slot| slot.number == number)?;
         (!slot.is_leaving).then_some(slot.host)
     }
 
-    /// Gives a member a new slot on the same host, so that it joins with an empty replica.
+    /// Gives a member a new slot on the same host, so that it joins with an empty replica. Returns
+    /// the group's old and new id.
     pub(super) fn renew(&mut self, id: u32, host: u64) -> [u32; 2] {
         self.change_slots(id, |catalog, slots| {
             for slot in slots.iter_mut().filter(|slot| slot.host == host) {

@@ -1,4 +1,8 @@
 //! Reads a host's journal once when the host starts, and sorts the records by stream and number.
+//!
+//! A *stream* is one replica's sequence of numbered records. The scan rebuilds the in-memory state
+//! of the [journal](super): where each stream's records are, and which batches are *pinned* because
+//! they hold a record that is still needed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,8 +15,9 @@ use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Stream, Table, split};
 
-/// No stream has this many records. The first bytes of a standalone node's record, read as a record
-/// number, are above it, so such a journal is recognized as foreign.
+/// An upper bound for record numbers, which no stream reaches. The first bytes of a standalone
+/// node's record, read as a number, are above it. So the journal of such a node is recognized, and
+/// refused.
 const NUMBER_MAX: u64 = 1 << 48;
 
 /// A record's bytes, if there was room to keep them.
@@ -28,9 +33,10 @@ struct Scanned {
 }
 
 impl Scanned {
-    /// Adds a record, as `split` returns it. Its contents are kept only while `room`, the bytes
-    /// left for caching, is not used up.
-    fn push(&mut self, position: Position, record: (u64, u64, &[u8]), room: &mut u64) {
+    /// Adds a record from the batch at `position`. `record` has its number, the number of its
+    /// stream's oldest record when it was written, and its contents. The contents are cached only
+    /// while `cache_bytes_left` is not used up.
+    fn push(&mut self, position: Position, record: (u64, u64, &[u8]), cache_bytes_left: &mut u64) {
         let (number, first, contents) = record;
         if first > self.first {
             self.first = first;
@@ -38,14 +44,15 @@ impl Scanned {
         }
         if number >= self.first {
             let bytes = contents.len() as u64 + OVERHEAD_BYTES;
-            *room = room.saturating_sub(bytes);
-            let contents = (*room > 0).then(|| contents.into());
+            *cache_bytes_left = cache_bytes_left.saturating_sub(bytes);
+            let contents = (*cache_bytes_left > 0).then(|| contents.into());
             self.records
                 .insert(number, (Location { position, bytes }, contents));
         }
     }
 
-    /// The longest suffix of the records that has no gap. All records before a gap were dropped.
+    /// Returns the longest suffix of the records that has no gap. All records before a gap were
+    /// dropped.
     fn into_table(self) -> Table {
         let mut table = Table::default();
         for (number, (location, contents)) in self.records.into_iter().rev() {
@@ -61,29 +68,32 @@ impl Scanned {
 }
 
 impl Journal {
-    /// Opens or creates the journal. Unless it is unusually long, its records stay in memory until
-    /// their replicas are open.
+    /// Opens or creates the journal. Up to three times `log_bytes_max` of its records stay in
+    /// memory until their replicas are open, so that they need not be read twice.
     pub(in crate::server::host) fn open(
         storage: Storage,
         log_bytes_max: u64,
     ) -> Result<Self, Error> {
+        // Space is freed in whole segments, so keep them small in relation to the limit of the
+        // logs.
         let mut options = Options::new();
         options.segment_bytes = (log_bytes_max / 16).clamp(64 << 10, options.segment_bytes);
         options.reserve_bytes = options.reserve_bytes.min(options.segment_bytes);
         options.spare_bytes = 8 * options.segment_bytes;
 
         // Sort the records into their streams, and sum up the size of each batch.
-        let mut room = log_bytes_max.saturating_mul(3);
+        let mut cache_bytes_left = log_bytes_max.saturating_mul(3);
         let mut scanned = BTreeMap::<u32, Scanned>::new();
         let mut batches = BTreeMap::<Position, u64>::new();
         let mut is_foreign = false;
         let (journal, _) = node_io::Journal::open(storage, options, |position, record| {
+            // A batch has 8 bytes of overhead for each record.
             *batches.entry(position).or_default() += record.bytes.len() as u64 + 8;
             let parts = split(record.bytes);
             match parts.filter(|&(number, first, _)| (first..NUMBER_MAX).contains(&number)) {
                 Some(parts) => {
                     let stream = scanned.entry(record.stream).or_default();
-                    stream.push(position, parts, &mut room);
+                    stream.push(position, parts, &mut cache_bytes_left);
                 }
                 None => is_foreign = true,
             }

@@ -1,5 +1,9 @@
 //! The protocol between hosts: bootstrapping the cluster, heartbeats, spreading and changing the
 //! catalog, and waking the groups whose members have failed or returned.
+//!
+//! The [catalog](crate::server::host::catalog) is the replicated table of hosts and groups. An idle
+//! group is *quiet* (quiescent): it sends no heartbeats, so its host has to wake it when another
+//! host fails. `self.now` is on the groups' clock, which may run slower than real time.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -44,7 +48,7 @@ impl Node {
         let waited = self.now.saturating_since(self.timers.journal);
         let is_stalled =
             self.journal.is_none() && waited > self.setup.settings.election_timeout_min.into();
-        is_stalled || self.closing.is_some()
+        is_stalled || self.shutdown_deadline.is_some()
     }
 
     fn send(&mut self, link: &mut dyn Link, to: NodeId, message: &Message) {
@@ -110,8 +114,8 @@ impl Node {
             Message::Question(question) if self.view.catalog.is_some() => {
                 self.probes.push(self.table.pace.real(), from, &question)
             }
-            // Numbers begin again at each start, so findings and answers for an earlier start of
-            // this host are dropped.
+            // Checks and requests are numbered from 1 after each restart, so replies that carry the
+            // id of an earlier start of this host are dropped.
             Message::Findings((start, number), findings) if start == self.peers.start => {
                 self.checks
                     .handle_findings(self.table.pace.real(), number, findings);
@@ -152,6 +156,7 @@ impl Node {
             let interval = self.setup.settings.heartbeat_interval.into();
             self.peers.handle_timeout(self.now);
 
+            // Adjust the speed of the groups' clock to the number of replicas that are awake.
             let counts = &self.table.counts;
             let pace = &mut self.table.pace;
             let is_heard = |host| self.peers.reachable().any(|peer| peer == host);
@@ -214,6 +219,8 @@ impl Node {
             let disk = own_disk.or(peers.empty_disk(*id))?;
             Some((id.value(), (address.clone(), disk)))
         };
+
+        // This is `None` until every initial host has reported a directory without a cluster.
         let genesis: Option<Genesis> = setup.listed.iter().map(describe_host).collect();
         if let Some(genesis) = genesis {
             // The cluster id is never zero, which in a packet means "no cluster".
@@ -308,7 +315,7 @@ impl Node {
         self.requests.push(command, reply, deadline);
     }
 
-    /// The next command that the host itself has for the catalog. In order of priority, it
+    /// Returns the next command that the host itself has for the catalog. In order of priority, it
     /// registers the host's directory, lets a removed replica rejoin, or reports the progress of
     /// groups.
     fn own_command(&mut self) -> Option<Command> {
@@ -335,7 +342,7 @@ impl Node {
 
         // Progress that does not fit into this report is dropped. Its group produces it again until
         // it has settled.
-        let is_news = |(id, (epoch, progress)): &(u32, (u64, Progress))| {
+        let changes_catalog = |(id, (epoch, progress)): &(u32, (u64, Progress))| {
             catalog
                 .groups
                 .get(id)
@@ -343,15 +350,18 @@ impl Node {
         };
         let bytes_max = self.setup.catalog_settings().command_bytes_max;
         let groups_max = REPORTS_MAX.min(bytes_max / REPORT_BYTES_MAX);
-        let news = mem::take(&mut self.progress).into_iter().filter(is_news);
-        let news: Vec<_> = news
+        let reports = mem::take(&mut self.progress)
+            .into_iter()
+            .filter(changes_catalog);
+        let reports: Vec<_> = reports
             .take(groups_max)
             .map(|(id, (epoch, progress))| (id, epoch, progress))
             .collect();
-        (!news.is_empty()).then_some(Command::Report(news))
+        (!reports.is_empty()).then_some(Command::Report(reports))
     }
 
-    /// Passes the updates and answers of the catalog's replica on, and sends the waiting requests.
+    /// Passes the updates of the catalog's replica to this host's copy, and its answers to the
+    /// requesting hosts. Then sends the waiting requests.
     pub(super) fn answer_requests(&mut self, link: &mut dyn Link) {
         for update in mem::take(&mut *lock(&self.feed)) {
             self.view.receive(update);
@@ -375,32 +385,33 @@ impl Node {
         }
     }
 
-    /// The next request that has not been sent yet, with its number.
+    /// Returns the next request that has not been sent yet, with its number.
     fn poll_request(&mut self) -> Option<(u64, Command)> {
-        let again = self.table.pace.real().saturating_add(self.request_pause());
+        let resend_at = self.table.pace.real().saturating_add(self.request_pause());
         let reads_plans = |host| {
             let host = NodeId::new(host);
             host == self.setup.id || self.peers.reads_plans(host)
         };
         let catalog = self.view.catalog.as_ref()?;
-        self.requests.poll_unsent(catalog, reads_plans, again)
+        self.requests.poll_unsent(catalog, reads_plans, resend_at)
     }
 
-    /// Proposes a request at this host's replica of the catalog if that is a member and knows a
-    /// leader. Otherwise sends it to a random other member that is up, if there is one.
+    /// Proposes a request at this host's replica of the catalog, if that replica is a member
+    /// (`is_seated`) and knows a leader. Otherwise sends it to a random other member that is up, if
+    /// there is one.
     fn send_request(&mut self, number: u64, command: Command, link: &mut dyn Link) {
         let me = self.setup.id;
         let start = self.peers.start;
-        let own = self.table.of_group(CATALOG);
-        let own = own.and_then(|(_, entry)| entry.replica.as_ref()?.raft());
+        let local = self.table.of_group(CATALOG);
+        let local = local.and_then(|(_, entry)| entry.replica.as_ref()?.raft());
 
         let catalog = self.view.catalog.as_ref();
         let group = catalog.and_then(|catalog| catalog.groups.get(&CATALOG));
         let members = group.into_iter().flat_map(|group| group.hosts());
         let others: Vec<NodeId> = members.filter(|host| self.peers.is_up(*host)).collect();
-        let draw = self.random.next_u64().checked_rem(others.len() as u64);
-        match draw.and_then(|at| others.get(usize::try_from(at).ok()?)) {
-            Some(to) if !own.is_some_and(|raft| raft.is_seated() && raft.leader().is_some()) => {
+        let random_index = self.random.next_u64().checked_rem(others.len() as u64);
+        match random_index.and_then(|index| others.get(usize::try_from(index).ok()?)) {
+            Some(to) if !local.is_some_and(|raft| raft.is_seated() && raft.leader().is_some()) => {
                 self.send(link, *to, &Message::Request(start, number, command));
             }
             Some(_) | None => self.requests.propose(me, start, number, &command),

@@ -1,7 +1,8 @@
-//! Rations the *fetches*: the jobs that read old entries or snapshots for a member that catches up.
+//! Limits the *fetches*: the jobs that read old entries or snapshots for a member that catches up.
 //!
-//! The limits are for each receiving host. Its members catch up in turns, and leave room on the
-//! link for the other groups.
+//! When a host returns, many of its members lag at once. So the event loop queues fetches by
+//! receiving host, and runs only a few at a time. The members then catch up one after another, and
+//! leave room on the link for the other groups.
 
 use std::collections::VecDeque;
 
@@ -21,8 +22,9 @@ const FETCH_BACKLOG_BYTES_MAX: usize = 512 << 10;
 /// The fetches for one other host.
 #[derive(Default)]
 pub(super) struct Fetches {
-    /// Each job with the slot number of its replica.
+    /// The jobs that have not begun, each with the slot number that identifies its replica.
     pub(super) waiting: VecDeque<(u32, Job)>,
+    /// How many fetches have been passed to a thread pool, and have not returned.
     pub(super) running: usize,
 }
 
@@ -49,7 +51,7 @@ impl Node {
     }
 }
 
-/// The host for which a job reads, if the job is a fetch.
+/// Returns the host for which a job reads, if the job is a fetch.
 pub(super) fn fetched_for(job: &Job) -> Option<NodeId> {
     match &job.work {
         Work::Fetch(fetcher) => fetcher.task.as_ref().map(|task| task.to()),

@@ -1,5 +1,8 @@
-//! Runs a host's [checks](crate::server::host::checks) and probes, and logs a summary of its
-//! groups.
+//! Connects a host's event loop to its health checks, and logs a summary of its groups.
+//!
+//! A [check](crate::server::host::checks) is a call, such as `ok_to_stop`, that asks whether all
+//! groups keep their majority without one host. A [probe](crate::server::host::probes) is the
+//! answering side: it asks one group that this host leads.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -11,6 +14,7 @@ use crate::server::host::checks::{Action, Purpose, ReviewContext};
 use crate::server::host::links::Message;
 use crate::server::prelude::*;
 
+/// The shortest time between two summaries in the log.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The periodic log line about the host's groups.
@@ -22,6 +26,7 @@ pub(super) struct Summary {
 }
 
 impl Node {
+    /// Begins to check whether the groups can do without `host`. The result goes to `reply`.
     pub(super) fn begin_check(
         &mut self,
         host: u64,
@@ -37,7 +42,7 @@ impl Node {
 
     /// Advances the checks that were called at this host.
     pub(super) fn review_checks(&mut self, link: &mut dyn Link) {
-        let is_recent = |host| {
+        let answers_questions = |host| {
             let host = NodeId::new(host);
             host == self.setup.id || self.peers.reads_plans(host)
         };
@@ -46,13 +51,14 @@ impl Node {
             now: self.table.pace.real(),
             pause: self.request_pause(),
             start: self.peers.start,
-            is_recent: &is_recent,
+            answers_questions: &answers_questions,
         };
         for action in self.checks.review(&context) {
             self.carry_out(action, link);
         }
     }
 
+    /// Performs the I/O that a check has asked for.
     fn carry_out(&mut self, action: Action, link: &mut dyn Link) {
         match action {
             Action::Request(command, reply, deadline) => {
@@ -69,7 +75,8 @@ impl Node {
             return;
         };
         let timeout = self.request_pause().saturating_mul(3);
-        // The releases that can decode plans also answer questions.
+        // Heartbeats have no flag for answering questions, but the releases that set the flag
+        // `reads_plans` all do.
         let can_answer = |host| self.peers.reads_plans(host);
         let finished = self
             .probes
@@ -79,8 +86,8 @@ impl Node {
         }
     }
 
-    /// Logs a summary of the groups. It stands in for their routine events, which are logged only
-    /// at the level `DEBUG`.
+    /// Logs a summary of the groups. It makes up for their routine events, which are logged only at
+    /// the level `DEBUG`.
     pub(super) fn log_summary(&mut self) {
         let Some(catalog) = &self.view.catalog else {
             return;

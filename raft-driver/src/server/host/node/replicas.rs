@@ -2,6 +2,9 @@
 //!
 //! Opening a replica and dropping its state may block and run the application's code, so tasks do
 //! both.
+//!
+//! The [catalog](crate::server::host::catalog) assigns each replica a *slot*, whose number names
+//! its stream of journal records and its files. In this file, `id` is the id of a group.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -31,13 +34,14 @@ use crate::server::{Handle, Stop};
 
 /// The size of a group's own queue of calls, which it can use however full the host's queue is.
 const OWN_QUEUE_BYTES: usize = 16 << 10;
+/// The size of that queue for the catalog's group.
 const CATALOG_QUEUE_BYTES: usize = 4 << 20;
 
 /// Creates a replica's state machine, and returns it with its snapshot format.
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
 
-/// The text of an error, with the real file names of the snapshots that it mentions. A replica
-/// knows them without the prefix that they have in the host's directory.
+/// Returns the text of an error, with the real file names of the snapshots that it mentions. A
+/// replica knows them without the prefix that they have in the host's directory.
 fn with_paths(error: &io::Error, slot: u32) -> String {
     error
         .to_string()
@@ -46,7 +50,7 @@ fn with_paths(error: &io::Error, slot: u32) -> String {
 
 impl Node {
     /// Refuses the directory of another host, whose replicas this one would remove. Usually the
-    /// file `identity` does that, but it may be lost.
+    /// file `identity` already prevents that mistake, but the file may be lost.
     pub(super) fn check_owner(&self) -> Result<(), node_io::Error> {
         let mut hosts = self.view.catalog.iter().flat_map(|catalog| &catalog.hosts);
         match hosts.find(|(_, host)| host.disk == Some(self.view.disk)) {
@@ -62,11 +66,11 @@ impl Node {
     /// table, such as those that a crash has left behind.
     fn sweep(&mut self) {
         let streams = self.journal.iter().flat_map(|journal| journal.stream_ids());
-        let mut left: BTreeSet<u32> = streams.chain(self.files.slots()).collect();
-        left.extend(self.setup.slots_with_directories());
-        left.retain(|slot| *slot != view::STREAM && !self.table.entries.contains_key(slot));
+        let mut leftovers: BTreeSet<u32> = streams.chain(self.files.slots()).collect();
+        leftovers.extend(self.setup.slots_with_directories());
+        leftovers.retain(|slot| *slot != view::STREAM && !self.table.entries.contains_key(slot));
 
-        for slot in left {
+        for slot in leftovers {
             let files = self.files.clone();
             let setup = Arc::clone(&self.setup);
             self.commit.closed.push(slot);
@@ -87,9 +91,9 @@ impl Node {
         // catalog may also give this one its old slots back, so nothing is opened or removed. A
         // host that is not listed at all has no slots, and removes its replicas.
         let is_unlisted = catalog.is_some_and(|catalog| !catalog.hosts.contains_key(&me));
-        let is_in_step = is_unlisted || self.view.catalog_if_listed(me).is_some();
-        let was_in_step = mem::replace(&mut self.is_in_step, is_in_step);
-        match (was_in_step, is_in_step) {
+        let follows_catalog = is_unlisted || self.view.catalog_if_listed(me).is_some();
+        let followed_catalog = mem::replace(&mut self.follows_catalog, follows_catalog);
+        match (followed_catalog, follows_catalog) {
             (_, false) => {}
             (true, true) => self.reconcile(changed),
             (false, true) => {
@@ -130,8 +134,9 @@ impl Node {
             let slot = slot.map(|slot| slot.number);
             match (self.table.slots.get(&id).copied(), slot.zip(group.as_ref())) {
                 (Some(old), Some((new, _))) if old == new => {
-                    // The replica keeps its slot. Steer it at once: the catalog may now show that
-                    // it belongs to a second Raft group, and then it must not take another call.
+                    // The replica keeps its slot. Compare it with the catalog at once: the catalog
+                    // may now show that it belongs to a second Raft group, and then it must not
+                    // take another call.
                     if let Some(entry) = self.table.entries.get_mut(&old) {
                         entry.next_steering = self.now;
                     }
@@ -176,8 +181,8 @@ impl Node {
         }
     }
 
-    /// The constructor of a replica's state machine: the initial catalog, or a state of the group's
-    /// kind.
+    /// Returns the constructor of a replica's state machine: the initial catalog, or a state of the
+    /// group's kind.
     fn state_of(&self, id: u32, slot: u32, group: &Group) -> MakeState {
         if let Some(catalog) = self.view.catalog.as_ref().filter(|_| id == CATALOG) {
             let initial = Catalog::new(catalog.cluster, catalog.genesis.clone());
@@ -210,6 +215,7 @@ impl Node {
             return;
         };
 
+        // Create the replica's mailbox.
         let (settings, queue_bytes) = match id {
             CATALOG => (self.setup.catalog_settings(), CATALOG_QUEUE_BYTES),
             _ => (self.setup.settings.clone(), OWN_QUEUE_BYTES),
@@ -233,8 +239,9 @@ impl Node {
             self.requests.catalog = Some(Handle::new(running, &settings));
         }
 
-        // A replica bootstraps its group only if its sole seed node is itself. So a founder without
-        // records lists itself, and every other replica lists the other hosts.
+        // A replica bootstraps its group only if its sole seed node is itself. So the founder (the
+        // slot that may bootstrap) lists itself if it has no records, and every other replica lists
+        // the other hosts.
         let is_founder = group.founder == Some(slot) && !self.setup.is_offline;
         let bootstraps = is_founder && stream.numbers().is_empty();
         let seeds = group.hosts().filter(|host| (*host == me) == bootstraps);
@@ -246,7 +253,7 @@ impl Node {
             None => StartMode::Seeds,
         };
 
-        let state = self.state_of(id, slot, group);
+        let make_state = self.state_of(id, slot, group);
         let storage = self.files.of(slot);
         let frame_bytes = Self::frame_bytes(&self.setup);
         let seed = self.random.next_u64();
@@ -254,8 +261,8 @@ impl Node {
         let is_real_time = self.setup.directory.is_some();
         let preferred_leader = group.staying().next().filter(|_| group.is_settled);
         let open = move || {
-            let open = || {
-                let (app, format) = state()?;
+            let try_open = || {
+                let (app, format) = make_state()?;
                 let parts = Parts {
                     id: me,
                     settings,
@@ -267,7 +274,7 @@ impl Node {
                 };
                 Hosted::open(parts, (stream.clone(), &storage), shared, (slot, seed))
             };
-            let mut opened = open().map_err(|error| match error.kind() {
+            let mut opened = try_open().map_err(|error| match error.kind() {
                 kind @ (ErrorKind::InvalidData | ErrorKind::Unsupported) => {
                     io::Error::new(kind, with_paths(&error, slot))
                 }
@@ -360,15 +367,15 @@ impl Node {
             return Ok(());
         };
 
-        // The journal is shared, so the lost writes also had votes and entries of other groups,
-        // which may never notice.
+        // The replica has lost acknowledged writes. The journal is shared, so those writes also had
+        // votes and entries of other groups, which may never notice.
         if entry.stop == Some(Stop::Amnesia) {
             self.files.note_amnesia();
             return Err(Stop::Amnesia);
         }
 
         if let Some(stop) = entry.stop.as_ref().filter(|stop| **stop != Stop::Gone) {
-            // Tell the other hosts, whose quiet members would go on trusting a stopped leader.
+            // Tell the other hosts, whose quiescent members would go on trusting a stopped leader.
             self.peers.note_stopped(self.now, entry.group);
             if *stop == Stop::Removed {
                 self.removed.push((entry.group, slot));
@@ -379,7 +386,7 @@ impl Node {
             let group = catalog.and_then(|catalog| catalog.groups.get(&entry.group));
             if let Some(group) = group
                 && !group.is_formed()
-                && self.closing.is_none()
+                && self.shutdown_deadline.is_none()
             {
                 self.requests.fail(Some(&group.name), stop);
             }
@@ -439,7 +446,8 @@ impl Node {
         };
         let mut logs: Vec<(u64, u32)> = entries.iter().filter_map(sheddable).collect();
         let total: u64 = logs.iter().map(|(bytes, _)| bytes).sum();
-        // A snapshot costs several syncs and a block, which a shorter log is not worth.
+        // A snapshot costs several syncs and a disk block, so skip the logs below 4 KiB or below
+        // half of a fair share of the limit.
         let bytes_min = (bytes_max / 2 / (entries.len() as u64 + 1)).max(4 << 10);
         logs.retain(|(bytes, _)| *bytes >= bytes_min);
         logs.sort_unstable();

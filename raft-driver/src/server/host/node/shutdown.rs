@@ -1,5 +1,8 @@
 //! Stops a host: first its replicas, if the shutdown is graceful, then its calls, and last its
 //! journal and its states.
+//!
+//! A graceful shutdown runs inside the event loop, in `advance_shutdown`. Once the loop has ended,
+//! for whatever reason, the runtime calls `halt`, waits for its thread pools, and calls `finish`.
 
 use std::mem;
 
@@ -16,19 +19,24 @@ impl Node {
     /// node would. Returns [`Stop::Shutdown`] once all have stopped, or the time is up.
     pub(super) fn advance_shutdown(&mut self) -> Result<(), Stop> {
         let real = self.table.pace.real();
-        match self.closing {
+        match self.shutdown_deadline {
+            // A shutdown has just been requested.
             None if self.board.lifecycle.is_closed() => {
                 for entry in self.table.entries.values() {
                     entry.shared.post(shared::Mail::Shutdown);
                 }
-                let time = Duration::from(self.setup.settings.election_timeout_min);
-                self.closing = Some(real.saturating_add(time.saturating_mul(3)));
+
+                // A replica needs up to one election timeout for its calls, and one to transfer
+                // leadership. The third is a margin.
+                let election_min = Duration::from(self.setup.settings.election_timeout_min);
+                self.shutdown_deadline = Some(real.saturating_add(election_min.saturating_mul(3)));
                 // Tell the other hosts at once that this one is unfit to lead.
                 self.timers.heartbeat = self.now;
                 Ok(())
             }
             Some(until) if real >= until => Err(Stop::Shutdown),
-            // `running` does not count the catalog's replica.
+            // The application's replicas have stopped. `running` does not count the replica of the
+            // catalog, the host's internal group, so check it separately.
             Some(_) if self.table.counts.running == 0 => match self.table.of_group(CATALOG) {
                 Some((_, entry)) if entry.replica.is_some() => Ok(()),
                 Some(_) | None => Err(Stop::Shutdown),
@@ -69,6 +77,7 @@ impl Node {
             }
         }
 
+        // Mark the journal as cleanly closed only after a graceful shutdown.
         if let (Some(mut journal), Some(Stop::Shutdown)) =
             (self.journal.take(), self.board.lifecycle.stop())
             && let Err(error) = journal.close()

@@ -1,4 +1,9 @@
-//! The part of a member's status that its host adds up over all groups.
+//! The part of a member's status that its host adds up over all groups, for the host's own status
+//! and metrics (`host/counts.rs`).
+//!
+//! An idle group on a host is *quiescent*: its members send no heartbeats, and no status summaries
+//! to each other. So this module also decides when a group must stay awake to keep its health
+//! known.
 
 use node_io::health::Gauges;
 
@@ -7,6 +12,7 @@ use crate::server::Status;
 use crate::server::replica::membership::voters;
 use crate::server::replica::soundness::is_sound;
 
+/// One replica's readiness, alarms and view of its group's health.
 #[derive(Clone, Copy, PartialEq, Default)]
 pub(crate) struct Condition {
     pub(crate) is_ready: bool,
@@ -15,14 +21,15 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
+    /// Extracts the condition from a member's status.
     pub(in crate::server::replica) fn of(status: &Status) -> Self {
         let mut health = status.health.gauges(status.id);
         // A quiescent follower gets no updates, so it leaves the group's health to its leader.
         if !status.is_leader() {
             health.can_commit = status.leader.is_some();
         }
-        // A group of one or two tolerates no failure. It would always be the worst, and hide the
-        // others.
+        // A group of one or two tolerates no failure. The host reports the lowest tolerance of all
+        // groups, so such a group would hide the others.
         if !status.is_leader() || status.members.len() <= 2 {
             health.failure_tolerance = None;
         }
@@ -39,16 +46,16 @@ impl Hosted {
         self.replica.report.condition
     }
 
-    /// Whether the replica waits for a summary: for a health probe, or as the leader of a voter
-    /// that responds but is not known to be ready. The group must then stay awake, because a
-    /// quiescent member does not repeat a lost summary.
+    /// Whether the replica waits for another member's status summary: for an `ok_to_stop` call, or
+    /// as the leader of a voter that responds but is not known to be ready. The group must then
+    /// stay awake, because a quiescent member does not repeat a lost summary.
     pub(super) fn must_stay_awake(&self) -> bool {
         let env = &self.replica.env;
         let Some(raft) = self.raft() else {
             return false;
         };
         let mut others = voters(raft).filter(|node| *node != raft.identity().node);
-        let is_in_doubt = |node| env.is_heard(raft, node) && !is_sound(env, raft, node);
-        !self.replica.probes.is_empty() || (raft.is_leader() && others.any(is_in_doubt))
+        let is_not_known_ready = |node| env.is_heard(raft, node) && !is_sound(env, raft, node);
+        !self.replica.probes.is_empty() || (raft.is_leader() && others.any(is_not_known_ready))
     }
 }

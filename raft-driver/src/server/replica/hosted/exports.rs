@@ -1,15 +1,17 @@
 //! Limits how many groups of a host make an *export* at a time: a snapshot for a member that
 //! catches up.
 //!
-//! An export freezes a state in memory, and doubles the size of a state on disk until a checkpoint
-//! has replaced it. When a host's disk is replaced, all groups need one at once.
+//! An export freezes a state in memory, and for a state that has its own storage it writes a second
+//! copy to the disk. That copy stays until a *checkpoint*, a snapshot without the state, has
+//! replaced it. When a host's disk is replaced, all groups need an export at once.
 
 use clocks::{Duration, Instant};
 
 use crate::server::replica::Replica;
 use crate::server::shared::CATALOG_NAME;
 
-/// The limit of active exports. The catalog's group may exceed it.
+/// The most active exports on one host. The group of the catalog (the cluster's table of hosts and
+/// groups) may exceed it.
 const EXPORTS_MAX: usize = 4;
 /// An export without progress for this long no longer counts as active, so another can begin.
 const STALL_TIME: Duration = Duration::from_secs(10);
@@ -32,6 +34,7 @@ impl Exports {
 /// The state of one group's export.
 #[derive(Default)]
 pub(super) enum Export {
+    /// The group makes no export, or waits for its turn.
     #[default]
     None,
     /// The export's progress, and when that last changed. The progress is whether the state is
@@ -42,8 +45,9 @@ pub(super) enum Export {
 }
 
 impl Export {
-    /// Starts, stalls or ends this group's export, and tells its store whether it may make one.
-    pub(super) fn review(&mut self, replica: &mut Replica, all: &mut Exports) {
+    /// Starts, stalls or ends this group's export, and tells the replica's store whether it may
+    /// make one. `host_exports` has the counts for the whole host.
+    pub(super) fn review(&mut self, replica: &mut Replica, host_exports: &mut Exports) {
         let store = &replica.store;
         let env = &replica.env;
         let progress = (store.is_writing(), replica.outgoing.acknowledged_bytes());
@@ -54,29 +58,30 @@ impl Export {
                 .is_some_and(|hosting| hosting.group == CATALOG_NAME)
         };
 
-        // A stalled export still takes its space, so each one lengthens the timeout. Otherwise a
-        // receiver that hangs would soon have doubled every state on this host.
+        // A stalled export still takes its space, so the timeout grows quadratically with their
+        // number. Otherwise a receiver that hangs would soon have doubled every state on this host.
         let timeout = if store.is_writing() {
             WRITING_TIME_MAX
         } else {
             STALL_TIME
         };
-        let timeout = timeout.saturating_mul((all.stalled + 1).saturating_pow(2));
+        let timeout = timeout.saturating_mul((host_exports.stalled + 1).saturating_pow(2));
 
         match *self {
-            _ if !store.is_exporting() => self.end(all),
+            _ if !store.is_exporting() => self.end(host_exports),
             Export::None
-                if store.is_snapshot_wanted && (all.active < EXPORTS_MAX || is_catalog()) =>
+                if store.is_snapshot_wanted
+                    && (host_exports.active < EXPORTS_MAX || is_catalog()) =>
             {
-                all.active += 1;
+                host_exports.active += 1;
                 *self = Export::Active(progress, env.now);
             }
             Export::Active(before, _) if before != progress => {
                 *self = Export::Active(progress, env.now)
             }
             Export::Active(_, since) if env.since(since) > timeout => {
-                all.active -= 1;
-                all.stalled += 1;
+                host_exports.active -= 1;
+                host_exports.stalled += 1;
                 *self = Export::Stalled;
             }
             Export::None | Export::Active(..) | Export::Stalled => {}
@@ -84,11 +89,12 @@ impl Export {
         replica.store.may_export = !matches!(self, Export::None);
     }
 
-    pub(super) fn end(&mut self, all: &mut Exports) {
+    /// Ends this group's export, if any, and removes it from the host's counts.
+    pub(super) fn end(&mut self, host_exports: &mut Exports) {
         match std::mem::take(self) {
             Export::None => {}
-            Export::Active(..) => all.active -= 1,
-            Export::Stalled => all.stalled -= 1,
+            Export::Active(..) => host_exports.active -= 1,
+            Export::Stalled => host_exports.stalled -= 1,
         }
     }
 }

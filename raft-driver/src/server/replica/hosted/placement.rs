@@ -1,10 +1,13 @@
 //! Brings the group's members and its leadership in line with its *placement*: the hosts that the
-//! catalog assigns to it.
+//! [catalog](crate::server::host::catalog) assigns to it. The host calls `steer` before the
+//! replica's turns.
 //!
-//! Each placement has an *epoch*, and is carried out in two revisions of the list of members. The
-//! *wide* revision still includes the members that leave. The *narrow* one drops them, once the
-//! others have caught up. The list ignores an earlier revision, so a leader whose host has an old
-//! catalog cannot bring back a member that has deleted its replica.
+//! Each placement has an *epoch*, and is carried out in two revisions of the group's replicated
+//! list of members, which Raft's configuration follows. The *wide* revision, `2 * epoch`, still
+//! includes the members that leave. The *narrow* one, `2 * epoch + 1`, drops them once the others
+//! have caught up. The group is *settled* when all members of the placement vote, and no others are
+//! left. The list ignores an earlier revision, so a leader whose host has an old catalog cannot
+//! bring back a member that has deleted its replica.
 //!
 //! Raft identifies a member by its incarnation, and the catalog by a number called its *slot*. A
 //! member may still be the incarnation of an earlier slot, which its host is about to delete. So
@@ -27,7 +30,8 @@ use crate::server::replica::membership::is_settled;
 use crate::server::replica::soundness::Placement;
 use crate::server::roster::Change;
 
-/// The first byte of a claim. Only the firmware `runner` uses it for another message.
+/// The first byte of a claim. The firmware driver, `runner`, uses the same byte for another
+/// message, but never runs on a host.
 const CLAIM: u8 = 12;
 
 /// A leader's report to the catalog: a majority of the placement are voters, the hosts of the
@@ -54,6 +58,7 @@ pub(super) struct Steering {
     next_transfer: Instant,
     /// The slots that the other members have claimed.
     claims: Vec<(Identity, u32)>,
+    /// When a follower next sends its claim.
     next_claim: Instant,
     /// Whether the group has not settled, so that its progress may have to be reported again.
     pub(super) is_busy: bool,
@@ -99,8 +104,9 @@ impl Hosted {
         }
     }
 
-    /// Tells the pending health probes which members the catalog has. Only a leader gets claims, so
-    /// a follower doubts every member that has a new slot.
+    /// Tells the open `ok_to_stop` calls (probes) which voters the catalog wants, and which members
+    /// are *doubtful*: not known to hold their current slot. Only a leader gets claims, so a
+    /// follower doubts every other member that has a new slot.
     fn place_probes(&mut self, group: &Group) {
         let steering = &self.steering;
         let replica = &mut self.replica;
@@ -128,8 +134,9 @@ impl Hosted {
         }
     }
 
-    /// Takes the next step towards the placement in `group`. Call it before a turn. Returns
-    /// progress that the catalog may not have yet.
+    /// Takes the next step towards the placement in `group`. Call it before a turn. `is_down` says
+    /// whether a host is down. Returns the progress to report to the catalog, if this is the leader
+    /// and the narrow revision is in force.
     pub(crate) fn steer(
         &mut self,
         now: Instant,
@@ -148,12 +155,12 @@ impl Hosted {
         // An old directory can get its slot back after the group has replaced its incarnation. So a
         // follower with a new slot asks for admission while its reads do not succeed.
         let replica = &mut self.replica;
-        let own = self.steering.slot;
+        let own_slot = self.steering.slot;
         replica.membership.is_in_doubt = !leads
             && group
                 .slots
                 .iter()
-                .any(|slot| slot.number == own && slot.is_new)
+                .any(|slot| slot.number == own_slot && slot.is_new)
             && replica.reads.is_behind(&replica.env);
 
         // A bootstrap node whose directory was rolled back may have created a second group. Only
@@ -161,11 +168,13 @@ impl Hosted {
         if group.formed_as.is_some_and(|recorded| recorded != id) {
             return Err(Stop::Removed);
         }
+
+        // A settled group only needs the right leader.
         if group.is_settled {
             self.steering.claims = Vec::new();
             if leads {
-                self.prepare(now);
-                self.balance(group, is_down)?;
+                self.advance_clock(now);
+                self.transfer_to_preferred(group, is_down)?;
             }
             return Ok(None);
         }
@@ -185,6 +194,8 @@ impl Hosted {
         let Some(list) = replica.membership.current_list(raft) else {
             return Ok(None);
         };
+
+        // When the list has a new revision, note an index that includes its entry.
         if steering.revision.0 != list.revision {
             steering.revision = (list.revision, raft.delivered());
         }
@@ -193,7 +204,7 @@ impl Hosted {
 
         // A slot counts if its host's member is a voter, has claimed this very slot, and has the
         // current revision in its log.
-        let votes = |slot: &ReplicaSlot| {
+        let is_counted = |slot: &ReplicaSlot| {
             let node = NodeId::new(slot.host);
             let holds_slot = |member: raft_core::Seat| {
                 if node == me {
@@ -217,19 +228,21 @@ impl Hosted {
                 .iter()
                 .filter(move |slot| slot.is_leaving == is_leaving)
         };
-        let absent = || slots(false).filter(|slot| !votes(slot));
+        let missing = || slots(false).filter(|slot| !is_counted(slot));
         let is_host_down = |slot: &ReplicaSlot| is_down(NodeId::new(slot.host));
 
-        // This is enough to go on: no change is in flight, a majority of the staying slots count,
-        // and the hosts of the rest are down.
-        let is_enough =
-            is_settled(raft) && 2 * absent().count() < hosts.len() && absent().all(is_host_down);
-        // A leaving member is not dropped in favour of a new one that is down, unless it is down
-        // too and takes the room of a better one.
-        let may_narrow = is_enough
-            && (absent().all(|slot| !slot.is_new)
+        // The group may take the next step if no configuration change is in flight, a majority of
+        // the staying slots count, and the hosts of the rest are down.
+        let can_proceed =
+            is_settled(raft) && 2 * missing().count() < hosts.len() && missing().all(is_host_down);
+        // Leaving members are not dropped in favour of a new member that is down. The exception is
+        // a group with no room for another slot, whose leaving members are all down too: they only
+        // block a better replacement.
+        let may_narrow = can_proceed
+            && (missing().all(|slot| !slot.is_new)
                 || (group.is_full() && slots(true).all(is_host_down)));
 
+        // Choose the next revision to propose. If none is due, report the progress instead.
         let wide = 2 * group.epoch;
         let narrow = wide + 1;
         let (revision, hosts) = match revision {
@@ -239,7 +252,7 @@ impl Hosted {
             _ if revision == wide && may_narrow && hosts.contains(&me) => (narrow, hosts),
             // This leader is leaving. Its successor proposes the narrow revision.
             _ if revision == wide && may_narrow => {
-                self.balance(group, is_down)?;
+                self.transfer_to_preferred(group, is_down)?;
                 return Ok(None);
             }
             _ => {
@@ -247,13 +260,14 @@ impl Hosted {
                     && raft
                         .members()
                         .all(|member| hosts.contains(&member.identity.node));
-                return Ok((is_narrow && is_enough).then(|| Progress {
+                return Ok((is_narrow && can_proceed).then(|| Progress {
                     group: id,
-                    is_settled: absent().next().is_none(),
+                    is_settled: missing().next().is_none(),
                 }));
             }
         };
 
+        // Propose the revision, unless a proposal is still in flight.
         if steering
             .proposal
             .as_ref()
@@ -268,7 +282,11 @@ impl Hosted {
 
     /// Transfers leadership to the first member of the placement that is ready and caught up, and
     /// keeps the group awake until then.
-    fn balance(&mut self, group: &Group, is_down: &dyn Fn(NodeId) -> bool) -> Result<(), Stop> {
+    fn transfer_to_preferred(
+        &mut self,
+        group: &Group,
+        is_down: &dyn Fn(NodeId) -> bool,
+    ) -> Result<(), Stop> {
         let env = &self.replica.env;
         let Some(raft) = self.replica.machine.raft_mut() else {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Sizes a replica's log window within the memory budget of its host.
+//! Sizes a replica's *log window*, the buffer that holds its newest entries, within the memory
+//! budget that all replicas of its host share.
 //!
 //! A window begins at 8 KiB, grows on demand, and shrinks when its group is idle or memory is
 //! short. Uncommitted entries cannot leave a window, so a budget could deadlock. Two rules prevent
@@ -9,9 +10,9 @@
 //! - One leader at a time may exceed the budget by one command, until that command is committed.
 //!
 //! Forwarded commands and snapshot chunks wait in queues outside the windows, which get an extra
-//! eighth of the budget. A queue may take only as much of that as it leaves free, so queues that
-//! are stuck never take all. An empty queue always accepts a message, and the senders repeat
-//! dropped ones.
+//! eighth of the budget. A queue may grow only to the size of the part of that eighth that is still
+//! free, so queues that are stuck never use it up. An empty queue always accepts a message, and the
+//! senders repeat dropped messages.
 
 use std::any::Any;
 use std::mem;
@@ -24,6 +25,7 @@ use crate::server::prelude::*;
 use crate::server::replica::Replica;
 use crate::server::replica::env::Env;
 
+/// The smallest window, which does not count against the budget.
 const BYTES_MIN: usize = 8 << 10;
 /// Up to this size, a window also grows merely to be compacted less often.
 const BUSY_BYTES_MAX: usize = 1 << 20;
@@ -71,8 +73,9 @@ pub(super) struct Window {
     queued_bytes: usize,
     /// Whether the protocol has been told `bytes_max`, which the first resize does.
     is_announced: bool,
-    /// The longest input since the window was last empty. The entries are kept in a ring buffer,
-    /// and this bounds the gap in it.
+    /// The size in bytes of the longest frame or batch of commands since the window was last empty.
+    /// The entries are kept in a ring buffer, and this bounds the space that is wasted where it
+    /// wraps around.
     longest: usize,
     /// The last index of the log, and when it was first seen.
     last: (LogIndex, Instant),
@@ -105,7 +108,7 @@ impl Window {
         budget.used_bytes += self.bytes - BYTES_MIN;
     }
 
-    /// Gives back all that the replica has taken from the budget.
+    /// Returns the replica's whole share to the budget.
     pub(super) fn leave(&mut self, budget: &mut Budget) {
         budget.used_bytes -= self.bytes - BYTES_MIN;
         budget.borrower.take_if(|(slot, _)| *slot == self.slot);
@@ -124,15 +127,16 @@ impl Window {
         self.bytes == BYTES_MIN
     }
 
-    /// Whether the log has not changed for a while.
+    /// Whether the log has not changed for an election timeout.
     pub(super) fn is_idle(&self, env: &Env) -> bool {
         env.since(self.last.1) >= env.election_min
     }
 
-    /// Doubles `bytes`, up to the maximum, until `added` bytes fit beside those that are `used`.
+    /// Returns the window size that holds `added` bytes beside the `used` ones. It doubles `bytes`
+    /// as often as needed, up to the maximum.
     fn size_for(&self, mut bytes: usize, used: usize, added: usize) -> usize {
         let needed = used + used.min(self.longest) + 2 * added + RESERVED_BYTES;
-        // The table of offsets takes an eighth.
+        // The window's table of entry offsets takes an eighth of it.
         while bytes / 8 * 7 < needed && bytes < self.bytes_max {
             bytes = self.bytes_max.min(2 * bytes);
         }
@@ -162,9 +166,11 @@ impl Window {
         replica.env.queued_bytes_max = limit.saturating_sub(budget.queued_bytes).max(1);
 
         if let Some(raft) = raft_of(&mut replica.machine) {
+            // A leader appends no entries from frames. Its window grows in `fit`.
             let added = if raft.is_leader() { 0 } else { len };
             let bytes = self.size_for(self.bytes, raft.log_bytes(), added);
-            self.resize(raft, if added == 0 { self.bytes } else { bytes }, budget);
+            let bytes = if added == 0 { self.bytes } else { bytes };
+            self.resize(raft, bytes, budget);
             self.longest = self.longest.max(added);
         }
     }
@@ -181,6 +187,7 @@ impl Window {
         let base = raft.base().index;
         let last = raft.last().index;
 
+        // Track when the log was last compacted, and when it last grew.
         let is_compacted_often = base != self.base.0 && env.since(self.base.1) < env.heartbeat;
         for (seen, index) in [(&mut self.base, base), (&mut self.last, last)] {
             if seen.0 != index {
@@ -209,6 +216,7 @@ impl Window {
             *slot == self.slot && (is_repaid(*index) || !raft.is_leader())
         });
 
+        // Plan for at most a quarter of the largest window, but always for the first command.
         let all_bytes = all_bytes.min(self.bytes_max / 4).max(first_bytes);
         // Leave room for one more command. Otherwise the window is compacted at once, and a new
         // member never counts as caught up.
@@ -217,9 +225,10 @@ impl Window {
             wanted = wanted.max(2 * self.bytes);
         }
 
-        let is_short = !budget.has_room(wanted - self.bytes);
+        // Take the wanted size, unless memory is short or the group is idle.
+        let is_over_budget = !budget.has_room(wanted - self.bytes);
         let mut bytes = wanted;
-        if is_short || (all_bytes == 0 && self.is_idle(env)) {
+        if is_over_budget || (all_bytes == 0 && self.is_idle(env)) {
             // Take only the room for the current entries and one command, and ask for a compaction
             // once all entries are delivered.
             let needed = self.size_for(BYTES_MIN, used, first_bytes);
@@ -244,13 +253,14 @@ impl Window {
     }
 }
 
-type Holder = crate::admission::Machine<
+/// The type of `Replica::machine`, which holds the consensus protocol.
+type MachineHolder = crate::admission::Machine<
     Box<crate::server::Machine>,
     Box<crate::server::Machine>,
     { crate::member::MEMBERS_MAX },
 >;
 
 /// Downcasts the protocol to Raft, the only one that a host runs.
-pub(super) fn raft_of(machine: &mut Holder) -> Option<&mut crate::Machine> {
+pub(super) fn raft_of(machine: &mut MachineHolder) -> Option<&mut crate::Machine> {
     (machine.raft_mut()? as &mut dyn Any).downcast_mut()
 }
