@@ -1,4 +1,7 @@
 //! Checks that each layer of the crate imports only from itself and from earlier layers.
+//!
+//! This is a test module. A *layer* is a top-level module; the crate's documentation lists them.
+//! The check is textual: it looks at the name after each `crate::` in the source files.
 
 use std::fs;
 use std::path::Path;

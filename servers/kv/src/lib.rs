@@ -1,9 +1,9 @@
 //! A replicated key-value server that speaks the Redis protocol.
 //!
-//! The nodes of a cluster replicate one map with Raft (`raft-core`) or Multi-Paxos (`paxos-core`).
-//! Clients connect as they would to a Redis Cluster. A write is acknowledged once a majority has it
-//! on disk and it has been applied. A read at the leader sees every write that was acknowledged
-//! before the read began. A write takes this path:
+//! The nodes of a cluster replicate one key-value *map* with Raft (`raft-core`) or Multi-Paxos
+//! (`paxos-core`). Clients connect as they would to a Redis Cluster. A write is acknowledged once a
+//! majority has it on disk and it has been applied. A read at the leader sees every write that was
+//! acknowledged before the read began. A write takes this path:
 //!
 //! ```text
 //! client ─▶ resp::decode ─▶ command ─▶ operation ─▶ replicated log ─▶ store ─▶ answer ─▶ client

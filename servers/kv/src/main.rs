@@ -1,4 +1,8 @@
 //! The `kv` command: bootstraps, runs, administers and tests groups of key-value servers.
+//!
+//! This file only sets up logging, and dispatches each subcommand to the `kv` library. `arguments`
+//! defines the command line. `kv storm` is a Jepsen-style test, which injects faults into real
+//! processes.
 
 #![forbid(unsafe_code)]
 
@@ -18,9 +22,11 @@ use kv::io::settings::{Changes, Timing};
 use kv::{chaos, replicate::setup, run::server, state::archive};
 
 fn main() -> ExitCode {
+    // Exit quietly when stdout is closed, as by `kv status | head`.
     proof_kit::pipe::end_with_reader();
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| refuse(&error));
+    let arguments = Arguments::try_parse().unwrap_or_else(|error| exit_with_usage(&error));
     if matches!(arguments.command, Command::Serve { .. }) {
+        // This may re-execute the process, so it comes before any other work.
         kv::base::allocator::pin_thresholds();
     }
 
@@ -32,8 +38,8 @@ fn main() -> ExitCode {
         )
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal() && !is_colourless)
-        // If the log cannot be written, as on a full disk, neither can a message about that, and
-        // trying would end the process.
+        // If the log cannot be written, as on a full disk, an error message cannot be written
+        // either, and the attempt would end the process.
         .log_internal_errors(false)
         .init();
 
@@ -47,7 +53,7 @@ fn main() -> ExitCode {
 }
 
 /// Exits with one of clap's messages, but without any password in it.
-fn refuse(error: &clap::Error) -> ! {
+fn exit_with_usage(error: &clap::Error) -> ! {
     let message = error.to_string();
     let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
     let hidden = arguments::hide_urls(&message, words);
@@ -58,6 +64,7 @@ fn refuse(error: &clap::Error) -> ! {
     std::process::exit(error.exit_code())
 }
 
+/// Runs a subcommand. The exit code is a failure if `kv demo` or `kv storm` has found a violation.
 fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Init {
@@ -125,6 +132,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             replace,
             to,
         } => {
+            // With `--to`, only save the node's data to a file.
             if let Some(path) = to {
                 println!("{}", recover::salvage(&dir, window_len, &path)?);
                 return Ok(ExitCode::SUCCESS);
@@ -183,8 +191,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 rate: Some(demo.rate).filter(|rate| *rate > 0),
             };
             let run = chaos::demo::run(&options);
-            let is_flawless = tokio::runtime::Runtime::new()?.block_on(run)?;
-            return Ok(if is_flawless {
+            let has_passed = tokio::runtime::Runtime::new()?.block_on(run)?;
+            return Ok(if has_passed {
                 ExitCode::SUCCESS
             } else {
                 ExitCode::FAILURE

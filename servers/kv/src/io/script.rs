@@ -7,13 +7,14 @@
 //!
 //! If scripts saw only the applied state, and many clients ran scripts on one key, nearly all of
 //! them would have to be retried. So a script sees the key-value map as it will be once the whole
-//! log is applied ([`Ahead`]), and its client is answered when that has happened.
+//! log is applied ([`Ahead`]), and its client is answered once those entries are applied.
+//! `run::serve::script` drives this for each request.
 //!
 //! # Bounds
 //! A run gets [`TIME_MAX`] of CPU time, [`MEMORY_BYTES_MAX`] of memory and [`WRITTEN_BYTES_MAX`] of
 //! writes. A script that needs more is aborted, and none of its writes take effect. It can call
 //! only the commands that read and change the map. Compilation counts towards the time, and all
-//! commands of a script share one [budget](crate::base::budget).
+//! commands of a script share one [budget](crate::base::budget) of work.
 //!
 //! # Submodules
 //! `ahead` and `attempt` execute a script's commands, and know nothing of Lua. `lua` sets up the
@@ -71,6 +72,7 @@ pub struct Scripts {
     bounds: Rc<Bounds>,
 }
 
+/// A compiled script in the cache.
 #[derive(Debug)]
 struct CachedScript {
     function: Function,
@@ -136,9 +138,9 @@ impl Scripts {
             Source::Digest(digest) => Ok(lowercase_digest(digest)),
         };
         let found = digest.and_then(|digest| {
-            let found = self.cache.get_key_value(&digest);
-            let found = found.zip(self.interpreter.as_ref());
-            found.ok_or_else(|| NO_SCRIPT.to_owned())
+            let cached = self.cache.get_key_value(&digest);
+            let runnable = cached.zip(self.interpreter.as_ref());
+            runnable.ok_or_else(|| NO_SCRIPT.to_owned())
         });
 
         match found {
@@ -194,8 +196,8 @@ impl Scripts {
         Ok(digest)
     }
 
-    /// Evicts the scripts that were only sent with `EVAL`, and all others too unless that frees
-    /// half of the cache. A client sends a script again when it receives `NOSCRIPT`.
+    /// Evicts the scripts that were only sent with `EVAL`. If the cache is then still more than
+    /// half full, evicts all others too. A client sends a script again when it receives `NOSCRIPT`.
     fn make_room(&mut self) {
         self.cache.retain(|_, script| script.is_loaded);
         self.cache_bytes = self.cache.values().map(|script| script.len).sum();

@@ -1,4 +1,8 @@
 //! The session state of one client connection, and the commands that affect only it.
+//!
+//! Each connection owns a [`ClientSession`]. It answers `PING`, `HELLO`, `AUTH`, `READONLY`,
+//! `CLIENT SETNAME` and the like at once, without the replicated log. This is not a Raft client
+//! session: nothing here is replicated, or outlives the connection.
 
 use crate::state::command::{Credentials, Session};
 use crate::state::transaction::Transaction;
@@ -13,7 +17,7 @@ pub const REDIS_VERSION: &str = "7.0.0";
 /// The library name by which a node identifies itself when it forwards a client's requests.
 pub const FORWARDER: &[u8] = b"kv-forward";
 
-/// What the connection does next.
+/// Whether the connection stays open after a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Reads the next request.
@@ -37,7 +41,9 @@ pub enum Consistency {
 pub struct ClientSession {
     id: u64,
     protocol: Protocol,
+    /// Set by `CLIENT SETNAME` or `HELLO`; empty if there is none.
     name: Vec<u8>,
+    /// The client library's name, set by `CLIENT SETINFO` like its version.
     library: Vec<u8>,
     library_version: Vec<u8>,
     consistency: Consistency,
@@ -47,6 +53,7 @@ pub struct ClientSession {
     pub(crate) transaction: Transaction,
 }
 
+/// Whether the client has given the password, or needs none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trust {
     Unauthenticated,
@@ -151,6 +158,7 @@ impl ClientSession {
                 self.consistency = Consistency::Linearizable;
                 encoder.ok();
             }
+            // These are accepted for the sake of Redis clients, and have no effect.
             Session::Select | Session::Asking | Session::Ignored => encoder.ok(),
             Session::SetName(name) => {
                 self.name = name.to_vec();
@@ -228,6 +236,7 @@ impl ClientSession {
 
         // The reply is already in the new protocol.
         let mut encoder = Encoder::new(out, self.protocol);
+        // Four fields of text, and then `proto`, `id` and `modules`.
         encoder.map(7);
         for (key, value) in [
             ("server", "redis"),
@@ -247,6 +256,7 @@ impl ClientSession {
     }
 }
 
+/// Checks a client's user name and password. The error is the text of the reply.
 fn check_credentials(
     credentials: &Credentials<'_>,
     password: Option<&Password>,

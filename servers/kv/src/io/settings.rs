@@ -1,9 +1,19 @@
 //! A node's stored settings: its id, and the addresses that it listens on and announces.
 //!
-//! They are stored as two lines of words. The first has the id and the two listen addresses, and
-//! for Paxos the word `paxos`, the group and the incarnation. The second is empty unless the node
-//! was moved, or announces addresses other than those that it listens on. It then has the two
-//! listen addresses, which override the first line's, and the two announced ones (`-` for none).
+//! `kv init`, `kv join` and `kv restore` write them to the data directory, and `kv serve` reads
+//! them and may change the addresses. This module also has the timing options, and builds the Raft
+//! configuration.
+//!
+//! The stored form is two lines of text:
+//!
+//! ```text
+//! ID LISTEN PEER_LISTEN [paxos GROUP INCARNATION]
+//! [LISTEN PEER_LISTEN ANNOUNCE PEER_ANNOUNCE]
+//! ```
+//!
+//! The second line is present if the operator has changed the node's addresses (the node has
+//! *moved*), or if the node announces addresses other than those that it listens on. Its listen
+//! addresses override the first line's, and `-` stands for no announced address.
 
 use core::net::SocketAddr;
 use std::hash::{BuildHasher, RandomState};
@@ -115,6 +125,7 @@ impl Settings {
         Ok(())
     }
 
+    /// Encodes the settings in the stored form that the module describes.
     pub(crate) fn encode(&self, kind: Kind) -> Vec<u8> {
         let id = self.id;
         let listen = self.listen;
@@ -198,7 +209,8 @@ impl Settings {
     /// The node's Raft configuration.
     pub(crate) fn config(&self, timing: Timing) -> anyhow::Result<Config> {
         // Every release has the same limits on the number of members and on the frame size. Only
-        // the size of the log window differs between nodes.
+        // the size of the log window differs between nodes. `lending` lets a leader serve entries
+        // that have left that in-memory window from the disk.
         let builder = Config::builder(NodeId::new(self.id)).members_alike();
         let mut builder = builder.frame_bytes_max(FRAME_BYTES_MAX).lending();
         let timeout = timing.election_timeout;
@@ -215,13 +227,15 @@ impl Settings {
 pub struct Timing {
     /// The bound on every member's clock drift in parts per million, if lease reads may rely on it.
     pub drift: Option<u32>,
-    /// How long a follower waits for a silent leader. Members may differ in it, because heartbeats,
-    /// leases and Raft's stickiness period do not depend on it.
+    /// How long a follower waits for a silent leader. Members may have different values, because
+    /// heartbeats, leases and Raft's stickiness period (in which a follower that has heard its
+    /// leader refuses to vote) do not depend on it.
     pub election_timeout: Duration,
 }
 
 impl Timing {
-    /// No lease reads, and the shortest election timeout. Every group is bootstrapped with it.
+    /// No lease reads, and the shortest election timeout. Every group is bootstrapped with this
+    /// timing.
     pub const DEFAULT: Self = Self {
         drift: None,
         election_timeout: Duration::from_millis(500),

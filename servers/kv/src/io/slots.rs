@@ -4,6 +4,10 @@
 //! its replicas. Here a group's leader is the master, and an unsharded group looks like a cluster
 //! of one shard. So a client handles an election like a Redis failover: it follows `MOVED` and
 //! reloads the slot map.
+//!
+//! A [`Topology`] describes one group, and a `Map` all shards. `replicate::gate` builds the map
+//! from the node's state, and this module formats it as the replies to `CLUSTER SLOTS`, `SHARDS`,
+//! `NODES` and `INFO`.
 
 use std::collections::BTreeMap;
 
@@ -109,6 +113,7 @@ impl Topology {
         encoder.integer(slots.first.into());
         encoder.integer(slots.last.into());
         for (node, _) in listed() {
+            // The host, the port, the node's id, and metadata, of which there is none.
             encoder.array(4);
             encoder.bulk(node.host.as_bytes());
             encoder.integer(i64::from(node.port));
@@ -130,6 +135,8 @@ impl Topology {
         encoder.bulk(b"nodes");
         encoder.array(self.nodes.len());
         for (node, role) in self.master_first() {
+            // The fields: `id`, `port`, `ip`, `endpoint`, `role`, `replication-offset` and
+            // `health`.
             encoder.map(7);
             encoder.bulk(b"id");
             encoder.bulk(self.name(node.id).as_bytes());
@@ -168,12 +175,16 @@ impl Topology {
                 }
                 (_, Some(owner)) => ("slave", self.name(owner.id), String::new()),
             };
+
             let name = self.name(*id);
             let term = self.term;
             let (fail, link) = match node.health {
                 Health::Failed => (",fail", "disconnected"),
                 Health::Online | Health::Loading => ("", "connected"),
             };
+
+            // The two zeros are the times of the last ping and pong. The term serves as Redis's
+            // configuration epoch.
             format!(
                 "{name} {host}:{port}@{bus_port} {myself}{role}{fail} {master_name} 0 0 {term} {link}{slots}\n"
             )
@@ -190,12 +201,13 @@ pub(crate) fn format_range(slots: Slots) -> String {
     }
 }
 
-/// All shards and their slots, as one node knows them.
+/// The cluster's slot map: all shards and their slots, as one node knows them.
 #[derive(Debug)]
 pub(crate) struct Map {
     /// The id of the node's own shard.
     pub(crate) own: u16,
-    /// The node's shard serves nothing, because it may have forgotten slot moves.
+    /// The node's shard serves nothing, because after a disaster recovery it may have forgotten
+    /// that slots have moved between shards.
     pub(crate) is_recovering: bool,
     /// The group of each shard, by the shard's id.
     pub(crate) shards: BTreeMap<u16, Topology>,
@@ -204,6 +216,7 @@ pub(crate) struct Map {
 }
 
 impl From<Topology> for Map {
+    /// Presents an unsharded group as shard 1, which owns all slots.
     fn from(group: Topology) -> Self {
         Self {
             own: 1,
@@ -222,6 +235,7 @@ impl Map {
             .filter(|(_, id)| !self.shards[id].nodes.is_empty())
     }
 
+    /// The slot ranges of a shard; none if it has no known node.
     fn ranges(&self, shard: u16) -> Vec<Slots> {
         self.served()
             .filter(|(_, id)| *id == shard)
@@ -263,13 +277,15 @@ impl Map {
         let has_slots = |id: &&u16| self.runs.iter().any(|(_, owner)| owner == *id);
         let size = self.shards.keys().filter(has_slots).count();
         let term = own.term;
+
+        // A slot has failed if the node that is reported as its owner has.
         let has_failed = |id| {
             self.shards[id]
                 .owner()
                 .is_some_and(|node| node.health == Health::Failed)
         };
-        let failed = self.runs.iter().filter(|(_, id)| has_failed(id));
-        let failed: usize = failed.map(|(slots, _)| slots.count()).sum();
+        let failed_runs = self.runs.iter().filter(|(_, id)| has_failed(id));
+        let failed: usize = failed_runs.map(|(slots, _)| slots.count()).sum();
 
         [
             format!("cluster_state:{state}"),

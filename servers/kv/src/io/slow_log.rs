@@ -2,6 +2,9 @@
 //! time.
 //!
 //! As in Redis, waiting for the network, the disk or other nodes does not count.
+//!
+//! There are two sources: the server times each client request, and the replication engine times
+//! the application of committed entries. The log is in memory only, and each node has its own.
 
 use core::cell::{Cell, RefCell};
 use core::net::SocketAddr;
@@ -16,6 +19,7 @@ use crate::state::command;
 /// The number of entries that are kept. This and the following values are Redis's defaults and
 /// limits.
 pub(crate) const LEN_MAX: usize = 128;
+/// The default for the shortest duration that counts as slow.
 const THRESHOLD_MICROS: i64 = 10_000;
 /// The most arguments that an entry records, including the command's name.
 const WORDS_MAX: usize = 32;
@@ -35,13 +39,14 @@ pub struct SlowLog {
 #[derive(Debug)]
 struct Entry {
     id: usize,
-    /// The wall-clock time at which the entry was added.
+    /// The wall-clock time at which the entry was added, since the Unix epoch.
     at: Duration,
     took: Duration,
     /// The command and its arguments, shortened.
     words: Vec<Vec<u8>>,
-    /// The client's address. Like its name, this is empty for a log entry.
+    /// The client's address; empty if the slow work was applying an entry of the replicated log.
     address: String,
+    /// The client's name, which is empty in the same case.
     name: Vec<u8>,
 }
 
@@ -60,14 +65,14 @@ impl SlowLog {
     /// replicated log if there is no client.
     pub(crate) fn add(&self, took: Duration, words: &[&[u8]], client: Option<(SocketAddr, &[u8])>) {
         // If there are too many arguments, the last slot says how many were left out.
-        let shown = if words.len() > WORDS_MAX {
+        let shown_len = if words.len() > WORDS_MAX {
             WORDS_MAX - 1
         } else {
             words.len()
         };
-        let (shown, more) = words.split_at(shown);
+        let (shown, omitted) = words.split_at(shown_len);
         let more =
-            (!more.is_empty()).then(|| format!("... ({} more arguments)", more.len()).into());
+            (!omitted.is_empty()).then(|| format!("... ({} more arguments)", omitted.len()).into());
 
         let mut entries = self.entries.borrow_mut();
         entries.truncate(LEN_MAX - 1);
@@ -83,6 +88,7 @@ impl SlowLog {
         });
     }
 
+    /// Executes a `SLOWLOG` subcommand or a change of the threshold, and encodes the reply.
     pub(crate) fn answer(&self, command: command::SlowLog, encoder: &mut Encoder<'_>) {
         let mut entries = self.entries.borrow_mut();
         match command {
@@ -107,6 +113,8 @@ impl SlowLog {
 }
 
 impl Entry {
+    /// Encodes the six fields of an entry of `SLOWLOG GET`: id, Unix time in seconds, duration in
+    /// microseconds, arguments, client address and client name.
     fn encode(&self, encoder: &mut Encoder<'_>) {
         encoder.array(6);
         encoder.count(self.id);

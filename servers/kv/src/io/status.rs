@@ -1,4 +1,8 @@
 //! Requests and parses another node's reply to `RAFT.STATUS`.
+//!
+//! `RAFT.STATUS` is kv's own command, which nodes of both protocols answer. The administration
+//! commands, such as `kv status`, `kv ok-to-stop` and `kv cluster`, use this module as their
+//! client. `replicate::engine::status::encode_status` writes the reply, and lists its fields.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +15,7 @@ use crate::base::endpoint::Endpoint;
 /// A node's parsed reply to `RAFT.STATUS`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
+    /// The replying node's own state by field name, such as `role`, `term` and `commit`.
     pub(crate) fields: BTreeMap<String, String>,
     pub(crate) members: Vec<Member>,
 }
@@ -21,6 +26,7 @@ pub(crate) struct Member {
     pub(crate) id: String,
     /// The member's role in the configuration, such as `Voter`.
     pub(crate) standing: String,
+    /// The member's other details by name, such as `client`, `match` and `lag`.
     pub(crate) fields: BTreeMap<String, String>,
 }
 

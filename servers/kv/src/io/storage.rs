@@ -6,6 +6,11 @@
 //! not delay any write. Each snapshot is saved or loaded on a thread of its own, because that takes
 //! seconds.
 //!
+//! The replication engine holds the [`Storage`] handle. The *map* that a snapshot saves is the
+//! replicated key-value state. `data` opens and creates the directory, `layout` lists its files,
+//! `journal` writes the log, `index` and `reader` find old entries in it, and `snapshots` keeps the
+//! snapshot files.
+//!
 //! # A full disk
 //!
 //! The journal keeps a *reserve*: a file that only occupies space. When the disk fills up, that
@@ -81,8 +86,8 @@ pub enum Job {
     Prune {
         /// The snapshot after which the log is kept.
         first: Snapshot,
-        /// The position of the full record that was written at that snapshot's last entry. The
-        /// journal is dropped up to there.
+        /// The position of the full record (one that depends on no earlier record) that was written
+        /// at that snapshot's last entry. The journal is dropped up to there.
         position: Position,
         /// The newest snapshot.
         latest: Snapshot,
@@ -96,7 +101,8 @@ pub enum Job {
         /// The contents of the chunk.
         data: Vec<u8>,
     },
-    /// Replaces the contents of the file `decided`.
+    /// Replaces the contents of the file `decided`: the terms of the committed entries, which
+    /// members compare to detect divergence.
     StoreDecided(Vec<u8>),
 }
 
@@ -118,15 +124,18 @@ pub enum Done {
 /// The engine's handle to the storage threads.
 #[derive(Debug)]
 pub struct Storage {
+    /// The queue of the thread that appends to the journal.
     records: mpsc::Sender<Vec<u8>>,
+    /// The queue of the thread that runs jobs.
     jobs: mpsc::Sender<Job>,
     done: channel::UnboundedSender<Done>,
     snapshots: Snapshots,
     /// Weak, because the two threads own the journal, which is closed when they end.
     journal: Weak<Mutex<Journal>>,
     usage: Arc<Usage>,
+    /// The journal's thread and the jobs' thread.
     threads: [JoinHandle<()>; 2],
-    /// The thread that last saved a snapshot, which may still hold the frozen map.
+    /// The thread that last saved a snapshot, which may still hold the frozen (point-in-time) map.
     saver: Option<JoinHandle<()>>,
 }
 
@@ -140,7 +149,8 @@ struct Usage {
     /// A snapshot is being saved. The reserve is not restored meanwhile, because the snapshot may
     /// need its space.
     is_saving: AtomicBool,
-    /// The last snapshot failed for lack of space. A longer log would leave even less.
+    /// The last snapshot failed for lack of space. The node then counts as on reserve, because a
+    /// longer log would leave even less space.
     is_save_stuck: AtomicBool,
     free_bytes: AtomicU64,
 }
@@ -227,6 +237,7 @@ impl Storage {
         usage.needs_snapshot.store(false, Relaxed);
 
         let save = move || {
+            // The journal is gone if the storage has been closed meanwhile.
             let with_journal =
                 |work: fn(&mut Journal)| journal.upgrade().map(|mutex| work(&mut lock(&mutex)));
             usage.is_saving.store(true, Relaxed);
@@ -240,9 +251,8 @@ impl Storage {
                     with_journal(Journal::restore_reserve);
                 }
             }
-            usage
-                .is_save_stuck
-                .store(saved.as_ref().is_err_and(journal::is_full), Relaxed);
+            let is_stuck = saved.as_ref().is_err_and(journal::is_full);
+            usage.is_save_stuck.store(is_stuck, Relaxed);
             usage.is_saving.store(false, Relaxed);
 
             // Release the frozen map before reporting, so that the engine can merge its newer
@@ -266,7 +276,8 @@ impl Storage {
         let usage = Arc::clone(&self.usage);
         let load = move || {
             // A save in progress shares the old map's memory, so wait for it to end.
-            drop((saver.map(JoinHandle::join), old));
+            drop(saver.map(JoinHandle::join));
+            drop(old);
             usage.is_save_stuck.store(false, Relaxed);
             let _ = done.send(Done::Loaded(source.load().map(Box::new)));
         };
@@ -313,7 +324,8 @@ impl Storage {
     /// Waits for the queued records and jobs, and closes the journal.
     pub fn close(self) {
         // Each thread ends when its queue is closed and empty.
-        drop((self.records, self.jobs));
+        drop(self.records);
+        drop(self.jobs);
         let _ = self.threads.map(JoinHandle::join);
     }
 }
@@ -391,9 +403,9 @@ impl Worker {
                     // Dropped segments are kept for reuse, but only if they leave room for the next
                     // snapshot.
                     let has_room = self.snapshots.free_bytes() / 2 > latest.size;
-                    let cycle_bytes = if has_room { latest.size } else { 0 };
+                    let reusable_bytes = if has_room { latest.size } else { 0 };
                     let mut journal = lock(&self.journal);
-                    if let Err(error) = journal.drop_before(position, cycle_bytes) {
+                    if let Err(error) = journal.drop_before(position, reusable_bytes) {
                         tracing::warn!("the old log stays until the next snapshot: {error}");
                     }
                     journal.restore_reserve();

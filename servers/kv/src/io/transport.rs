@@ -4,7 +4,12 @@
 //! disconnected or backed up is not [ready](Links::ready), and no messages are built for it. The
 //! pending work accumulates in the engine, so messages are up to date when they are finally sent.
 //!
-//! On a [congested](Link::is_congested) link, votes and heartbeats overtake the other frames.
+//! On a [congested](Link::is_congested) link, votes and heartbeats overtake the other frames. A
+//! *long transfer* is a frame or backlog that takes a while to arrive; its progress counts as a
+//! sign of life, so that a slow link causes no election.
+//!
+//! The replication engine fills the queues, and one task per peer (in `run::node`) drains them. In
+//! the [handshake], each node states which versions it *reads*, that is, can decode.
 
 pub mod handshake;
 pub mod released;
@@ -15,7 +20,7 @@ use core::task::{Poll, Waker};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Instant as Clock;
+use std::time::Instant;
 
 use node_io::peer::{Contact, push_frame};
 use quorum::NodeId;
@@ -29,10 +34,10 @@ use handshake::Hello;
 pub const FRAME_BYTES_MAX: usize = 1024 * 1024;
 /// A link is full when this many bytes are queued.
 const QUEUED_BYTES_MAX: usize = 1024 * 1024;
-/// A link with more undelivered bytes than this is congested. Fewer may have arrived already, and
-/// only await their receipt.
+/// A link with more undelivered bytes than this is congested. A smaller amount may have arrived
+/// already, and only be waiting for the peer's acknowledgement.
 const CONGESTED_BYTES: usize = 64 * 1024;
-/// Progress of a long transfer counts as contact for this long.
+/// Progress of a long transfer counts as a sign of life for this long.
 const CONTACT_TIME: Duration = Duration::from_millis(400);
 /// The time that a peer gets to store the entries that a long transfer has delivered.
 const STORING_TIME: Duration = Duration::from_secs(1);
@@ -48,14 +53,15 @@ pub struct Link {
     /// The number of bytes that the connection has taken from `queued`, and has not delivered yet.
     pub(crate) backlog: Cell<usize>,
     /// When a long transfer in either direction last advanced.
-    advanced: Cell<Option<Clock>>,
+    advanced: Cell<Option<Instant>>,
     /// When a long transfer to the peer last advanced.
-    delivered: Cell<Option<Clock>>,
+    delivered: Cell<Option<Instant>>,
     /// When `was_congested` last found the link congested.
-    congested: Cell<Option<Clock>>,
+    congested: Cell<Option<Instant>>,
     /// How many connections the peer has to this node.
     pub(crate) incoming: Cell<usize>,
-    /// Whether the latest of them has the legacy handshake, which tells the peer no versions.
+    /// Whether the latest incoming connection used the legacy handshake, which tells the peer no
+    /// versions.
     pub(crate) is_incoming_legacy: Cell<bool>,
     pub(crate) is_connected: Cell<bool>,
     /// Wakes the sending task.
@@ -63,21 +69,24 @@ pub struct Link {
     /// Notified when the peer has dialled this node. The peer is then up, and can be dialled at
     /// once.
     pub(crate) greeted: Notify,
-    /// The hello of the peer's latest connection to this node.
+    /// The hello of the peer's latest connection to this node. Its addresses are a hint for
+    /// dialling the peer.
     hint: RefCell<Option<Hello>>,
     /// Cleared when the link is removed, which ends its task.
     pub(crate) is_wanted: Cell<bool>,
+    /// How many connections to the peer were made.
     connections: Cell<u64>,
     /// When the latest connection to the peer was made.
-    connected: Cell<Option<Clock>>,
+    connected: Cell<Option<Instant>>,
+    /// How many attempts to connect to the peer failed.
     failures: Cell<u64>,
     /// When data from the peer last arrived.
-    heard: Cell<Option<Clock>>,
+    heard: Cell<Option<Instant>>,
     /// The latest version of operations that the peer reads, as it stated in the latest handshake.
     reads: Cell<Version>,
-    /// Likewise for the frames of `raft-core`.
+    /// The latest version of `raft-core`'s frames that the peer reads.
     pub(crate) reads_frames: Cell<u8>,
-    /// Likewise for kv's own messages.
+    /// The latest version of kv's own messages that the peer reads.
     pub(crate) reads_messages: Cell<u8>,
 }
 
@@ -122,7 +131,7 @@ impl Link {
     pub fn connect(&self, reads: Version) {
         self.reads.set(reads);
         self.connections.set(self.connections.get() + 1);
-        self.connected.set(Some(Clock::now()));
+        self.connected.set(Some(Instant::now()));
         self.is_connected.set(true);
     }
 
@@ -133,13 +142,14 @@ impl Link {
 
     /// Records that data from the peer has just arrived.
     pub fn note_received(&self) {
-        self.heard.set(Some(Clock::now()));
+        self.heard.set(Some(Instant::now()));
     }
 
     /// Records that a long transfer from or to the peer has advanced.
     pub fn note_contact(&self, contact: Contact) {
-        let now = Some(Clock::now());
+        let now = Some(Instant::now());
         match contact {
+            // The variants describe the peer: it is sending to this node, or receiving from it.
             Contact::Sending => self.heard.set(now),
             Contact::Receiving => self.delivered.set(now),
         }
@@ -165,12 +175,13 @@ impl Link {
     /// backlog.
     pub fn was_congested(&self) -> bool {
         if self.is_congested() {
-            self.congested.set(Some(Clock::now()));
+            self.congested.set(Some(Instant::now()));
         }
         recent(&self.congested, STORING_TIME).is_some()
     }
 
-    /// Whether entries are in transit to the peer, or have just arrived. None are resent meanwhile.
+    /// Whether entries are in transit to the peer, or have just arrived. The engine resends nothing
+    /// meanwhile.
     pub fn is_carrying(&self) -> bool {
         self.was_congested() || recent(&self.delivered, STORING_TIME).is_some()
     }
@@ -212,6 +223,7 @@ impl Link {
         .await;
     }
 
+    /// Wakes the sending task, if it waits in `until`.
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
@@ -220,8 +232,8 @@ impl Link {
 
     /// Queues a frame of `raft-core`, unless the peer does not read its version.
     ///
-    /// Only a capability handshake can have such a version, and Raft tolerates its loss. The first
-    /// release would report each one as a damaged frame.
+    /// Only Raft's capability handshake can have a version that is too new, and Raft tolerates its
+    /// loss. The first release would report each such frame as damaged.
     pub fn push_frame(&self, frame: &[u8]) {
         if wire::may_overtake(frame) {
             self.push_urgent(&[frame]);
@@ -249,12 +261,15 @@ impl Link {
     }
 }
 
-/// The age of the time in `event`, if it is below `age_max`. An older time is cleared, so that idle
-/// links do not read the clock.
-fn recent(event: &Cell<Option<Clock>>, age_max: Duration) -> Option<Duration> {
-    let age = Some(event.get()?.elapsed()).filter(|age| *age < age_max);
-    event.set(age.and(event.get()));
-    age
+/// Returns the time since `event`, if that is below `age_max`. An older event is cleared, so that
+/// idle links do not read the clock.
+fn recent(event: &Cell<Option<Instant>>, age_max: Duration) -> Option<Duration> {
+    let age = event.get()?.elapsed();
+    if age >= age_max {
+        event.set(None);
+        return None;
+    }
+    Some(age)
 }
 
 /// The links to all peers.
@@ -302,7 +317,8 @@ impl Links {
         }
     }
 
-    /// The latest known version of an operation in the log. Peers that lack it are not connected.
+    /// The latest known version of an operation in the log. Peers that cannot read that version are
+    /// kept disconnected.
     pub fn version(&self) -> Version {
         self.version
     }
@@ -378,6 +394,8 @@ mod tests {
 
     #[test]
     fn a_frame_goes_only_to_a_peer_that_reads_its_version() {
+        // The high four bits of a frame's first byte are its version. The queue adds a length of
+        // four bytes.
         let queued = |version| {
             let link = Link::default();
             link.reads_frames.set(version);

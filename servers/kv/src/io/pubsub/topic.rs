@@ -1,4 +1,10 @@
-//! The subscribers of one channel or pattern, and cheap fan-out to them.
+//! The subscribers of one channel or pattern (a *topic*), and cheap fan-out to them.
+//!
+//! As entries are applied, the node's `Hub` finds the topics that each message matches, and adds
+//! the message to a `Batch`. The batch encodes it once, and copies the bytes into the outbox (the
+//! reply buffer) of each `Listener`. A subscriber that does not read its messages is disconnected.
+//!
+//! A *watcher* is a client that subscribes to the changes of a key; see the [parent module](super).
 
 use core::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -23,6 +29,7 @@ const BATCH_BYTES_MAX: usize = 16 * 1024;
 /// The receiving end of a subscriber's connection, which all its topics share.
 #[derive(Debug)]
 pub(super) struct Listener {
+    /// The connection's reply buffer.
     pub(super) outbox: Rc<Outbox>,
     pub(super) protocol: Cell<Protocol>,
     /// The connection's part of the shared budget, for its unread messages.
@@ -33,6 +40,7 @@ pub(super) struct Listener {
 }
 
 impl Listener {
+    /// The bytes that are buffered for the client, including those behind a pending reply.
     pub(super) fn unread(&self) -> usize {
         let load = self.outbox.load();
         load.held + load.unread
@@ -63,8 +71,10 @@ impl Listener {
 #[derive(Debug)]
 pub(super) struct Topic {
     pub(super) name: Box<[u8]>,
+    /// The kind of subscription, which decides the form of its messages.
     table: Table,
     /// The length of a watcher's `__changes@PLACE__:` prefix in the name; 0 for other topics.
+    /// `PLACE` is the log position after which the watcher wants changes.
     prefix_len: usize,
     pub(super) listeners: RefCell<HashMap<u64, Rc<Listener>>>,
 }
@@ -104,7 +114,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Adds a message, after delivering the batch if that is full or has another topic. `target` is
+    /// Adds a message, after delivering the batch if it is full or has another topic. `target` is
     /// the channel on which the message was published, or the changed key for a watcher.
     pub(super) fn add(&mut self, topic: &Rc<Topic>, target: Option<&[u8]>, message: &[u8]) {
         let is_same = self

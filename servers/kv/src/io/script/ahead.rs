@@ -6,6 +6,10 @@
 //! pending entry is applied. The view is built only for scripts, so a node without scripts pays
 //! nothing.
 //!
+//! An [`Attempt`](super::Attempt) is one speculative run of a script against the view. The work of
+//! building the view is counted in *steps*, and limited to one request's
+//! [budget](crate::base::budget).
+//!
 //! For each attempt, the caller calls [`Ahead::advance`], and passes the new log entries to
 //! [`Ahead::add_entry`]. If the attempt writes, the caller then calls [`Ahead::confirm`] if its
 //! transaction entered the log, or else [`Ahead::forget`].
@@ -33,7 +37,7 @@ pub struct Horizon {
     pub end: LogIndex,
 }
 
-/// The changes that the pending entries will make to the map.
+/// The speculative view: the changes that the pending entries will make to the map.
 #[derive(Debug, Default)]
 pub struct Ahead {
     /// The view covers all entries up to `horizon.end`.
@@ -48,8 +52,9 @@ pub struct Ahead {
     copies: Store,
     /// The budget steps spent on replaying pending entries since the last `advance`.
     spent: usize,
-    /// Whether a speculative write since the last `advance` may need the higher size limits of log
-    /// version 7. The leader then has to commit an entry of that version first.
+    /// Whether a speculative write since the last `advance` may need the higher limits on strings
+    /// and deletions that version 7 of the log's operations allows. The leader then has to commit
+    /// an entry of that version first.
     pub needs_raised_bounds: bool,
 }
 
@@ -91,6 +96,7 @@ impl Ahead {
 
     /// Drops the changes of the entries up to `applied`, which the map now contains.
     pub fn settle(&mut self, applied: LogIndex) {
+        // No entry of the view is pending any more.
         if applied >= self.horizon.end {
             return self.forget();
         }
@@ -133,8 +139,8 @@ impl Ahead {
         };
         let clock = self.tick(operation.stamp.max(store.clock()));
 
-        // The copies have no sharding state. If a script's slot moves meanwhile, its transaction is
-        // refused when it is applied.
+        // The copies have no sharding state. If a script's hash slot moves to another shard
+        // meanwhile, its transaction is refused when it is applied.
         if matches!(operation.change, Change::Shard(_)) {
             return;
         }
@@ -147,11 +153,11 @@ impl Ahead {
 
         // An operation on a single key depends on no other key, so it can be replayed later. Record
         // it, unless the key has been copied already.
-        let mut first = None;
+        let mut first_key = None;
         let mut has_one_key = true;
         let change = &operation.change;
-        change.keys(&mut |key| has_one_key &= *first.get_or_insert(key) == key);
-        if let Some(name) = first.filter(|_| has_one_key && !clears(change)) {
+        change.keys(&mut |key| has_one_key &= *first_key.get_or_insert(key) == key);
+        if let Some(name) = first_key.filter(|_| has_one_key && !clears(change)) {
             let key = self.keys.entry(name.into()).or_insert(PendingKey {
                 last: index,
                 deferred: Some(Vec::new()),
@@ -211,7 +217,7 @@ impl Ahead {
         self.horizon.end.next()
     }
 
-    /// Advances the view's clock to `now`, unless it is later already, and returns its time.
+    /// Advances the view's clock to `now`, unless the clock is later already. Returns the clock.
     pub(super) fn tick(&mut self, now: Timestamp) -> Timestamp {
         self.clock = self.clock.max(now);
         self.copies.set_clock(self.clock);

@@ -4,6 +4,11 @@
 //! of a key adds it to the *read set*, with a fingerprint (a hash) of its value and expiry. The
 //! read set and the writes form a draft of a transaction, which takes effect only if all those
 //! fingerprints still match when it is applied.
+//!
+//! The interpreter passes each `redis.call` to [`Attempt::read`] or [`Attempt::write`]. Their work
+//! is counted in *steps* against one [budget](crate::base::budget). The *map* is the replicated
+//! key-value state, and the *copies* are the view's future values of the keys that pending writes
+//! change.
 
 use std::collections::BTreeSet;
 
@@ -26,10 +31,12 @@ use crate::state::store::Store;
 pub struct Attempt<'a> {
     /// The applied map.
     store: &'a Store,
+    /// The view of the pending changes, to which the attempt adds its own writes.
     ahead: &'a mut Ahead,
     /// The subscriptions, from which `PUBLISH` gets its reply.
     hub: &'a Hub,
     now: Now,
+    /// The transaction that is being built.
     draft: Draft,
     /// The read set: the keys whose fingerprints the draft requires.
     read_set: BTreeSet<Box<[u8]>>,
@@ -122,9 +129,9 @@ impl<'a> Attempt<'a> {
         }
 
         // Without budget for the comparison, report no change. The attempt then fails as exceeded.
-        let future = self.fingerprint(key);
+        let future_fingerprint = self.fingerprint(key);
         !self.spend(self.store.fingerprint_steps(key, self.now.time))
-            || future == self.store.fingerprint(key, self.now.time)
+            || future_fingerprint == self.store.fingerprint(key, self.now.time)
     }
 
     /// Applies a write speculatively, and encodes its reply.
@@ -134,6 +141,7 @@ impl<'a> Attempt<'a> {
         });
     }
 
+    /// The body of `write`, which runs within the remaining budget.
     fn try_write(&mut self, write: &Write<'_>, encoder: &mut Encoder<'_>) {
         let operation @ Operation { change, .. } = write.operation(self.now);
         // The write's reply and effect depend on its keys, so they join the read set too.
@@ -143,6 +151,8 @@ impl<'a> Attempt<'a> {
         });
 
         let cost = self.ahead.copies().cost(&operation);
+        // The copies already contain the pending writes, so no further growth (0) has to be allowed
+        // for.
         self.ahead.needs_raised_bounds |= cost.needs_raised_bounds(0);
         if !self.spend(cost.steps.saturating_add(change.string_bytes())) {
             return;
@@ -167,6 +177,7 @@ impl<'a> Attempt<'a> {
         self.within_budget(encoder, |attempt, encoder| attempt.try_read(read, encoder));
     }
 
+    /// The body of `read`, which runs within the remaining budget.
     fn try_read(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
         self.has_read = true;
         if read.first_key().is_none() {
@@ -234,6 +245,8 @@ impl<'a> Attempt<'a> {
         if self.ahead.is_cleared() {
             return answer::read(copies, read, now, encoder);
         }
+
+        // `DBSIZE`: count the view's keys as they will be, instead of as they are.
         if *read == Read::Size {
             let count = |map: &Store| {
                 let present = names.iter().filter(|name| map.contains(name, now.time));
@@ -241,6 +254,8 @@ impl<'a> Attempt<'a> {
             };
             return encoder.count(store.len() + count(copies) - count(store));
         }
+
+        // `RANDOMKEY`: prefer a key of the applied map that will still exist.
         if *read == Read::RandomKey {
             let will_exist =
                 |key: &[u8]| self.ahead.is_settled(key) || copies.contains(key, now.time);
@@ -260,15 +275,15 @@ impl<'a> Attempt<'a> {
         // A cursor is a position in the applied map, so all keys that exist only in the copies are
         // added to the last page, whose cursor is 0.
         let mut page = *read;
-        let mut next = Some(0).filter(|_| cursor == 0);
-        while let Some(start) = next {
+        let mut next_cursor = (cursor == 0).then_some(0);
+        while let Some(start) = next_cursor {
             if let Read::Scan { cursor, .. } = &mut page {
                 *cursor = start;
             }
             let (after, found) = list_keys(copies, &page, now, encoder).unwrap_or_default();
             let is_new = |key: &Vec<u8>| !store.contains(key, now.time);
             keys.extend(found.into_iter().filter(is_new));
-            next = Some(after).filter(|after| *after != 0);
+            next_cursor = (after != 0).then_some(after);
         }
 
         if let Read::Scan { .. } = read {

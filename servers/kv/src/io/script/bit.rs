@@ -1,4 +1,7 @@
 //! The Lua library `bit`: bitwise operations on 32-bit integers, as in Redis.
+//!
+//! Lua 5.1 has only floats, so each argument is first reduced to 32 bits, and each result is a
+//! signed 32-bit integer. `lua` installs the library in the sandbox.
 
 use mlua::{Lua, Table, Variadic};
 
@@ -19,6 +22,7 @@ const OPERATORS: [(&str, Operator); 8] = [
     ("ror", |bits, by| bits.rotate_right(by as u32)),
 ];
 
+/// Builds the table that scripts see as `bit`.
 pub(super) fn library(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     for (name, operator) in OPERATORS {
@@ -28,6 +32,7 @@ pub(super) fn library(lua: &Lua) -> mlua::Result<Table> {
         library.set(name, lua.create_function(function)?)?;
     }
 
+    // The unary operators. `tobit` only does the reduction to 32 bits.
     let not: fn(i32) -> i32 = |bits| !bits;
     let identity = core::convert::identity;
     for (name, operator) in [

@@ -27,7 +27,7 @@ const READING_INTERVAL: Duration = Duration::from_millis(1);
 /// stack.
 const NESTED_MAX: usize = 16;
 
-/// The limit that a script exceeded. This is the script's fault, and nothing changed.
+/// The limit that a script exceeded. The script is at fault, and none of its writes take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excess {
     /// The script ran for longer than [`TIME_MAX`].
@@ -59,7 +59,8 @@ impl core::error::Error for Excess {}
 pub(super) struct Bounds {
     /// When the CPU time was last read, or else when the run began.
     last_reading: Cell<Instant>,
-    /// This thread's CPU time at the run's first reading, plus the time that is not counted.
+    /// The baseline from which the run's CPU time is measured: this thread's CPU time at the first
+    /// reading, or `None` before it. `run_untimed` moves the baseline forward.
     start: Cell<Option<Duration>>,
     /// The first limit that the run exceeded.
     excess: Cell<Option<Excess>>,
@@ -108,16 +109,18 @@ impl Bounds {
             return Err(self.exceed(excess));
         }
 
+        // The monotonic clock is cheap to read, so it decides when to read the CPU time.
         let now = Instant::now();
         if now.saturating_duration_since(self.last_reading.get()) < READING_INTERVAL {
             return Ok(());
         }
         self.last_reading.set(now);
 
-        let used = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-        let start = self.start.get().unwrap_or(used);
+        let cpu_time =
+            Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        let start = self.start.get().unwrap_or(cpu_time);
         self.start.set(Some(start));
-        if used.saturating_sub(start) > TIME_MAX {
+        if cpu_time.saturating_sub(start) > TIME_MAX {
             Err(self.exceed(Excess::Time))
         } else {
             Ok(())
@@ -146,6 +149,7 @@ impl Bounds {
     /// Runs `work`, which calls back into the script, unless such calls already nest too deep.
     pub(super) fn nest(&self, work: impl FnOnce() -> mlua::Result<()>) -> mlua::Result<()> {
         if self.nested.get() == NESTED_MAX {
+            // Lua itself uses this message when native calls nest too deep.
             return Err(mlua::Error::runtime("C stack overflow"));
         }
         self.nested.update(|nested| nested + 1);

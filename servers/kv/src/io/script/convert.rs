@@ -1,5 +1,8 @@
 //! Converts between Lua values and RESP requests or replies, by the rules of Redis.
 //!
+//! The interpreter (`lua`) uses `to_request` and `from_reply` for each `redis.call`, and `to_reply`
+//! for the script's return value.
+//!
 //! A RESP type that Lua lacks is a table with one field, such as `{ok = "OK"}` for a simple string,
 //! `{err = "..."}` for an error, or `{map = {...}}` for a map.
 
@@ -14,6 +17,8 @@ use crate::state::command::integer;
 /// How deep the tables in a reply may nest. Without a limit, a table that contains itself would
 /// overflow the stack.
 const DEPTH_MAX: usize = 100;
+/// The significant digits with which a float is printed. 17 are enough to parse it back exactly.
+const FLOAT_DIGITS: usize = 17;
 
 /// Encodes the arguments of `redis.call` as a RESP request, replacing the contents of `request`.
 /// Returns the text of an error reply if they are not a valid request.
@@ -33,7 +38,7 @@ pub(super) fn to_request(
         let mut encoder = Encoder::new(request, Protocol::Resp2);
         match (word, number(word)) {
             (Value::String(text), _) => encoder.bulk(&text.as_bytes()),
-            (_, Some(number)) => encoder.bulk(decimal(number, 17).as_bytes()),
+            (_, Some(number)) => encoder.bulk(decimal(number, FLOAT_DIGITS).as_bytes()),
             _ => {
                 let text = "ERR Lua redis lib command arguments must be strings or integers";
                 return Ok(Some(text));
@@ -53,6 +58,8 @@ pub(super) fn from_reply(lua: &Lua, bounds: &Bounds, rest: &mut &[u8]) -> mlua::
     let line = rest.get(1..end).unwrap_or_default();
     *rest = rest.get(end + 2..).unwrap_or_default();
 
+    // The type bytes: `+` simple string, `-` error, `:` integer, `_` null, `$` bulk string, `*`
+    // array, `%` map, `~` set, `,` double.
     let tagged = |field: &str, value| lua.create_table_from([(field, value)]).map(Value::Table);
     let len = integer(line).and_then(|len| usize::try_from(len).ok());
     match (tag, len) {
@@ -165,7 +172,7 @@ impl Writer<'_> {
         } else if let Value::String(text) = table.raw_get("ok")? {
             self.encoder().simple(&text.to_string_lossy());
         } else if let Some(number) = number(&table.raw_get("double")?) {
-            self.resp3_number(',', &decimal(number, 17));
+            self.resp3_number(',', &decimal(number, FLOAT_DIGITS));
         } else if let Value::String(text) = table.raw_get("big_number")? {
             self.resp3_number('(', &text.to_string_lossy().replace(['\r', '\n'], " "));
         } else if let Value::Table(map) = table.raw_get("map")? {

@@ -1,4 +1,8 @@
 //! The Lua library `cjson`: `encode`, `decode` and `null`. This module has the encoder.
+//!
+//! `lua` installs the library in the sandbox. Its output and error messages follow those of Redis.
+//! Each loop checks the script's limits on time and memory (`Bounds`), because Lua's own checks do
+//! not cover Rust code.
 
 mod decode;
 
@@ -13,7 +17,10 @@ use crate::base::float::decimal;
 /// How deep tables may nest. Without a limit, a table that contains itself would overflow the
 /// stack.
 const DEPTH_MAX: usize = 100;
+/// The significant digits with which a number is printed, as in `cjson`.
+const FLOAT_DIGITS: usize = 14;
 
+/// Builds the table that scripts see as `cjson`.
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.set("null", Value::NULL)?;
@@ -39,7 +46,9 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
 fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
     bounds.check()?;
     match (value, number(value)) {
-        (_, Some(number)) if number.is_finite() => out.extend(decimal(number, 14).bytes()),
+        (_, Some(number)) if number.is_finite() => {
+            out.extend(decimal(number, FLOAT_DIGITS).bytes())
+        }
         (_, Some(_)) => return Err(cannot_serialise("number: must not be NaN or Inf")),
         // `cjson.null` is a light userdata.
         (Value::Nil | Value::LightUserData(_), _) => out.extend(b"null"),
@@ -97,7 +106,7 @@ fn write_table(
         }
         match (&key, number(&key)) {
             (Value::String(name), _) => quote(&name.as_bytes(), bounds, out)?,
-            (_, Some(number)) => quote(decimal(number, 14).as_bytes(), bounds, out)?,
+            (_, Some(number)) => quote(decimal(number, FLOAT_DIGITS).as_bytes(), bounds, out)?,
             _ => return Err(cannot_serialise("table: key must be a number or string")),
         }
         out.push(b':');

@@ -2,7 +2,11 @@
 //!
 //! `prelude.lua` builds the read-only globals that scripts see, from Lua's own libraries and from
 //! the functions that `native` passes to it. It returns two Lua functions: one compiles a script,
-//! and the other runs it. All scripts share one interpreter.
+//! and the other runs it. All scripts share one interpreter, which the script cache (`Scripts`)
+//! owns.
+//!
+//! Each `redis.call` is passed to an [`Attempt`], which runs it speculatively and collects the
+//! writes for the log. `Bounds` holds the limits on time and memory.
 
 use core::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
@@ -32,12 +36,13 @@ const GARBAGE_BYTES_MAX: usize = MEMORY_BYTES_MAX / 8;
 const BUFFER_BYTES: usize = 512;
 
 /// Bytes of source that are compiled between time checks.
-const PIECE_BYTES: usize = 512;
+const SOURCE_CHUNK_BYTES: usize = 512;
 /// The chunk name of every script, which appears in error messages.
 const SOURCE: &str = "@user_script";
 
 /// Lua's error message for a failed allocation.
 const NO_MEMORY: &str = "not enough memory";
+/// The start of the error reply to a command that does not exist.
 const UNKNOWN: &str = "ERR Unknown Redis command called from script";
 
 /// A Lua state that has run the prelude.
@@ -94,13 +99,14 @@ impl Interpreter {
     /// does not verify it.
     pub(super) fn compile(&self, text: &[u8]) -> Result<Function, String> {
         let compiled = self.bounded(|| {
+            // Precompiled Lua bytecode begins with the escape byte.
             if text.starts_with(b"\x1b") {
                 return Err(Error::runtime("attempt to load a binary chunk"));
             }
 
             // Some scripts take quadratic time to compile, and the instruction hook does not run
             // meanwhile. So the source is fed in small pieces, with a time check before each.
-            let mut pieces = text.chunks(PIECE_BYTES);
+            let mut pieces = text.chunks(SOURCE_CHUNK_BYTES);
             self.lua.scope(|scope| {
                 let read = scope.create_function_mut(|lua, ()| {
                     self.bounds.check()?;
@@ -170,7 +176,8 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Runs `work` under the memory limit of one run, and then collects garbage if there is much.
+    /// Runs `work` under the memory limit of one run. Afterwards collects the garbage if it exceeds
+    /// `GARBAGE_BYTES_MAX`.
     fn bounded<T>(&self, work: impl FnOnce() -> mlua::Result<T>) -> mlua::Result<T> {
         let lua = &self.lua;
         // The limit is relative, so that cached scripts and old garbage do not count.
@@ -251,6 +258,7 @@ impl Interpreter {
                 // The expiry clock may be ahead after a clock jump; `TIME` reports wall time.
                 let now = attempt.now();
                 let millis = now.time.saturating_add(-now.ahead).0;
+                // The reply is the seconds, and the microseconds within the second.
                 encoder.array(2);
                 encoder.bulk((millis / 1000).to_string().as_bytes());
                 encoder.bulk((millis % 1000 * 1000).to_string().as_bytes());
@@ -265,6 +273,7 @@ impl Interpreter {
             Err(CommandError::Subcommand(name, word)) => {
                 encoder.error(&format!("{UNKNOWN}: '{name} {word}'"))
             }
+            // The command exists, but its row in the command table has another arity.
             Err(_) if command::find(args).is_ok_and(|row| !row.accepts(args.len())) => {
                 encoder.error("ERR Wrong number of args calling Redis command from script");
             }
@@ -335,7 +344,7 @@ fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> 
 }
 
 /// The line that the script is executing. Only a few frames of the prelude can be above the
-/// script's on the stack, so the search is short.
+/// script's on the stack, so only the top eight are searched.
 fn current_line(lua: &Lua) -> Option<usize> {
     (0..8).find_map(|level| {
         lua.inspect_stack(level, |frame| {

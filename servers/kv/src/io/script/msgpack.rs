@@ -1,5 +1,9 @@
 //! The Lua library `cmsgpack`, which converts between Lua values and MessagePack: `pack`, `unpack`,
 //! `unpack_one` and `unpack_limit`.
+//!
+//! `lua` installs the library in the sandbox. The `rmp` crate reads and writes the single items,
+//! and this module walks the tables. Each value checks the script's limits (`Bounds`), because
+//! Lua's own checks do not cover Rust code.
 
 use std::rc::Rc;
 
@@ -20,6 +24,7 @@ const UNPACKED_DEPTH_MAX: usize = 100;
 /// The most results of one call that Lua's stack can hold.
 const VALUES_MAX: usize = 8000;
 
+/// Builds the table that scripts see as `cmsgpack`.
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     let shared = Rc::clone(bounds);
@@ -136,7 +141,7 @@ fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlu
 fn read(lua: &Lua, rest: &mut &[u8], depth: usize, bounds: &Bounds) -> mlua::Result<Value> {
     bounds.check()?;
     let depth = depth.checked_sub(1).ok_or_else(bad_format)?;
-    let marker = Marker::from_u8(*rest.first().ok_or_else(missing)?);
+    let marker = Marker::from_u8(*rest.first().ok_or_else(missing_bytes)?);
     Ok(match marker {
         Marker::Null | Marker::True | Marker::False => {
             rest.split_off_first();
@@ -149,7 +154,7 @@ fn read(lua: &Lua, rest: &mut &[u8], depth: usize, bounds: &Bounds) -> mlua::Res
         Marker::F64 => Value::Number(or_truncated(read_f64(rest))?),
         Marker::FixStr(_) | Marker::Str8 | Marker::Str16 | Marker::Str32 => {
             let len = or_truncated(read_str_len(rest))? as usize;
-            Value::String(lua.create_string(rest.split_off(..len).ok_or_else(missing)?)?)
+            Value::String(lua.create_string(rest.split_off(..len).ok_or_else(missing_bytes)?)?)
         }
         Marker::FixArray(_) | Marker::Array16 | Marker::Array32 => {
             let list = lua.create_table()?;
@@ -174,10 +179,10 @@ fn read(lua: &Lua, rest: &mut &[u8], depth: usize, bounds: &Bounds) -> mlua::Res
 /// Reports a failed read as truncated input. The marker was already checked, so there is no other
 /// cause.
 fn or_truncated<T, E>(read: Result<T, E>) -> mlua::Result<T> {
-    read.map_err(|_| missing())
+    read.map_err(|_| missing_bytes())
 }
 
-fn missing() -> Error {
+fn missing_bytes() -> Error {
     Error::runtime("Missing bytes in input.")
 }
 

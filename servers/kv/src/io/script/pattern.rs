@@ -2,7 +2,7 @@
 //!
 //! Lua's own matcher cannot be interrupted and recurses without limit: a short pattern could stall
 //! the leader for hours, and a long one could crash it. This matcher has the same semantics, and
-//! checks the script's time limit.
+//! checks the script's time limit. `strings` builds `string.find`, `gsub` and the others on it.
 //!
 //! Patterns are interpreted directly, without compilation. A *class* is a part of a pattern that
 //! matches one byte: a literal, `.`, an escape such as `%d`, or a set such as `[a-z]`. A class may
@@ -16,6 +16,7 @@ use super::bounds::Bounds;
 
 /// The recursion limit, as in Lua 5.2. Each parenthesis and each quantifier takes one level.
 const DEPTH_MAX: usize = 200;
+/// The most captures in one pattern, as in Lua.
 const CAPTURES_MAX: usize = 32;
 /// Approximate bytes of text and pattern between time checks.
 const CHECK_INTERVAL: usize = 4096;
@@ -213,7 +214,8 @@ impl<'a> Matcher<'a> {
     }
 
     /// `%f[set]`: matches the empty string if the byte at `at` is in the set, and the one before is
-    /// not. `pattern` begins with the set. Also returns the pattern after the set.
+    /// not. `pattern` begins with the set. Returns `at` if it matches, and the pattern after the
+    /// set.
     fn frontier<'p>(
         &mut self,
         at: usize,
@@ -304,6 +306,7 @@ fn matches_escape(name: u8, byte: u8) -> bool {
         b'd' => byte.is_ascii_digit(),
         b'l' => byte.is_ascii_lowercase(),
         b'p' => byte.is_ascii_punctuation(),
+        // Unlike Rust, Lua counts the vertical tab (0x0b) as white space.
         b's' => byte.is_ascii_whitespace() || byte == 0x0b,
         b'u' => byte.is_ascii_uppercase(),
         b'w' => byte.is_ascii_alphanumeric(),

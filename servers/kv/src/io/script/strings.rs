@@ -1,7 +1,8 @@
 //! Lua's `string.find`, `match`, `gmatch` and `gsub`, reimplemented on the [bounded
 //! matcher](super::pattern).
 //!
-//! Offsets in Rust count from 0, and positions in Lua from 1.
+//! Lua's own versions cannot be interrupted, so the sandbox (`prelude.lua`) replaces them with
+//! these. Offsets in Rust count from 0, and positions in Lua from 1.
 
 use core::ops::Range;
 use std::rc::Rc;
@@ -13,8 +14,10 @@ use super::pattern::{Capture, Matcher};
 
 /// The text, the pattern, and up to two more arguments, whose meaning depends on the function.
 type Arguments = (LuaString, LuaString, Value, Value);
+/// A string function. It returns all its Lua results.
 type Function = fn(&Lua, &Bounds, Arguments) -> mlua::Result<Vec<Value>>;
 
+/// Builds a table of the four functions, for the prelude.
 pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     let functions: [(&str, Function); 4] = [
@@ -35,14 +38,15 @@ pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
 /// `string.find(text, pattern, init, plain)`: the first and last position of the first match,
 /// followed by its captures.
 fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let text = arguments.0.as_bytes();
-    let pattern = arguments.1.as_bytes();
-    let start = start_offset(lua, arguments.2, text.len())?;
+    let (text, pattern, init, plain) = arguments;
+    let text = text.as_bytes();
+    let pattern = pattern.as_bytes();
+    let start = start_offset(lua, init, text.len())?;
     let mut matcher = Matcher::new(&text, bounds);
 
     // Like Lua, use a plain substring search if asked to, or if the pattern has no special byte.
     let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
-    let found = if is_true(&arguments.3) || !pattern.iter().any(is_special) {
+    let found = if is_true(&plain) || !pattern.iter().any(is_special) {
         let offset = memchr::memmem::find(&text[start..], &pattern);
         offset.map(|offset| start + offset..start + offset + pattern.len())
     } else {
@@ -61,10 +65,11 @@ fn find(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Va
 
 /// `string.match(text, pattern, init)`: the captures of the first match.
 fn first_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let text = arguments.0.as_bytes();
-    let pattern = arguments.1.as_bytes();
+    let (text, pattern, init, _) = arguments;
+    let text = text.as_bytes();
+    let pattern = pattern.as_bytes();
     let mut matcher = Matcher::new(&text, bounds);
-    let start = start_offset(lua, arguments.2, text.len())?;
+    let start = start_offset(lua, init, text.len())?;
     match search(&mut matcher, &pattern, start)? {
         Some(found) => captures(lua, &matcher, found),
         None => Ok(vec![Value::Nil]),
@@ -74,10 +79,11 @@ fn first_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result
 /// One step of the prelude's `string.gmatch`, from the offset in the third argument. Returns the
 /// offset for the next step followed by the captures, or nothing if there is no further match.
 fn next_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let text = arguments.0.as_bytes();
-    let pattern = arguments.1.as_bytes();
+    let (text, pattern, start, _) = arguments;
+    let text = text.as_bytes();
+    let pattern = pattern.as_bytes();
     let mut matcher = Matcher::new(&text, bounds);
-    let Some(found) = matcher.find(&pattern, lua.unpack(arguments.2)?..text.len() + 1)? else {
+    let Some(found) = matcher.find(&pattern, lua.unpack(start)?..text.len() + 1)? else {
         return Ok(Vec::new());
     };
 
@@ -90,11 +96,12 @@ fn next_match(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<
 /// `string.gsub(text, pattern, replacement, count)`: the text with its matches replaced, and the
 /// number of matches.
 fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec<Value>> {
-    let text = arguments.0.as_bytes();
-    let pattern = arguments.1.as_bytes();
-    let count_max = lua.unpack::<Option<i64>>(arguments.3)?.unwrap_or(i64::MAX);
+    let (text, pattern, replacement, limit) = arguments;
+    let text = text.as_bytes();
+    let pattern = pattern.as_bytes();
+    let count_max = lua.unpack::<Option<i64>>(limit)?.unwrap_or(i64::MAX);
     // A string or a number is a template. Any other replacement is looked up or called.
-    let template = lua.coerce_string(arguments.2.clone())?;
+    let template = lua.coerce_string(replacement.clone())?;
     let mut matcher = Matcher::new(&text, bounds);
 
     let mut out = Vec::new();
@@ -117,7 +124,7 @@ fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec
             Some(template) => {
                 expand_template(&template.as_bytes(), &mut matcher, found, bounds, &mut out)?
             }
-            None => bounds.nest(|| look_up(lua, &arguments.2, &mut matcher, found, &mut out))?,
+            None => bounds.nest(|| look_up(lua, &replacement, &mut matcher, found, &mut out))?,
         }
         bounds.check()?;
         bounds.check_size(out.len())?;
@@ -163,8 +170,8 @@ fn expand_template(
     }
 }
 
-/// Appends the replacement that `source`, a table or a function, gives for one match. If that is
-/// `nil` or `false`, the match is kept.
+/// Appends the replacement that `source`, a table or a function, gives for one match. If the result
+/// is `nil` or `false`, the match is kept.
 fn look_up(
     lua: &Lua,
     source: &Value,

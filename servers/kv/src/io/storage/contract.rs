@@ -2,6 +2,10 @@
 //!
 //! The simulator's conformance test injects a fault at each storage operation of a workload.
 //! Snapshots are kept by the simulator's own store, so kv's snapshot files are not tested here.
+//!
+//! In the simulator's terms, a `History` is a workload, a `Blow` is an injected fault, a `Point` is
+//! one test case, a `Fate` says which unsynced writes survive a power cut, and a `Medium` is the
+//! simulated disk.
 
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 use simulator::contract::{
@@ -15,11 +19,14 @@ use super::tests::{create, open};
 /// kv's journal on simulated files, adapted to the conformance test.
 struct JournalStore {
     files: Files,
+    /// `None` until the directory has been created.
     journal: Option<Journal<Files>>,
     snapshots: contract::Journal,
 }
 
 impl JournalStore {
+    /// Creates an empty store. With `reorders`, a power cut may keep any subset of the unsynced
+    /// operations.
     fn new(reorders: bool) -> Self {
         let files = Files::new(reorders);
         JournalStore {
@@ -67,6 +74,7 @@ impl Store for JournalStore {
         for part in write.record(&mut scratch) {
             record.extend_from_slice(part);
         }
+        // A write that "begins anew" is a full record, which replaces all earlier ones.
         let stored = match &mut self.journal {
             Some(journal) if write.begins_anew() => journal.replace(&record).is_ok(),
             Some(journal) => journal.append(&record).is_ok(),
@@ -91,8 +99,8 @@ impl Store for JournalStore {
 /// An operation number that no workload reaches.
 const NEVER: u64 = 1 << 60;
 
-/// Replays each of the simulator's workloads in `scripts` once for every storage operation, with
-/// the given fault injected at that operation.
+/// Replays each of the simulator's scripted workloads with the numbers in `scripts` once for every
+/// storage operation, with the given fault injected at that operation.
 fn inject_at_every_operation(scripts: &[usize], fault_at: impl Fn(u64) -> Blow) {
     let mut driver = Driver::new(JournalStore::new(true));
     let mut tried = 0;

@@ -3,7 +3,10 @@
 //! An existing directory is a [`DataDirectory`], in the current layout or in that of an earlier
 //! release (called *released* in the code). A node starts by opening it, replaying its journal, and
 //! rebuilding the map from a snapshot and the log. A directory that is being created is a
-//! [`NewDirectory`].
+//! [`NewDirectory`]. `replicate::setup` and the recovery commands call both.
+//!
+//! The *journal* is the write-ahead log, the *map* is the replicated key-value state, and the
+//! *window* is the tail of the log that the consensus protocol keeps in memory.
 
 use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;
@@ -126,6 +129,7 @@ fn expect_node(layout: Layout, shown: &str) -> anyhow::Result<()> {
     }
 }
 
+/// The context of an error in the directory whose path is `shown`.
 fn unusable(shown: &str) -> String {
     format!("cannot use {shown}")
 }
@@ -210,15 +214,13 @@ impl DataDirectory {
             let read = journal.reopen(|position, record| index.push(position, record));
             read.context(context)?;
         }
-        Ok((
-            Opened {
-                journal,
-                snapshots,
-                index,
-                snapshot,
-            },
-            store,
-        ))
+        let opened = Opened {
+            journal,
+            snapshots,
+            index,
+            snapshot,
+        };
+        Ok((opened, store))
     }
 }
 
@@ -311,9 +313,9 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         Ok(())
     }
 
-    /// Passes each record of the journal to `each`, oldest first, until that fails, and returns the
-    /// journal's index. The index of an earlier release's journal is empty, since that has no log
-    /// before its window.
+    /// Passes each record of the journal to `each`, oldest first, until `each` fails, and returns
+    /// the journal's index. The index of an earlier release's journal is empty, since such a
+    /// journal has no log before its window.
     ///
     /// # Errors
     /// The journal is damaged or has a newer format, or `each` failed.
@@ -325,7 +327,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         let mut index = Index::new(format);
         let mut replayed = Ok(());
         // The readers' callbacks cannot fail, so keep the first error and skip the later records.
-        let mut each = |position, record: &[u8]| {
+        let mut visit = |position, record: &[u8]| {
             if replayed.is_ok() {
                 replayed = each(record);
             }
@@ -335,9 +337,9 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         };
 
         let read = match &mut self.contents {
-            Contents::Released(released) => released.records(|record| each(None, record)),
+            Contents::Released(released) => released.records(|record| visit(None, record)),
             Contents::Current(journal) => journal
-                .recover(|position, record| each(Some(position), record))
+                .recover(|position, record| visit(Some(position), record))
                 .map_err(anyhow::Error::from),
         };
         read.with_context(|| unusable(&self.shown))?;
@@ -389,13 +391,15 @@ impl NewDirectory {
     /// The directory holds something else, is in use, or cannot be written.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         let mut new = Self::open_for_joining(path)?;
-        // Otherwise the first start would carry out the request of an earlier `kv restore`.
+        // Remove the file `joining`, or the first start would join the group of an earlier `kv
+        // restore`.
         let removed = layout::remove_all(&mut new.folder, |name| name == JOINING);
         removed.with_context(|| new.error_context())?;
         Ok(new)
     }
 
-    /// Like [`open`](Self::open), but keeps the file `joining`.
+    /// Like [`open`](Self::open), but keeps the file `joining`, with which a node joins its
+    /// restored group at its first start.
     pub(crate) fn open_for_joining(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let check = |names: &[String]| match layout::guess(names) {
@@ -427,7 +431,8 @@ impl NewDirectory {
         Snapshots::new(self.folder.clone())
     }
 
-    /// Makes the node wait for members of an earlier group at its first start.
+    /// Makes the node wait at its first start, in case it replaces a wiped member whose group still
+    /// dials its address.
     ///
     /// # Errors
     /// The disk is full or failed.

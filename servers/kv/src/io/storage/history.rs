@@ -1,12 +1,18 @@
 //! The small files that decide how a node treats its peers when it starts.
 //!
-//! - `peers`: the node's [`History`], which `node-io` keeps. Earlier releases had the same lines,
-//!   without a checksum, in `lives`.
+//! They protect a group from a node that runs on a wiped, copied or restored directory. The peer
+//! network (`run::node::network`) consults them at startup, and the commands that create or recover
+//! a node prepare them.
+//!
+//! - `peers`: the node's [`History`] of its own starts and its peers', with which `node-io` detects
+//!   an old copy of a directory. Earlier releases had the same lines, without a checksum, in
+//!   `lives`.
 //! - `bootstrap`: a flag file. The node has to give the members of an earlier group time to reach
 //!   it before it serves clients.
-//! - `lineage`: the group that a restore or a recovery has replaced. A build of commit 639d299d
-//!   stored only that group's id, in hexadecimal, in `restored`.
-//! - `decided`: the terms of the entries in the snapshot, which members compare.
+//! - `lineage`: the group that a restore or a recovery has replaced. An earlier build (commit
+//!   639d299d) stored only that group's id, in hexadecimal, in `restored`.
+//! - `decided`: the terms of the entries in the snapshot, which members compare to detect
+//!   divergence.
 //! - `pinned`: the peer address at which a recovered shard has to start first.
 
 use node_io::peer::{History, Lineage, Predecessor};
@@ -21,10 +27,10 @@ const RESTORED: &str = "restored";
 pub(super) const LINEAGE: &str = "lineage";
 const PINNED: &str = "pinned";
 pub(crate) const DECIDED: &str = "decided";
-/// The file that records which phase a new group is in.
+/// The file that records which phase of its bootstrap a new group is in.
 pub(crate) const FOUNDING: &str = "founding";
 
-/// What kind of start this is.
+/// Whether the node starts on a new directory, and which command created it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
     /// `kv init` or `kv restore` has created the directory, perhaps in place of a member's
@@ -70,7 +76,8 @@ pub fn begin_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
     create_flag(directory, BOOTSTRAP)
 }
 
-/// Removes the flag file, once no earlier group has claimed the node.
+/// Removes the flag file. Call it when the wait has ended without a member of an earlier group
+/// having dialled the node.
 ///
 /// # Errors
 /// The disk has failed.
@@ -83,8 +90,8 @@ pub fn end_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
 pub struct Succession {
     /// The replaced group, and its members' peer addresses.
     pub predecessor: Predecessor,
-    /// Whether the new group stops the old members even if it runs at other addresses. Otherwise a
-    /// group at new addresses is a copy, and stops none.
+    /// Whether the new group makes the old group's members stop even if it runs at other addresses.
+    /// Otherwise a group at new addresses counts as an independent copy, and leaves them running.
     pub is_explicit: bool,
 }
 
@@ -125,7 +132,8 @@ pub fn pinned(directory: &mut dyn Directory) -> Result<Option<String>, Error> {
     Ok(address.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// The group whose backup the node was restored from, if a build of commit 639d299d restored it.
+/// The group whose backup the node was restored from, if an earlier build recorded it in the file
+/// `restored`.
 ///
 /// # Errors
 /// The file is damaged, or the disk has failed.

@@ -1,5 +1,9 @@
 //! An in-memory index of where the log's entries are in the journal, for either protocol.
 //!
+//! The *journal* is the write-ahead log. It is a sequence of records, each with some log entries,
+//! and is read in *batches* of records that were written together. The engine adds each durable
+//! record to the [`Index`], and asks it for a [`Plan`] of reads when it needs old entries.
+//!
 //! A node keeps only the end of its log in memory, the *window*. The window is emptied by a *cut*:
 //! the protocol compacts it without a snapshot, and writes a full record, which depends on no
 //! earlier one. The earlier records stay on disk, and hold the log up to the cut. A snapshot is
@@ -22,7 +26,8 @@ const SPANS_MAX: usize = 2048;
 
 /// Decodes the journal records of one protocol. The protocol has already validated them.
 pub trait Format: Debug + Sync {
-    /// Where the window begins, if the record says so. The first record with a new base is full.
+    /// Returns where the window begins, if the record says so. The first record with a new base is
+    /// a full record.
     fn base(&self, record: &[u8]) -> Option<Base>;
 
     /// Calls `each` with the index and the encoding of every entry in a record, in ascending order.
@@ -51,13 +56,14 @@ impl Base {
     }
 }
 
+/// A compaction of the window, as the journal recorded it.
 #[derive(Debug)]
 struct Cut {
     base: Base,
     /// The position of the cut's full record.
     position: Position,
-    /// The value of [`Index::end`] after that record. The record is not counted as growth since the
-    /// cut, because most of its entries were written before.
+    /// The value of [`Index::end`] after the full record. That record is not counted as growth
+    /// since the cut, because most of its entries were written before.
     offset: u64,
 }
 
@@ -111,7 +117,7 @@ impl Index {
             });
         }
 
-        // A record's indexes may have gaps, so split them into consecutive runs.
+        // Split the record's entries into runs of consecutive indexes with one term.
         let mut runs: Vec<Span> = Vec::new();
         self.format.entries(record, &mut |index, entry| {
             let term = self.format.term(entry);
@@ -173,6 +179,7 @@ impl Index {
         self.find(index).map_or(0, |cut| self.end - cut.offset)
     }
 
+    /// The cut whose base is the entry at `index`.
     fn find(&self, index: u64) -> Option<&Cut> {
         let found = self
             .cuts
@@ -193,6 +200,7 @@ impl Index {
 
     /// Plans the reads for the entries `first..=last`, which must be committed.
     pub fn plan(&self, mut first: u64, last: u64) -> Plan {
+        // Each span is trimmed to the requested range, and `first` moves past it.
         let spans = self.spans.range(first..).map_while(|(_, span)| {
             let part = Span {
                 first,

@@ -2,7 +2,9 @@
 //! sync.
 //!
 //! This wraps the journal of `node-io`. It adds the node's identity, and retries a write that finds
-//! the disk full after releasing the *reserve*, a file that only sets space aside.
+//! the disk full after releasing the *reserve*, a file that only sets space aside. The storage
+//! thread of `Storage` makes the appends, and the journal keeps its records in files called
+//! *segments*.
 
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
 use node_io::{Directory, Error, Folder, Identity, file};
@@ -41,6 +43,7 @@ impl From<Error> for Failure {
 
 /// Whether an I/O error means that the disk is full.
 pub(super) fn is_full(error: &std::io::Error) -> bool {
+    // Convert the error, to use the same test as `node-io`.
     Error::io("")(error.kind().into()).is_full()
 }
 
@@ -54,6 +57,7 @@ pub struct Journal<D: Directory = Folder> {
     /// A write into an existing segment found the disk full, so the journal has to recover before
     /// the next write.
     is_interrupted: bool,
+    /// The reserve was released for a write, or could not be created again.
     is_on_reserve: bool,
 }
 
@@ -128,7 +132,8 @@ impl<D: Directory> Journal<D> {
         self.write(record, node_io::Journal::replace).map(drop)
     }
 
-    /// Drops the records before `position`, which must be that of a full record.
+    /// Drops the records before `position`. The record there must be a full one, which depends on
+    /// no earlier record.
     ///
     /// An extra `cycle_bytes` of dropped segments are kept for reuse, because the log will grow
     /// back to that length, and a new segment is written twice: first with zeros, then with
@@ -143,6 +148,7 @@ impl<D: Directory> Journal<D> {
         self.attempt(|journal, _| journal.drop_before(position))
     }
 
+    /// Returns a second handle to the journal, for reading old entries.
     pub(super) fn reader(&self, format: &'static dyn Format) -> Reader<D>
     where
         D: Clone,
@@ -161,19 +167,22 @@ impl<D: Directory> Journal<D> {
         settings: &[u8],
         record: &[u8],
     ) -> Result<(), Failure> {
-        // Clear the stored group first. If a crash follows, `confirm` takes it from the records.
+        // Clear the stored group first. If a crash follows, `confirm` takes the group from the
+        // records.
         self.store_identity(Identity {
             cluster: None,
             ..self.identity.clone()
         })?;
-        // The settings precede the record, so that no node of the old group ever believes that it
-        // is alone.
+        // The settings are stored before the record. Otherwise a crash could leave the new record
+        // with the old settings, and a node of the old group would believe that it is the only
+        // member.
         file::store(self.journal.directory(), layout::SETTINGS, settings)?;
         self.replace(record)?;
         self.store_identity(identity)?;
 
-        // The new group has no acknowledgement that the node could have forgotten, and no peers
-        // yet.
+        // Remove the old group's small files. The file `amnesia`, which bars a node that has lost
+        // acknowledged entries from running, does not apply to the new group, and neither does the
+        // history of peers.
         let removed = layout::remove_all(self.journal.directory(), |name| {
             name == layout::AMNESIA || history::is_own(name)
         });

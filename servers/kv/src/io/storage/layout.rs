@@ -1,5 +1,8 @@
 //! The files of a data directory, and the order in which they are created or migrated.
 //!
+//! `data` calls these functions to open or create a directory. Each step is safe against a crash.
+//! In the code, *released* refers to the earlier releases and their format.
+//!
 //! `identity`, `settings`, the journal and the snapshots have the formats of `node-io`. Earlier
 //! releases kept the settings and the journal in the database `kv.redb`. Operators' scripts test
 //! for that name, so the file still exists, but holds only a short text, the *note*. Those releases
@@ -21,14 +24,18 @@ use super::released::{self, LegacyDatabase};
 pub(super) const SETTINGS: &str = "settings";
 /// The part of the settings that earlier releases kept outside their database.
 pub(super) const ADDRESSES: &str = "addresses";
+/// The flag file of a creation that is not complete.
 pub(super) const CREATING: &str = "creating";
 /// The file that says why the node must not run as this member again.
 pub(crate) const AMNESIA: &str = "amnesia";
 /// The file with the details that a node needs to join its restored group at its first start.
 pub(crate) const JOINING: &str = "joining";
+/// The flag file of a migration that is not complete.
 const MIGRATING: &str = "migrating";
 const IDENTITY: &str = "identity";
+/// The note's temporary name, until the creation or migration is complete.
 const NOTE_DRAFT: &str = "kv.redb.tmp";
+/// The text that replaces the database in `kv.redb`.
 const NOTE: &[u8] =
     b"This is not a database any more: the node's data is in the other files of this \
     directory.\nReleases of kv that kept their journal in kv.redb cannot run on it. To go back to \
@@ -38,7 +45,7 @@ const NOTE_BYTES_MAX: u64 = 4096;
 /// Old records are copied in batches of about this size.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What a directory holds.
+/// The kinds of contents that a directory can have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Layout {
     Empty,
@@ -80,6 +87,8 @@ pub(super) fn inspect(directory: &mut dyn Directory) -> anyhow::Result<Layout> {
     }
 
     let has = |name: &str| names.iter().any(|file| file == name);
+    // `kv.redb` exists. Its length tells a note from a database, and the other files show whether a
+    // creation or a migration was completed.
     let is_migrated = !has(MIGRATING) && names.iter().any(|name| is_built_file(name));
     let len = directory.len(released::FILE);
     let is_short = len.map_err(Error::io(released::FILE))? <= Some(NOTE_BYTES_MAX);
@@ -88,6 +97,7 @@ pub(super) fn inspect(directory: &mut dyn Directory) -> anyhow::Result<Layout> {
         (true, true) => Ok(Layout::Current),
         (true, false) if has_note(directory)? => Ok(Layout::Current),
         (_, false) => Ok(Layout::Released),
+        // A real database lies beside migrated files.
         (false, true) => bail!(
             "kv.redb is an older copy that was put back after the directory had been migrated, and \
              the node has lost what it stored since if it runs on that; remove kv.redb to go on \
@@ -97,6 +107,7 @@ pub(super) fn inspect(directory: &mut dyn Directory) -> anyhow::Result<Layout> {
     }
 }
 
+/// Whether `kv.redb` holds exactly the note.
 fn has_note(directory: &mut dyn Directory) -> Result<bool, Error> {
     Ok(file::read(directory, released::FILE)?.as_deref() == Some(NOTE))
 }
@@ -145,6 +156,8 @@ pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> 
     remove_all(directory, |name| name == CREATING)
 }
 
+/// Removes a node's identity, settings, journal, snapshots and peer history. `kv.redb` and the
+/// flags stay.
 fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| {
         let is_lineage = history::stem(name) == LINEAGE;
@@ -199,6 +212,7 @@ pub(super) fn migrate<D: Directory + Clone>(
 /// Appends all records of the old database to the new journal.
 fn copy<D: Directory>(from: &LegacyDatabase, to: &mut Journal<D>) -> anyhow::Result<()> {
     let mut batch = Batch::new();
+    // The callback cannot fail, so keep the first error and skip the later records.
     let mut copied = Ok(());
     from.records(|record| {
         if copied.is_ok() && !batch.is_empty() && batch.len() + record.len() > BATCH_BYTES {

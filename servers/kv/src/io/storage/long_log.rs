@@ -1,5 +1,9 @@
-//! Tests of the log before the in-memory window: overwritten entries, cuts (see `index`), and power
-//! failures at every operation.
+//! Tests that entries can be read back from the journal after they have left the in-memory log
+//! window.
+//!
+//! They cover overwritten entries, cuts (compactions of the window; see `index`), and a power
+//! failure at every disk operation. The records have a made-up format, so no consensus protocol is
+//! involved.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +14,8 @@ use raft_core::LogIndex;
 use super::tests::{create, member_of, options};
 use super::{Base, DataDirectory, Format, Index, Journal};
 
-/// A record format for tests: the base's index, then an index and a value for each entry. Each of
-/// these is one byte.
+/// A record format for tests: the index of the last entry before the window, then an index and a
+/// value for each entry. Each number is one byte.
 #[derive(Debug)]
 pub(super) struct Numbered;
 
@@ -38,6 +42,7 @@ impl Format for Numbered {
     }
 }
 
+/// Recovers the journal on `disk`, and builds its index.
 fn open(disk: &SimulatedDirectory) -> (Journal<SimulatedDirectory>, Index) {
     let mut directory = DataDirectory::load(disk.clone(), "n1".into(), options()).unwrap();
     let index = directory.replay(&Numbered, |_| Ok(())).unwrap();
@@ -83,7 +88,7 @@ proptest! {
 }
 
 /// Writes up to entry 14 or the first failure. There is a cut at every third entry, and the journal
-/// is dropped up to the previous cut, as if that had a snapshot. Each record also holds a wrong
+/// is dropped up to the previous cut, as if that cut had a snapshot. Each record also holds a wrong
 /// value for the next entry, which the next record overwrites.
 ///
 /// Takes and returns the indexes of the snapshot and of the last acknowledged entry.
@@ -94,6 +99,8 @@ fn run(
 ) -> (u8, u8) {
     while last < 14 {
         let base = last / 3 * 3;
+        // The entry `last + 1` with its index as its value, and the entry `last + 2` with the wrong
+        // value 0.
         let record = [base, last + 1, last + 1, last + 2, 0];
         let Ok(position) = journal.append(&record) else {
             break;

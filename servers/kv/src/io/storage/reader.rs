@@ -1,5 +1,9 @@
 //! Reads entries that are no longer in memory from the journal: to rebuild the map at startup, and
 //! to send them to a member that is catching up.
+//!
+//! The *journal* is the write-ahead log, and the *map* the replicated key-value state. The
+//! journal's [index](super::index) supplies a `Plan`: a list of *spans*, each a range of entries in
+//! one batch of records. The reader fetches those batches, and picks out the entries.
 
 use core::ops::ControlFlow;
 
@@ -56,8 +60,8 @@ impl<D: Directory> Reader<D> {
 
             // The batch may hold entries outside the span, and a later record replaces an earlier
             // one's entries. Only a migration puts several records into a batch.
-            let mut entries = vec![&[][..]; usize::try_from(span.last - span.first + 1)?];
-
+            let span_len = usize::try_from(span.last - span.first + 1)?;
+            let mut entries = vec![&[][..]; span_len];
             for record in batch.records() {
                 self.format.entries(record.bytes, &mut |index, entry| {
                     let offset = index.checked_sub(span.first);
@@ -68,6 +72,7 @@ impl<D: Directory> Reader<D> {
                     }
                 });
             }
+            // An entry that is still empty was not in the batch.
             ensure!(entries.iter().all(|entry| !entry.is_empty()), MISSING);
 
             if each(span.first, &entries)?.is_break() {
@@ -104,8 +109,8 @@ impl<D: Directory> Reader<D> {
         Ok(stored)
     }
 
-    /// Applies the entries after `applied` to the map, up to the newest cut. Later entries are in
-    /// the protocol's window.
+    /// Applies the entries after `applied` to the map, up to the newest cut (compaction). Later
+    /// entries are in the protocol's in-memory window.
     pub(super) fn replay(
         &mut self,
         index: &Index,

@@ -3,6 +3,9 @@
 //! The table `meta` has the format and the settings, and the table `journal` has one record in each
 //! row, after its CRC-32. redb writes to every file that it opens, and repairs one that was not
 //! closed. Those writes stay in memory here, so reading needs no free space and changes nothing.
+//!
+//! `data` opens a `LegacyDatabase` when it finds such a directory, and `layout::migrate` copies its
+//! records into the current journal.
 
 use core::cell::Cell;
 use core::fmt;
@@ -24,6 +27,7 @@ pub(super) const FILE: &str = "kv.redb";
 
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const JOURNAL: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("journal");
+/// The value of `format` in the table `meta`.
 const FORMAT: &[u8] = b"kv data directory, version 1";
 /// The rows are read in order, so a cache gains little.
 const CACHE_BYTES: usize = 2 << 20;
@@ -136,13 +140,14 @@ fn guarded<T>(work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
 /// The file as redb sees it: the stored bytes, overlaid with the pages that redb has written.
 struct Overlay(Mutex<Pages>);
 
+/// The state of an `Overlay`.
 struct Pages {
     directory: Box<dyn Directory + Send>,
     /// Stored bytes beyond this length read as zeros.
     stored_len: u64,
     /// The length of the file as redb sees it.
     len: u64,
-    /// Whole pages, by their offsets.
+    /// The pages that redb has written to, whole and by their offsets.
     written: BTreeMap<u64, Vec<u8>>,
 }
 

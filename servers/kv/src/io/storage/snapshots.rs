@@ -1,8 +1,11 @@
 //! Snapshots of the map, as files beside the journal that are named
 //! `snapshot-INDEX-TERM-CHECKSUM.map`.
 //!
+//! The *map* is the replicated key-value state. The storage threads save, receive and load
+//! snapshots through [`Snapshots`].
+//!
 //! A file gets such a name only when it is complete and durable. It is used only once the journal
-//! has a [cut](super::index) at its last entry.
+//! has a [cut](super::index), a compaction of the in-memory log, at its last entry.
 //!
 //! A saved map is stored in a snapshot file of `node-io`. Earlier releases stored the bare map, and
 //! such a file is read as it is until a newer snapshot replaces it. Sizes, offsets and checksums in
@@ -34,10 +37,12 @@ pub struct Snapshots {
     folder: Folder,
 }
 
-/// The snapshot that is being received, if any.
+/// The snapshot that is being received, if any, with the writer of its file and the directory that
+/// the writer uses.
 #[derive(Debug, Default)]
 pub(super) struct Incoming(Option<(Snapshot, Writer, Folder)>);
 
+/// The file name of a complete snapshot.
 fn name(snapshot: &Snapshot) -> String {
     let Snapshot { last, checksum, .. } = snapshot;
     let EntryId { index, term } = last;
@@ -84,6 +89,7 @@ impl Snapshots {
 
     /// The free space of the disk, or `u64::MAX` if the system does not report it.
     pub(super) fn free_bytes(&self) -> u64 {
+        // A file system that reports no blocks at all does not know its size.
         let disk = rustix::fs::statvfs(self.folder.path())
             .ok()
             .filter(|disk| disk.f_blocks > 0);
@@ -98,7 +104,7 @@ impl Snapshots {
         let mut folder = self.folder();
         let mut writer = Writer::new(OUTGOING);
         let checksum = {
-            let mut out = Tail {
+            let mut out = ChecksumCapture {
                 inner: writer.stream(&mut folder),
                 last_bytes: [0; 4],
             };
@@ -176,8 +182,8 @@ impl Snapshots {
         let mut folder = self.folder();
         let names = folder.names().map_err(Error::io("the directory"))?;
         for cut in index.cuts() {
-            // Such a cut names its snapshot itself. For any other, a file may have been saved at
-            // its index afterwards.
+            // A cut with a real size names its snapshot itself. `CUT_SIZE` marks a cut without one,
+            // but a file may have been saved at its index afterwards.
             if cut.snapshot.size != CUT_SIZE {
                 return Ok(cut.snapshot);
             }
@@ -252,6 +258,7 @@ impl Snapshots {
         self.delete(|name| is_own(name) && name != kept);
     }
 
+    /// Deletes the files whose names `is_old` accepts, and ignores failures.
     fn delete(&self, is_old: impl Fn(&str) -> bool) {
         let mut folder = self.folder();
         for name in folder.names().unwrap_or_default() {
@@ -263,12 +270,12 @@ impl Snapshots {
 }
 
 /// A writer that keeps the last four bytes, which are the checksum of a saved map.
-struct Tail<W> {
+struct ChecksumCapture<W> {
     inner: W,
     last_bytes: [u8; 4],
 }
 
-impl<W: Write> Write for Tail<W> {
+impl<W: Write> Write for ChecksumCapture<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.inner.write_all(bytes)?;
         for byte in bytes.iter().skip(bytes.len().saturating_sub(4)) {

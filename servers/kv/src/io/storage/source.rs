@@ -1,4 +1,7 @@
-//! A snapshot that is being read. It stays readable when a newer one replaces it in the directory.
+//! An open snapshot file, which stays readable when a newer one replaces it in the directory.
+//!
+//! `Snapshots::open` returns a [`Source`]. It is read in chunks for a lagging member or a backup,
+//! or as a whole to load or verify the saved *map*, the replicated key-value state.
 
 use core::fmt;
 use std::fs::File;
@@ -12,15 +15,18 @@ use raft_core::Snapshot;
 
 use crate::state::store::{LoadError, Store, discard};
 
-/// [`Store::read`] or [`Store::check`].
+/// [`Store::read`] or [`Store::check`], which take a stream and its length. The outer error is an
+/// I/O failure, and the inner one means that the contents are invalid.
 type Parse<T> = fn(&mut dyn Read, u64) -> Result<core::result::Result<T, LoadError>>;
 
 /// An open snapshot.
 pub struct Source {
     snapshot: Snapshot,
+    /// The file's name, for error messages.
     name: String,
     file: OpenFile,
-    /// `None` for the bare map that an earlier release has saved.
+    /// Decodes the framing of a `node-io` snapshot file. `None` for a file of an earlier release,
+    /// which holds the bare map.
     reader: Option<Reader>,
 }
 
@@ -54,7 +60,7 @@ impl Source {
         }
     }
 
-    /// Builds the map.
+    /// Reads the whole snapshot, and builds the map from it.
     pub(super) fn load(self) -> anyhow::Result<Store> {
         self.parse(Store::read)
     }
@@ -64,6 +70,7 @@ impl Source {
         self.parse(Store::check)
     }
 
+    /// Verifies that the file holds the expected snapshot, and runs `parse` over the saved map.
     fn parse<T>(mut self, parse: Parse<T>) -> anyhow::Result<T> {
         let Snapshot { size, checksum, .. } = self.snapshot;
         let name = self.name.clone();

@@ -1,6 +1,11 @@
 //! The storage failure that blocks writes, such as a full disk, and when to retry.
+//!
+//! Both replication engines pass the result of each journal (write-ahead log) write to
+//! [`Trouble::record`]. After a failure they pause, retry, and refuse client writes meanwhile. They
+//! also refuse all writes but deletions while the node is [on reserve](Storage::is_on_reserve): the
+//! disk is full, except for space that was set aside.
 
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use tracing::{error, info};
@@ -13,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The storage failure that blocks writes, if there is one: its message, and when to retry.
 #[derive(Debug, Default)]
-pub struct Trouble(Option<(String, Clock)>);
+pub struct Trouble(Option<(String, Instant)>);
 
 impl Trouble {
     /// Records the result of a journal write. Returns whether the write is durable; if not, it must
@@ -36,23 +41,24 @@ impl Trouble {
         if self.text() != Some(&text) {
             error!("cannot store writes, nothing is acknowledged: {text}");
         }
-        self.0 = Some((text, Clock::now() + RETRY_DELAY));
+        self.0 = Some((text, Instant::now() + RETRY_DELAY));
         Ok(false)
     }
 
-    /// The text of the failure.
+    /// The message of the failure, or `None` if the last write succeeded.
     pub fn text(&self) -> Option<&str> {
         self.0.as_ref().map(|(text, _)| text.as_str())
     }
 
-    /// Why writes that may need disk space are refused, if they are.
+    /// Returns the reason to refuse writes that may need disk space, or `None` if they are
+    /// accepted.
     pub fn refusal(&self, storage: &Storage) -> Option<&str> {
         self.text()
             .or(storage.is_on_reserve().then_some(ON_RESERVE))
     }
 
-    /// Why a leader refuses this write, if it does. Deletions may use the disk's reserve, so only a
-    /// failed write blocks them.
+    /// Returns the reason for a leader to refuse this write, or `None` if it is accepted. Deletions
+    /// may use the disk's reserve, so only a failed write blocks them.
     pub fn refuses(&self, write: &Write<'_>, storage: &Storage) -> Option<&str> {
         match self.refusal(storage) {
             Some(_) if write.only_deletes() => self.text(),
@@ -61,12 +67,12 @@ impl Trouble {
     }
 
     /// When to retry the failed write.
-    pub fn retry_at(&self) -> Option<Clock> {
+    pub fn retry_at(&self) -> Option<Instant> {
         self.0.as_ref().map(|(_, at)| *at)
     }
 
     /// Whether it is too early to retry the failed write.
     pub fn is_pausing(&self) -> bool {
-        self.retry_at().is_some_and(|at| Clock::now() < at)
+        self.retry_at().is_some_and(|at| Instant::now() < at)
     }
 }

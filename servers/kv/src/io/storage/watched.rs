@@ -1,4 +1,8 @@
 //! Wraps the journal's directory to record the duration and failure of its syncs.
+//!
+//! The journal of `node-io` does all its I/O through a `Directory`, so wrapping one shows each
+//! `fsync`. The durations feed the metric `kv_sync_seconds`. `journal` checks for a failed sync
+//! before it retries a write that found the disk full.
 
 use std::io::Result;
 use std::time::Instant;

@@ -1,12 +1,17 @@
 //! kv's own part of the handshake of [`node_io::peer`].
 //!
+//! `node-io` checks the identities of the two nodes, and carries some bytes for the application in
+//! its greeting. The dialer sends a [`Hello`] with its client address. The other node answers with
+//! a [`Welcome`], which lists the latest versions that it can decode, so that during a rolling
+//! upgrade it is sent nothing newer.
+//!
 //! ```text
 //! hello:  has moved u8 | length u8, client address
 //! answer: latest version of operations u8 | latest version of frames of raft-core u8
 //!         | latest version of kv's own messages u8
 //! ```
 //!
-//! A later release may append to both.
+//! A later release may append fields to both messages.
 
 use node_io::peer::Greeting;
 use raft_core::{Identity, Incarnation, wire};
@@ -56,7 +61,7 @@ impl Hello {
 /// The versions that a node reports when it accepts a dialer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// The latest version of operations that it reads.
+    /// The latest version of operations (the commands in log entries) that the node reads.
     pub reads: Version,
     /// The latest version of frames of `raft-core` that it reads.
     pub frames: u8,
@@ -69,6 +74,7 @@ impl Welcome {
     pub const OWN: Self = Self {
         reads: Version::LATEST,
         frames: wire::VERSION_MAX,
+        // Version 3 added the histories of committed terms (`replicate::decided`).
         messages: 3,
     };
 

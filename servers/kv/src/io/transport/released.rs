@@ -1,4 +1,7 @@
-//! The handshake of the releases before `node-io`, for a rolling upgrade.
+//! The handshake of kv's earlier releases, from before it used `node-io`, for a rolling upgrade.
+//!
+//! `node-io` calls [`LegacyHandshake`] through its `Legacy` trait when a peer has only this
+//! handshake. Numbers are little-endian.
 //!
 //! ```text
 //! hello:  "kv-peer\n" | 1 | length u16 | group u64 | from u64 | incarnation u32 | to u64
@@ -11,7 +14,8 @@
 //! The first release accepts with a length of 0, and skips the bytes that later ones send there. It
 //! does not check the client address, so later releases append up to two words to it: the dialer's
 //! start number in hexadecimal, and `moved`. A dialer that is told a start number confirms it with
-//! an empty frame. Start numbers let peers detect a node that runs on an old copy of its directory.
+//! an empty frame. A *start number* is a random number that a node draws at each start. It lets
+//! peers detect a node that runs on an old copy of its directory.
 
 use std::sync::{Mutex, MutexGuard};
 
@@ -26,8 +30,10 @@ use crate::base::lock;
 /// The magic bytes and the version.
 const PREFIX: &[u8] = b"kv-peer\n\x01";
 const BODY_BYTES_MAX: usize = 1024;
+/// The first byte of an answer is `ACCEPT` or `REFUSE`.
 const ACCEPT: u8 = 0;
 const REFUSE: u8 = 1;
+/// A length prefix of zero, with which a dialer confirms a start number.
 const EMPTY_FRAME: [u8; 4] = [0; 4];
 
 /// Translates between the old handshake and the greetings of `node-io`.
@@ -39,8 +45,9 @@ pub struct LegacyHandshake {
 
 impl LegacyHandshake {
     /// Sets the address at which dialers with the old handshake are presumed to have met this node,
-    /// since their hello does not say. While one is set, a member of another group that dials this
-    /// node stops it. That is harmless only while the node is not serving yet.
+    /// since their hello does not say. While an address is set, this node stops if a member of
+    /// another group dials it, because it may have replaced a wiped member of that group. So set
+    /// one only while the node is not serving yet.
     pub fn presume_met_at(&self, address: Option<&str>) {
         *self.presumed() = address.map(str::to_owned);
     }
@@ -59,6 +66,8 @@ impl LegacyHandshake {
         hello.to = Some(NodeId::new(u64::from_le_bytes(take(rest)?)));
         hello.address = take_text(rest)?.to_owned();
 
+        // The client address may be followed by the start number and `moved`. A start number of 0
+        // means none.
         let mut words = take_text(rest)?.split(' ');
         let client = words.next()?;
         let start = u64::from_str_radix(words.next().unwrap_or("0"), 16).ok()?;
@@ -66,8 +75,8 @@ impl LegacyHandshake {
         hello.application = Hello::encode(client, words.any(|word| word == "moved"));
 
         hello.remembers = self.presumed().clone().map(|address| {
-            // kv's incarnations have 32 bits, so this sighting cannot match this node's, and cannot
-            // be mistaken for a rollback.
+            // A `Sighting` is the dialer's record of this node. kv's incarnations have 32 bits, so
+            // `u64::MAX` cannot match this node's, and cannot be mistaken for a rollback.
             let mut sighting = Sighting::new(u64::MAX, 0);
             sighting.address = address;
             sighting
@@ -150,6 +159,7 @@ impl Legacy for LegacyHandshake {
             },
             _ => return Parsed::Invalid,
         };
+        // The verdict and the length byte precede the body.
         let len = 2 + body.len();
         if verdict == REFUSE {
             return Parsed::Done(Err(String::from_utf8_lossy(body).into_owned()), len);
@@ -159,7 +169,7 @@ impl Legacy for LegacyHandshake {
         };
 
         // The answer names no group or node, but the peer would have refused a hello that was meant
-        // for another.
+        // for another node.
         let mut answer = Greeting::new(PROGRAM, own.identity.cluster, to, 0);
 
         // The two versions are the bytes before and after the start number. Earlier releases send
@@ -189,6 +199,8 @@ mod tests {
     use super::*;
     use crate::base::version::Version;
 
+    /// The start of a hello's body: group 7, from node 1, incarnation 9, to node 2, peer address
+    /// `a:1`.
     const HEAD: &[u8] = b"\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x09\0\0\0\x02\0\0\0\0\0\0\0\x03a:1";
 
     fn greeting(start: Option<u64>, is_moved: bool) -> Greeting {

@@ -11,6 +11,7 @@ use crate::io::script::bounds::Bounds;
 /// How deep arrays and objects may nest.
 const DEPTH_MAX: usize = 128;
 
+/// Parses `text`, which must hold exactly one value.
 pub(super) fn decode(lua: &Lua, text: &[u8], bounds: &Bounds) -> Result<Value> {
     let mut parser = Parser {
         lua,
@@ -27,6 +28,7 @@ pub(super) fn decode(lua: &Lua, text: &[u8], bounds: &Bounds) -> Result<Value> {
 
 struct Parser<'a> {
     lua: &'a Lua,
+    /// The script's limits, whose time is checked as parsing proceeds.
     bounds: &'a Bounds,
     /// The length of the whole text, for positions in error messages.
     len: usize,
@@ -161,14 +163,14 @@ impl Parser<'_> {
         self.peek() == Some(byte) && self.rest.split_off_first().is_some()
     }
 
-    /// Consumes `byte`, or fails with an error that calls it `what`.
+    /// Consumes `byte`, or fails with an error that names `what` as the expected token.
     fn require(&mut self, byte: u8, what: &str) -> Result<()> {
         self.take(byte)
             .then_some(())
             .ok_or_else(|| self.expected(what))
     }
 
-    /// A syntax error at the current position.
+    /// A syntax error at the current position, in the wording of `cjson`.
     fn expected(&self, what: &str) -> Error {
         let found = if self.rest.is_empty() {
             "T_END"
@@ -182,7 +184,7 @@ impl Parser<'_> {
     }
 }
 
-/// The value of one or more hexadecimal digits.
+/// Parses one or more hexadecimal digits. Returns `None` if there are none, or any other byte.
 fn hexadecimal(digits: &[u8]) -> Option<f64> {
     let add = |sum: f64, digit: &u8| Some(sum * 16.0 + f64::from(char::from(*digit).to_digit(16)?));
     digits
