@@ -3,6 +3,12 @@
 //! Before a request reaches the engine, its cost is estimated from the applied map. The request is
 //! refused if it exceeds its [budget](crate::base::budget) or the memory [quota](super::quota).
 //! Otherwise its cost is reserved until it is answered.
+//!
+//! The server and the blocked clients call `Admission` for each request. The *map* is the
+//! replicated key-value state, costs are counted in *steps* (about one byte of a reply each), and
+//! the *outbox* is the client's reply buffer. `Taken::Yes` means that the request is or will be
+//! answered, perhaps with an error; `Taken::NoRoom` means that the caller must submit it again
+//! later.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -23,8 +29,9 @@ use crate::state::operation::{Change, Strings};
 use crate::state::store::Cost;
 use crate::state::types::stream::BATCH_LEN_MAX;
 
-/// An entry with at most this many variable parts (`Cost::variable_parts`) stays near its budget,
-/// however much its keys grow before it is applied.
+/// A part of an entry's cost is *variable* if it depends on the size of a key's value. An entry
+/// with at most this many such parts stays near its budget, however much its keys grow before it is
+/// applied.
 const HARMLESS_PARTS_MAX: usize = 16;
 /// The longest name of a stream consumer. The name is compared for each delivered entry, and the
 /// fixed cost of an item must cover that.
@@ -69,7 +76,8 @@ impl Admission<'_> {
             return Taken::NoRoom;
         }
 
-        let (write, cost) = self.fit(*write);
+        let (write, cost) = self.shrink_to_budget(*write);
+        // A large write waits until the log has the version that allows it.
         if long::must_raise_bounds_for(&cost, self.engine) {
             return Taken::NoRoom;
         }
@@ -121,7 +129,7 @@ impl Admission<'_> {
     /// Returns the write with its cost, after lowering the `COUNT` of an `XREADGROUP` that is too
     /// expensive. Otherwise a consumer with a long backlog in many streams would be refused on
     /// every retry.
-    fn fit<'w>(&self, mut write: Write<'w>) -> (Write<'w>, Cost) {
+    fn shrink_to_budget<'w>(&self, mut write: Write<'w>) -> (Write<'w>, Cost) {
         loop {
             let cost = self.engine.store().cost(&write.operation(self.now()));
             match &mut write {
@@ -131,10 +139,12 @@ impl Admission<'_> {
                 {
                     // The discarded estimate was work too.
                     self.outbox.spend(cost.steps);
+
+                    // Divide the count by at least eight, so that few rounds are needed. The
+                    // streams share a quarter of the budget.
                     let share = STEPS_MAX / 4 / ITEM / read.keys.len().max(1);
-                    read.count = (read.count / 8)
-                        .min(share.min(BATCH_LEN_MAX / 8) as u64)
-                        .max(1);
+                    let count_max = share.min(BATCH_LEN_MAX / 8) as u64;
+                    read.count = (read.count / 8).min(count_max).max(1);
                 }
                 _ => return (write, cost),
             }
@@ -142,8 +152,10 @@ impl Admission<'_> {
     }
 
     /// Proposes the entry that makes the replicas check the budget of all later entries. The engine
-    /// refuses it while a member may run an earlier release, and then only the leader checks.
+    /// refuses that entry while a member may run an earlier release, and then only the leader
+    /// checks.
     fn enforce_budget(&mut self) -> Taken {
+        // From this version of the log on, every entry is checked already.
         if self.engine.store().version() >= Version::FOURTH {
             return Taken::Yes;
         }
@@ -158,8 +170,8 @@ impl Admission<'_> {
     }
 
     /// Whether the write publishes a message that cannot be relayed to the other shards yet. It
-    /// waits while slow shards keep the relay queue full, and until the log has the version that
-    /// numbers messages.
+    /// waits while slow shards keep the relay queue full, and until the log has the version (7)
+    /// that numbers messages.
     fn must_wait_for_relay(&mut self, write: &Write<'_>) -> bool {
         let is_full = self.engine.hub().outgoing().is_full();
         if !is_full && self.engine.store().version() >= Version::SEVENTH {
@@ -188,16 +200,17 @@ impl Admission<'_> {
         self.engine.store().clock().into()
     }
 
-    /// Returns the steps that `write` takes, or the error for the client if they exceed its budget.
-    /// A failed measurement is charged in full.
-    fn measure(&self, write: impl FnOnce(&mut Encoder<'_>)) -> Result<usize, &'static str> {
+    /// Returns the steps that `encode` takes, or the error for the client if they exceed its
+    /// budget. A failed measurement is charged in full.
+    fn measure(&self, encode: impl FnOnce(&mut Encoder<'_>)) -> Result<usize, &'static str> {
         let budget = self.outbox.budget();
-        Encoder::measure(self.protocol, budget, write).ok_or_else(|| {
+        Encoder::measure(self.protocol, budget, encode).ok_or_else(|| {
             self.outbox.spend(budget);
             Cause::Read.refusal(budget)
         })
     }
 
+    /// Answers the request with an error.
     fn refuse(&self, text: &str) -> Taken {
         self.outbox
             .answer(self.protocol, |encoder| encoder.error(text));

@@ -2,10 +2,14 @@
 //! of the other members.
 //!
 //! That happens when an old copy of a data directory is restored, or when a disk corrupts the
-//! journal's last batch after a crash. The leader never resends acknowledged entries, so it tells
-//! the node how far it has acknowledged, and the node compares that with its log. The node then
-//! stops, because it may also have forgotten a vote or a promise. A file in its directory keeps it
-//! from voting after a restart.
+//! write-ahead log's last batch after a crash. The leader never resends acknowledged entries, so it
+//! tells the node how far it has acknowledged, and the node compares that with its log. The node
+//! then stops, because it may also have forgotten a vote or a promise. A file in its directory
+//! keeps it from voting after a restart.
+//!
+//! Both engines detect the loss in their own `amnesia` modules, and `decided` detects conflicting
+//! histories. They call these functions, which *retire* the directory: they store that file, with
+//! the advice for the operator.
 
 use quorum::NodeId;
 

@@ -1,10 +1,13 @@
 //! Snapshots for backups: taken on request, and served in chunks.
 //!
-//! A client makes three kinds of request. `Begin` returns the applied index. `Find` returns a
-//! snapshot that contains that index, once one is saved. `Piece` reads a chunk of the snapshot.
+//! `kv backup` is the client, and either engine passes its requests here. There are three kinds.
+//! `Begin` returns the applied index. `Find` returns a snapshot that contains that index, once one
+//! is saved. `Piece` reads a chunk of the snapshot.
 //!
 //! The only state kept for clients is the open file of the last snapshot served, which stays
 //! readable when a newer one replaces it in the directory.
+//!
+//! In a request, `place` is a log index. An `Origin` names a snapshot and its group.
 
 use raft_core::{LogIndex, Snapshot};
 
@@ -13,12 +16,13 @@ use crate::state::archive::Origin;
 use crate::state::command::Backup;
 use resp::encode::Encoder;
 
+/// The most snapshot bytes in one reply.
 const CHUNK_BYTES_MAX: u64 = 256 * 1024;
 
 /// The state of the backups that this node serves.
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
-    /// The index that a backup needs a snapshot to contain.
+    /// The next snapshot must reach at least this index, because a backup waits for it.
     wanted: LogIndex,
     /// The snapshot that the last successful `Find` returned.
     source: Option<Source>,
@@ -48,6 +52,7 @@ impl Backups {
             Backup::Find { place } if place > applied.value() => {
                 encoder.error(&format!("ERR this node has only applied entry {applied}"));
             }
+            // The index is applied, but no snapshot contains it yet. Ask for one; the client polls.
             Backup::Find { place } if place > latest.snapshot.last.index.value() => {
                 self.wanted = self.wanted.max(LogIndex::new(place));
                 encoder.error("TRYAGAIN the map is being saved");
@@ -68,12 +73,8 @@ impl Backups {
             } => {
                 // Another client's `Find` may have opened a different snapshot meanwhile.
                 let is_requested = |source: &&mut Source| {
-                    let Snapshot {
-                        last,
-                        checksum: sum,
-                        ..
-                    } = source.snapshot();
-                    (last.index.value(), u64::from(sum)) == (place, checksum)
+                    let open = source.snapshot();
+                    open.last.index.value() == place && u64::from(open.checksum) == checksum
                 };
                 match self.source.as_mut().filter(is_requested) {
                     Some(source) => send_chunk(source, offset, encoder),

@@ -9,6 +9,10 @@
 //! When many consumers of one group wait, they do not all retry for one new entry. A consumer
 //! retries only if the stream has more new entries than the others are already requesting; see
 //! `demands`.
+//!
+//! The client's connection owns a `Blocked`, and polls it until it is done. Each run of the request
+//! is an *attempt*, which passes through admission control to the replication engine. The *map* is
+//! the replicated key-value state.
 
 mod demands;
 mod pop;
@@ -45,7 +49,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The extension of a pop's timeout while the clients ahead of it are being served.
 const GRACE: Duration = Duration::from_millis(5);
 /// The replies to an attempt that found nothing: the nulls of RESP2 and RESP3, and the empty array
-/// of a read without commands.
+/// that answers the empty read with which an idle pop checks that the map is up to date.
 const EMPTY_REPLIES: [&[u8]; 4] = [b"*-1\r\n", b"$-1\r\n", b"_\r\n", b"*0\r\n"];
 
 /// A client that waits for data. Its connection takes no further requests meanwhile.
@@ -58,8 +62,9 @@ pub(crate) struct Blocked {
     /// Wakes the task at the deadline, and for the periodic checks.
     timer: Pin<Box<Sleep>>,
     phase: Phase,
+    /// The connection has ended the wait; see `give_up`.
     has_given_up: bool,
-    /// The engine has had no room for an attempt.
+    /// An attempt could not be made, because the engine had no room or the slot was moving.
     has_stalled: bool,
     /// Receives the reply to each attempt, so that a null can be withheld from the client.
     answers: Rc<Outbox>,
@@ -69,14 +74,16 @@ pub(crate) struct Blocked {
     demand: Option<Demand>,
     /// Counts this client in `Demands::blocked` until it is dropped.
     presence: Weak<()>,
+    /// The node's memory limit, which applies to the attempts.
     quota: Rc<Quota>,
 }
 
+/// The command in which a client is blocked.
 #[derive(Debug)]
 enum Request {
     /// `XREAD`.
     Follow(Rc<Following>, Consistency),
-    /// `XREADGROUP`.
+    /// `XREADGROUP`: its arguments, and the demands that it shares with the other consumers.
     ReadGroup(OwnedArgs, Demands),
     /// A blocking pop from lists or sorted sets.
     Pop(Pop),
@@ -213,6 +220,8 @@ impl Blocked {
             }
         }
 
+        // Step through the phases until the request has to wait, or has its reply. `null` is the
+        // reply to a request that has timed out or given up.
         let mut null = Vec::new();
         Encoder::new(&mut null, self.protocol).null_array();
         let reply = loop {
@@ -269,8 +278,8 @@ impl Blocked {
         Progress::Done
     }
 
-    /// Checks whether this shard still serves the request's slot, which may have been frozen or
-    /// moved during the wait.
+    /// Checks whether this shard still serves the request's slot, which may have begun to move to
+    /// another shard during the wait.
     fn check_slot(&self, engine: &dyn Replica) -> Verdict {
         let (key, access) = match &self.request {
             _ if engine.store().shard().is_none() => return Verdict::Pass,
@@ -367,6 +376,7 @@ impl Blocked {
     fn watch(&mut self, engine: &mut dyn Replica, waker: &Waker) {
         if let Request::Pop(pop) = &mut self.request {
             pop.has_waited = true;
+            // Only the first client of a queue watches the keys. It wakes the next one.
             if !pop.is_first_anywhere() {
                 return;
             }

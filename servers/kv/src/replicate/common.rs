@@ -1,4 +1,12 @@
 //! State that both engines share: the map, its storage, and waiting clients and peers.
+//!
+//! The Raft and Paxos engines each own a [`Common`]. It holds the *map* (the replicated key-value
+//! state), writes records to the *journal* (the write-ahead log), and decides when to take a
+//! snapshot, and when to *cut* (compact) the *window*, the tail of the log in memory. A *turn* is
+//! one pass of an engine over all work that is due.
+//!
+//! `Instant` is a time on the protocol's own clock, and `Clock` is the standard library's
+//! `Instant`.
 
 use std::rc::Rc;
 use std::time::Instant as Clock;
@@ -44,6 +52,7 @@ const RECORD_KEPT_BYTES_MAX: usize = 1024 * 1024;
 /// The part of an engine that does not depend on its protocol.
 #[derive(Debug)]
 pub struct Common {
+    /// The map.
     pub(super) store: Store,
     /// The map is empty until a received snapshot is loaded, and must be neither read nor changed.
     pub(super) is_loading: bool,
@@ -51,32 +60,46 @@ pub struct Common {
     /// The monotonic clock that the protocol runs on.
     pub(super) watch: Watch,
     pub(super) storage: Storage,
+    /// The journal's index and the snapshots, and how much of them to retain.
     pub(super) log: Log,
+    /// When to compact the window.
     pub(super) cuts: Cuts,
     backups: Backups,
+    /// The failure of the last journal write, if it failed.
     pub(super) trouble: Trouble,
     /// When the journal write in flight began, if there is one.
     pub(super) storing: Option<Instant>,
     /// The buffer of the last journal write, kept for the next one.
     pub(super) spare_record: Vec<u8>,
+    /// The send queue and connection state of each peer.
     pub(super) links: Links,
     /// Scratch space for the list of peers that can be sent to.
     pub(super) ready: Vec<NodeId>,
+    /// Delays the announcement of a new commit index.
     pub(super) pacing: Pacing,
+    /// The writes that wait for their entries to be applied.
     pub(super) pending: Pending,
+    /// The write that is too long for one entry, and enters the log in parts.
     pub(super) long: LongWrites,
     /// The last turn has left work undone: entries to apply, or parts of the map to merge or free.
     pub(super) is_behind: bool,
+    /// The membership has changed since the event loop last asked.
     pub(super) have_members_changed: bool,
+    /// When to transfer the leadership, if this node cannot serve.
     pub(super) handover: Handover,
     /// This node was removed from its group.
     pub(super) is_removed: bool,
+    /// How far this node has caught up since it started.
     pub(super) readiness: Readiness,
     /// The number of connected clients.
     pub(super) clients: usize,
+    /// The routing state of a shard that is not in the log.
     pub(crate) gate: Gate,
+    /// The failure detector.
     pub(crate) health: Monitor,
+    /// The phase of the group's bootstrap.
     pub(super) founding: Founding,
+    /// The terms of the committed entries, which are compared with the peers'.
     pub(super) decided: Decided,
     pub(super) metrics: Rc<Metrics>,
 }
@@ -160,8 +183,8 @@ impl Common {
         self.trouble.record(stored)
     }
 
-    /// Whether the newest durable cut is at `base`, so that the journal's window begins after that
-    /// entry.
+    /// Whether the newest durable cut is at `base`, so that the window in the journal begins after
+    /// that entry.
     pub(super) fn is_cut_at(&self, base: u64) -> bool {
         self.log.index().last_cut() == base
     }
@@ -172,13 +195,14 @@ impl Common {
         let now = Clock::now();
         self.log.prune(window.matched, &self.storage, now);
 
-        // Changes made during a snapshot are kept apart from the frozen map, and are merged back a
-        // part per turn. Removed values are also freed in parts.
+        // Changes made during a snapshot are kept apart from the frozen map. `thaw` merges back a
+        // part of them per turn, and `tidy` frees a part of the removed values. Each returns
+        // whether it is done.
         let is_merging = !self.log.is_writing() && !self.store.thaw();
         self.is_behind |= !self.store.tidy() || is_merging;
         let applied = window.applied.index.value();
 
-        // No new cut while the previous one is not durable, because it would replace that one in
+        // Make no new cut until the previous cut is durable, or the new one would take its place in
         // the journal.
         if self.is_loading || applied < window.base || !self.is_cut_at(window.base) {
             return None;
@@ -254,7 +278,7 @@ impl Common {
             .is_some_and(|link| link.is_connected())
     }
 
-    /// The latest time for the next turn.
+    /// The time by which the next turn must run, or `None` if nothing is scheduled.
     pub(super) fn deadline(&self) -> Option<Clock> {
         let deadlines = [
             self.trouble.retry_at(),
@@ -281,7 +305,8 @@ impl Common {
             .answer(request, applied, latest, &self.storage, encoder);
     }
 
-    /// Why writes do not reach the disk, if so: the last one failed, or the one in flight hangs.
+    /// Returns the reason if writes do not reach the disk: the last one failed, or the one in
+    /// flight hangs.
     pub(super) fn storage_trouble(&self) -> Option<String> {
         self.trouble.text().map(str::to_owned).or_else(|| {
             let busy_for = self.watch.now().saturating_since(self.storing?);

@@ -1,11 +1,15 @@
-//! Decides when to compact (cut) the in-memory log window. Earlier entries stay in the journal.
+//! Decides when to compact the *window*, the tail of the log that is kept in memory.
+//!
+//! Such a compaction is called a *cut*. It needs no snapshot, because the earlier entries stay in
+//! the journal (the write-ahead log). `Common::compact` polls this schedule in every turn of the
+//! engine.
 //!
 //! A cut is planned at the applied index once the window is half full, or an entry does not fit.
 //! Two things delay it briefly. A cut writes all later entries to the journal again, so it waits
-//! while those outnumber the entries that it frees. It also waits for followers that still need the
+//! while they outnumber the entries that it frees. It also waits for followers that still need the
 //! entries that it drops.
 
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use raft_core::EntryId;
 
@@ -20,7 +24,7 @@ const BACKLOG_DELAY: Duration = Duration::from_millis(500);
 pub(super) struct Window<'a> {
     /// The last entry before the window.
     pub(super) base: u64,
-    /// The last entry that the map contains.
+    /// The last applied entry.
     pub(super) applied: EntryId,
     /// The last entry of the log.
     pub(super) last: u64,
@@ -33,37 +37,38 @@ pub(super) struct Window<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Cuts {
     /// The index of the cut, and the time when it stops waiting for followers.
-    planned: Option<(u64, Clock)>,
+    planned: Option<(u64, Instant)>,
     /// When a cut is planned even if most of the window is still unapplied.
-    overdue: Option<Clock>,
+    overdue: Option<Instant>,
     /// An entry did not fit into the window, so the cut does not wait for followers.
-    is_cramped: bool,
+    is_window_full: bool,
 }
 
 impl Cuts {
     /// Notes that an entry did not fit into the window.
     pub(super) fn note_window_full(&mut self) {
-        self.is_cramped = true;
+        self.is_window_full = true;
     }
 
     pub(super) fn is_planned(&self) -> bool {
         self.planned.is_some()
     }
 
-    /// Fixes the index of the next cut.
-    pub(super) fn plan(&mut self, index: u64, now: Clock) {
+    /// Plans the next cut at `index`, and starts its wait for followers.
+    pub(super) fn plan(&mut self, index: u64, now: Instant) {
         self.planned = Some((index, now + FOLLOWER_DELAY));
         self.overdue = None;
     }
 
-    /// The index at which to cut now, if any.
-    pub(super) fn poll(&mut self, window: Window<'_>, now: Clock) -> Option<u64> {
+    /// Plans a cut if one is needed. Returns the index at which to cut now, if any.
+    pub(super) fn poll(&mut self, window: Window<'_>, now: Instant) -> Option<u64> {
         let Window { base, last, .. } = window;
         let applied = window.applied.index.value();
 
         // Plan a cut if the window needs room, and the cut frees at least as many entries as it
         // rewrites, or is overdue.
-        if self.is_planned() || applied <= base || !(window.is_half_full || self.is_cramped) {
+        let needs_room = window.is_half_full || self.is_window_full;
+        if self.is_planned() || applied <= base || !needs_room {
             self.overdue = None;
         } else if last - applied <= applied - base
             || now >= *self.overdue.get_or_insert(now + BACKLOG_DELAY)
@@ -77,7 +82,7 @@ impl Cuts {
             .matched
             .iter()
             .any(|matched| (base..index).contains(matched));
-        if is_still_needed && now < until && !self.is_cramped {
+        if is_still_needed && now < until && !self.is_window_full {
             return None;
         }
 
@@ -85,11 +90,12 @@ impl Cuts {
         (index > base).then_some(index)
     }
 
-    pub(super) fn deadline(&self) -> Option<Clock> {
+    /// When `poll` must be called again because a delay ends.
+    pub(super) fn deadline(&self) -> Option<Instant> {
         let at = self.planned.map(|(_, until)| until).or(self.overdue);
 
         // A cut that is past its time waits for a disk write, whose completion causes a turn.
-        at.filter(|at| *at > Clock::now())
+        at.filter(|at| *at > Instant::now())
     }
 }
 
@@ -103,7 +109,7 @@ fn a_cut_waits_briefly_for_a_backlog_and_for_followers_within_the_window() {
         matched,
     };
     let mut cuts = Cuts::default();
-    let now = Clock::now();
+    let now = Instant::now();
     assert_eq!(cuts.poll(window(110, &[]), now), None);
     assert_eq!(cuts.poll(window(110, &[]), now + BACKLOG_DELAY), Some(110));
     assert_eq!(cuts.poll(window(180, &[170]), now), None);

@@ -11,9 +11,12 @@
 //! Where two histories first differ, the member with the earlier term stops, because a majority has
 //! forgotten that decision.
 //!
-//! A history may have gaps, but holds no guess, so only a real conflict stops a node. The file
-//! `decided` has it up to the snapshot, and the journal has the rest. A node that installs a
-//! snapshot adopts the history of its sender.
+//! A history may have gaps, but every term in it is certain, so only a real conflict stops a node.
+//! The file `decided` has the history up to the snapshot, and the journal (the write-ahead log) has
+//! the rest. A node that installs a snapshot adopts the history of its sender.
+//!
+//! Both engines record their commits here, and call `Common::shares_history` before they take a
+//! peer's message.
 //!
 //! ```text
 //! frame: ff ff ff fe | runs          file: runs
@@ -37,7 +40,8 @@ use crate::io::storage::{Index, Job, Storage};
 use crate::io::transport::{Link, Links};
 use crate::state::operation::{DecodeError, Layout, layout};
 
-/// No frame of Raft or Paxos, and no health report, begins like this.
+/// The first bytes of a frame with a history. No frame of Raft or Paxos, and no health report,
+/// begins like this.
 const PREFIX: [u8; 4] = [0xff, 0xff, 0xff, 0xfe];
 /// The version of messages that has added histories. Earlier releases are sent none.
 const HISTORY_VERSION: u8 = 3;
@@ -67,14 +71,16 @@ impl Run {
 /// The histories of this node and of its peers.
 #[derive(Debug, Default)]
 pub(super) struct Decided {
+    /// This node's history, oldest run first.
     runs: Vec<Run>,
     /// The last entry that was recorded or skipped.
     end: u64,
-    /// The last run of each peer, and those before it that are still to be compared.
+    /// Each peer's history: its last run, and the earlier runs that are still to be compared.
     peers: BTreeMap<NodeId, Vec<Run>>,
     /// The runs of the peer whose snapshot is being received.
     incoming: Vec<Run>,
-    /// At the latest announcement: the number of connections, and where the last run began.
+    /// The total number of connections made, and the first index of the last run, when the history
+    /// was last sent to all peers.
     announced: (u64, Option<u64>),
 }
 
@@ -83,11 +89,13 @@ pub(super) fn has_history(link: &Link) -> bool {
     link.reads_messages.get() >= HISTORY_VERSION
 }
 
+/// The last index that `runs` cover, or 0 if there are none.
 fn end_of(runs: &[Run]) -> u64 {
     runs.last().map_or(0, |run| run.last)
 }
 
-/// Orders two histories by their terms at the first entry where both have one, and those differ.
+/// Orders two histories by their terms at the first entry for which they have different terms. They
+/// are equal if they agree wherever both have a term.
 fn compare(own: &[Run], other: &[Run]) -> Ordering {
     let mut orders = other.iter().flat_map(|theirs| {
         let later = &own[own.partition_point(|run| run.last < theirs.first)..];
@@ -99,8 +107,8 @@ fn compare(own: &[Run], other: &[Run]) -> Ordering {
 }
 
 impl Decided {
-    /// Restores the history up to the newest cut, for a map from the snapshot as of `snapshot`.
-    /// A damaged file only leaves a gap.
+    /// Restores the history up to the newest cut (compaction) of the log. `snapshot` is the last
+    /// index of the snapshot that the node starts from. A damaged file only leaves a gap.
     ///
     /// # Errors
     /// A newer release wrote the file, which the next snapshot would overwrite.
@@ -148,8 +156,9 @@ impl Decided {
         let first = run.first.max(end_of(&self.runs) + 1);
         self.end = self.end.max(run.last);
         match self.runs.last_mut() {
+            // All of `run` is recorded already.
             _ if first > run.last => {}
-            Some(last) if (last.last + 1, last.term) == (first, run.term) => last.last = run.last,
+            Some(tail) if (tail.last + 1, tail.term) == (first, run.term) => tail.last = run.last,
             Some(_) | None => {
                 if self.runs.len() == RUNS_MAX {
                     self.runs.remove(0);
@@ -192,6 +201,7 @@ impl Decided {
         }
     }
 
+    /// Sends the history to one peer, if that peer is connected and reads histories.
     pub(super) fn send(&self, link: &Link) {
         if link.is_connected() && has_history(link) {
             let mut frame = PREFIX.to_vec();
@@ -209,12 +219,13 @@ impl Decided {
                 return None;
             }
             // If `named` ends later, it continues the last run, since the two overlap and agree.
-            if let Some(last) = theirs.last_mut() {
-                last.last = last.last.max(named.last);
+            if let Some(tail) = theirs.last_mut() {
+                tail.last = tail.last.max(named.last);
             }
         }
 
         let order = compare(&self.runs, theirs);
+        // Drop the peer's runs that have been compared in full, but keep its last one.
         if order.is_eq() && theirs.len() > 1 {
             let compared = theirs.partition_point(|run| run.last <= self.end);
             theirs.drain(..compared.min(theirs.len() - 1));
@@ -251,10 +262,14 @@ impl Common {
     ) -> anyhow::Result<bool> {
         match self.decided.compare_with(peer, named) {
             Some(Ordering::Equal) => Ok(true),
+            // This node has the earlier term, so it holds the decision that a majority has
+            // forgotten.
             Some(Ordering::Less) => {
                 let own = NodeId::new(self.settings.id);
                 Err(amnesia::stop_contradicted(&self.storage, own, peer))
             }
+            // The peer is the one that must stop, or its history has not arrived. Its message is
+            // dropped, unless it cannot send a history at all.
             Some(Ordering::Greater) | None => {
                 let link = self.links.find(peer);
                 // A peer that does not know this node's versions sends no history either.

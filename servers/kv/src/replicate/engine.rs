@@ -6,6 +6,11 @@
 //! many clients are batched into one message per peer and one disk write, without a timer.
 //! Everything runs on one thread, with no locks.
 //!
+//! The *map* is the replicated key-value state, the *journal* is the write-ahead log, and the
+//! *window* is the log's tail in memory. A leader is *established* once it has committed an entry
+//! of its own term. `Instant` is a time on the Raft node's clock, and `Clock` is the standard
+//! library's `Instant`.
+//!
 //! - `input`: peer frames and storage completions.
 //! - `requests`: client reads and writes.
 //! - `pending`: writes that wait for their entry to be applied.
@@ -73,8 +78,8 @@ pub struct Engine {
     raft: Machine,
     /// The last entry that the map contains, or contained before a snapshot began to load.
     applied: LogIndex,
-    /// The term of that entry, once this node has applied one. A leader has applied all entries of
-    /// its predecessors when this equals the current term.
+    /// The term of the entry `applied`, once this node has applied one. A leader has applied all
+    /// entries of its predecessors when this equals the current term.
     applied_term: raft_core::Term,
     catch_up: CatchUp,
     reads: Reads,
@@ -155,10 +160,12 @@ impl Engine {
         self.leadership
             .campaign_if_due(&mut self.raft, &self.common.watch);
         let now = self.now();
-        // Report contacts first, because a timeout makes a leader that lacks them step down.
+        // Report the progress of slow links before the timeouts run, or a leader whose peers are
+        // busy receiving would step down.
         self.report_contacts(now);
         self.raft.handle_timeout(now)?;
-        // Followers may replace a dead leader early only if they know that it holds no lease.
+        // If this leader uses no lease, it says so. Only then may followers replace it early when
+        // its process dies.
         self.raft.waive_lease();
         self.transfer_if_unable_to_serve(now);
 
@@ -185,6 +192,7 @@ impl Engine {
         self.require_log_version();
         self.transmit(now)?;
 
+        // Apply the committed entries, and answer the reads that waited for them.
         self.apply()?;
         let committed = self.raft.is_established().then(|| self.raft.commit());
         let term = self.raft.term();
@@ -194,6 +202,7 @@ impl Engine {
             self.transmit(now)?;
         }
 
+        // Report the turn's results to operators and clients.
         self.leadership.tick(&self.raft);
         self.handle_events()?;
         if let Some(fault) = self.raft.fault() {
@@ -268,12 +277,12 @@ impl Engine {
         has_outcome
     }
 
-    /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
-    /// known.
+    /// Rejects pending reads after a loss of leadership. After a leadership transfer, they wait
+    /// until the new leader is known, so that their clients can be redirected to it.
     fn dismiss_reads(&mut self) {
-        let is_proof_possible = self.raft.is_leader() && self.reads.term() == self.raft.term();
-        let is_over = !is_proof_possible && !self.leadership.is_vacant(&self.raft);
-        if is_over && !self.reads.is_empty() {
+        let can_confirm = self.raft.is_leader() && self.reads.term() == self.raft.term();
+        let must_reject = !can_confirm && !self.leadership.is_vacant(&self.raft);
+        if must_reject && !self.reads.is_empty() {
             let redirect = self.redirection();
             self.reads.refuse(&redirect);
         }
@@ -284,10 +293,10 @@ impl Engine {
     fn require_log_version(&mut self) {
         self.common.links.require(self.common.store.version());
 
-        // The map's version covers only applied entries. A new leader also sends the unapplied ones
-        // that it inherited, so it scans them once per term.
-        let leadership = self.raft.is_leader().then(|| self.raft.term());
-        if leadership.is_some() && leadership != self.versions_scanned_in {
+        // The map's version of operations covers only applied entries. A new leader also sends the
+        // unapplied ones that it inherited, so it scans them once per term.
+        let leader_term = self.raft.is_leader().then(|| self.raft.term());
+        if leader_term.is_some() && leader_term != self.versions_scanned_in {
             let mut index = self.raft.delivered().next();
             while let Some(entry) = self.raft.entry(index) {
                 if entry.kind == EntryKind::Command {
@@ -295,7 +304,7 @@ impl Engine {
                 }
                 index = index.next();
             }
-            self.versions_scanned_in = leadership;
+            self.versions_scanned_in = leader_term;
         }
     }
 
@@ -370,6 +379,7 @@ impl Engine {
 
         pending.hub.flush();
         self.applied = raft.delivered();
+        // Once the applied term is the current one, later entries cannot change it.
         if self.applied_term != raft.term() {
             self.applied_term = raft
                 .entry(self.applied)

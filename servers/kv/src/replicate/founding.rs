@@ -1,13 +1,15 @@
 //! The bootstrap ("founding") phases of a group that `kv init` or `kv restore` has created.
 //!
-//! A restored group with a list of members takes no write until all of them are voters. A new group
-//! has no earlier release to go back to, so it then raises its log to the latest version, while all
-//! members are connected to confirm that they support it. It waits for its third member, so that
-//! older nodes can still join a smaller group, and because a smaller group needs all its members
-//! for every write anyway.
+//! - `Restoring`: a group that was restored with a list of members takes no write until all of them
+//!   are voters.
+//! - `New`: the group raises its log to the latest [`Version`] of operations, since it has no
+//!   earlier release to go back to. That needs every member to be connected, so it is done early,
+//!   once the third member has joined. Until then nodes of older releases can still join, and a
+//!   smaller group needs all its members for every write anyway.
+//! - `Over`: normal operation.
 //!
 //! Each node keeps its phase in the file `founding`. A node that joins copies it from
-//! `RAFT.STATUS`, and a node that has missed the end of a phase learns that from the health
+//! `RAFT.STATUS`, and a node that has missed the end of a phase learns of it from the peers' health
 //! reports.
 
 use core::fmt;
@@ -50,6 +52,7 @@ impl Founding {
         }
     }
 
+    /// Reads the stored phase. A directory without the file is past its bootstrap.
     pub(super) fn load(directory: &mut dyn Directory) -> Result<Self, Error> {
         let Some(bytes) = file::load(directory, FOUNDING)? else {
             return Ok(Self::Over);
@@ -62,7 +65,7 @@ impl Founding {
         file::store(directory, FOUNDING, self.to_string().as_bytes())
     }
 
-    /// Why the group takes no write yet, if so.
+    /// Returns the reason why the group takes no write yet, or `None` if it takes writes.
     pub(crate) fn obstacle(engine: &(impl Replica + ?Sized)) -> Option<String> {
         let Self::Restoring { members, .. } = &engine.common().founding else {
             return None;
@@ -70,11 +73,11 @@ impl Founding {
 
         let facts = engine.raft_facts();
         let is_voter = |id: u64| {
-            let is_peer = facts
+            let is_voting_peer = facts
                 .peers
                 .iter()
                 .any(|peer| peer.id == id && peer.is_voter);
-            is_peer || (id == facts.id && facts.is_voter)
+            is_voting_peer || (id == facts.id && facts.is_voter)
         };
 
         let missing = members.iter().filter(|id| !is_voter(**id));
@@ -86,6 +89,7 @@ impl Founding {
     }
 }
 
+/// Whether the group's bootstrap is complete.
 pub(crate) fn is_over(engine: &dyn Replica) -> bool {
     engine.common().founding == Founding::Over
 }
@@ -94,6 +98,7 @@ pub(crate) fn is_over(engine: &dyn Replica) -> bool {
 /// times a second.
 pub(crate) fn tick(engine: &mut dyn Replica) -> Option<Founding> {
     let common = engine.common();
+    // The latest phase that any member has reported.
     let furthest = common.health.furthest_phase();
     let next = match common.founding {
         Founding::Restoring { .. } => {
@@ -102,10 +107,13 @@ pub(crate) fn tick(engine: &mut dyn Replica) -> Option<Founding> {
         }
         Founding::New => {
             let is_raised = engine.store().version() >= Version::SEVENTH;
-            // With an older member the group is in an upgrade, and the operator chooses its end.
+            // With a member of an older release the group is in a rolling upgrade, so the version
+            // is not raised automatically.
             let is_mixed = engine.readable() < Version::SEVENTH;
             if !(is_raised || is_mixed || furthest >= Founding::Over.number()) {
                 if engine.members().len() >= MEMBERS_MIN {
+                    // This proposes the entry that raises the version. A later tick sees the
+                    // result.
                     long::must_raise_bounds(engine);
                 }
                 return None;

@@ -4,6 +4,14 @@
 //! A *move* transfers slots from a source shard to a target. The map checks ownership again when a
 //! write is applied and when a read is answered. The check on arrival keeps such refusals rare: it
 //! lets requests wait while their slot is moving.
+//!
+//! A move first *freezes* its slots, which stops writes to them, and ends when the source decides
+//! to commit or abort it. Shards learn of each other's slots by exchanging *views*, in which a
+//! *claim* names a slot's owner, with a generation that rises at each change of owner. The *map* is
+//! the replicated key-value state.
+//!
+//! The server's routing calls `is_open` and `judge` for each request. `map` builds the slot map
+//! that clients are given.
 
 use core::cell::{Cell, RefCell};
 use core::time::Duration;
@@ -35,28 +43,30 @@ const RECOVERED: &str = "CLUSTERDOWN this shard was recovered, and has not heard
 /// The state for routing requests that is not in the replicated log.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
-    /// The slots of a `Freeze` that is in flight.
+    /// The slots that a proposed entry will freeze for a move, until that entry is applied.
     pub(crate) freezing: Cell<Option<Slots>>,
     /// When the target of a move last made progress.
     pub(crate) progress: Cell<Option<Instant>>,
     /// The views that other shards have sent while this one has no leader to put them into the log.
     pub(crate) unlogged_views: RefCell<BTreeMap<u16, View>>,
-    /// For each source shard: the number of the move whose decision requests have waited for, and
-    /// since when.
+    /// For each source shard: the number of its undecided move that has made requests wait, and
+    /// when the first of them began to wait.
     awaited: RefCell<BTreeMap<u16, (u64, Instant)>>,
     /// At the end of the last turn this node led the shard, and had applied all entries of earlier
     /// leaders.
     is_established: Cell<bool>,
-    /// At the last tick this node heard no leader, or led without hearing a majority.
+    /// At the last periodic check this node had no contact with a leader, or led without contact
+    /// with a majority.
     pub(crate) is_cut_off: Cell<bool>,
     /// When a request last had keys of several slots.
     last_cross_slot: Cell<Option<Instant>>,
 }
 
 impl Gate {
-    /// Lets a request wait for the moves of the slots that `is_affected` selects. A source that is
-    /// down must not stall the target's connections again and again, so all requests share one time
-    /// limit for each arriving move.
+    /// Lets a request wait for the moves of the slots that `is_affected` selects, or refuses it if
+    /// an incoming move has been undecided for too long. A source that is down must not stall the
+    /// target's connections again and again, so all requests share one time limit for each incoming
+    /// move.
     fn wait(&self, shard: &Shard, is_affected: impl Fn(Slots) -> bool) -> Verdict {
         let mut awaited = self.awaited.borrow_mut();
         let now = Instant::now();
@@ -127,7 +137,7 @@ pub(crate) fn after_turn(engine: &dyn Replica) {
     }
 }
 
-/// Decides on a request for a slot.
+/// Decides whether a read or write of `slot` is served here, waits, or is refused or redirected.
 pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict {
     let common = engine.common();
     // The previous leader may have frozen or received the slot, in entries that are not applied
@@ -138,6 +148,8 @@ pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict 
     let Some(shard) = common.store.shard() else {
         return Verdict::Pass;
     };
+    // A disaster recovery has given the group a new id, and the shard's state is still that of the
+    // old group.
     if shard.group() != engine.group().value() {
         return Verdict::Refuse(RECOVERED.into());
     }
@@ -152,7 +164,8 @@ pub(crate) fn judge(engine: &dyn Replica, slot: u16, access: Access) -> Verdict 
         Route::Here | Route::Wait if engine.leads() => {
             common.gate.wait(shard, |slots| slots.contains(slot))
         }
-        // A follower does not wait for a move. Its engine redirects what only the leader can serve.
+        // A follower does not wait for a move. Its engine redirects the requests that only the
+        // leader can serve.
         Route::Here | Route::Wait if shard.holds(slot) => Verdict::Pass,
         Route::Here | Route::Wait => Verdict::Refuse(engine.topology().redirection(slot)),
         Route::Elsewhere(_) | Route::Down => {
@@ -187,7 +200,7 @@ pub(crate) fn judge_clear(engine: &dyn Replica) -> Verdict {
     }
 }
 
-/// Whether the shard serves nothing because it may have forgotten moves.
+/// Whether the shard serves nothing because after a disaster recovery it may have forgotten moves.
 pub(crate) fn is_recovering(engine: &dyn Replica) -> bool {
     let shard = engine.store().shard();
     shard.is_some_and(|shard| shard.is_recovering() || shard.group() != engine.group().value())
@@ -214,6 +227,7 @@ pub(crate) fn redirects_to_other_shard(engine: &dyn Replica, reply: &[u8]) -> bo
         return false;
     };
 
+    // The reply is `-MOVED SLOT HOST:PORT`, with an IPv6 host not in brackets.
     let text = String::from_utf8_lossy(reply);
     let address = text.split_whitespace().nth(2);
     let mut members = shard.peers().flat_map(|peer| &peer.members);
@@ -254,6 +268,7 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
         return own.into();
     };
 
+    // Collect the nodes of each shard. An unlogged view replaces the log's entry for its shard.
     let unlogged_views = engine.common().gate.unlogged_views.borrow();
     let peers = shard
         .peers()

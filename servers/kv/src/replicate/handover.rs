@@ -1,9 +1,12 @@
-//! When a leader that refuses writes transfers leadership, and to which member.
+//! Decides when a leader that refuses writes transfers its leadership, and to which member.
+//!
+//! Both engines poll this schedule while their leader cannot serve, because its disk is full or it
+//! is loading a snapshot.
 //!
 //! A node whose disk is full can win an election at any time, and it does not know which other
-//! nodes have room. So it tries again for as long as it refuses writes, and takes the members in
-//! turn. It pauses between attempts: if all disks are full, clients need a leader that tells them
-//! so and accepts their deletions.
+//! nodes have room. So it tries again for as long as it refuses writes, and tries the members one
+//! after another. It pauses between attempts: if all disks are full, clients need a leader that
+//! tells them so and accepts their deletions.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +21,7 @@ pub(super) struct Handover(Option<(Instant, NodeId)>);
 
 impl Handover {
     /// The member to which a leader that refuses writes should transfer leadership now, if any.
-    /// `best` is the one of the `candidates` that is most up to date.
+    /// `best` is the most up-to-date of the `candidates`, and is tried first.
     pub(super) fn poll(
         &mut self,
         now: Instant,
@@ -35,8 +38,8 @@ impl Handover {
         Some(to)
     }
 
-    /// Called while the node accepts writes. If its disk fills up again after the interval, it
-    /// begins with the best candidate.
+    /// Forgets the last attempt once `INTERVAL` has passed, so that the next one goes to the best
+    /// candidate again. The engine calls this while the node accepts writes.
     pub(super) fn reset(&mut self) {
         self.0.take_if(|(at, _)| at.elapsed() >= INTERVAL);
     }

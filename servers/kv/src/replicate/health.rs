@@ -2,15 +2,19 @@
 //!
 //! Each node reports its own state to the other members twice a second, and at once when it
 //! changes. A member that is silent for three seconds has failed. The leader adds its *verdicts*,
-//! the health of each member, and the health that the other shards have reported, so all nodes of a
-//! group tell clients the same. A node that gets no such report judges for itself. No verdict is
-//! stored, and safety rests on none.
+//! which are the health of each member and the health that the other shards have reported, so all
+//! nodes of a group tell clients the same. A node that gets no such report judges for itself.
+//! Verdicts are not stored, and safety does not depend on them.
 //!
-//! Time is counted in ticks, so a process that was suspended hears its peers before it judges them.
+//! Time is counted in *ticks* of a tenth of a second, not read from a clock, so a process that was
+//! suspended hears its peers before it judges them. `run::routing` calls `tick`.
+//!
+//! A report has this layout. Earlier builds omit the last two fields: the phase of the group's
+//! bootstrap (`founding`), and the voters that keep up with the log (`soundness`).
 //!
 //! ```text
 //! ff ff ff ff | own health u8 | from a leader: its members' health, and that of each other shard
-//!             | the phase of its founding u8 | the sound voters       (not from commit 639d299d)
+//!             | the phase of its founding u8 | the sound voters
 //! ```
 
 use core::cell::RefCell;
@@ -26,45 +30,48 @@ use crate::base::version::Version;
 use crate::io::slots::Health;
 use crate::state::operation::{DecodeError, Layout, layout};
 
-/// No frame of Raft or Paxos begins like this. Nodes before [`Version::SEVENTH`] are sent none.
+/// The first bytes of a report. No frame of Raft or Paxos begins like this. Nodes before
+/// [`Version::SEVENTH`] are sent no reports.
 const PREFIX: [u8; 4] = [0xff; 4];
 /// The interval between reports. A tick is a tenth of a second.
 const REPORT_TICKS: u32 = 5;
 /// After this many ticks without a report, a member has failed, and a leader's verdicts expire.
 const SILENT_TICKS_MAX: u32 = 30;
 
-/// The health of each node of a group.
+/// The id and the health of each node of a group.
 pub(crate) type Members = Vec<(u64, Health)>;
-/// The sender's health. A leader adds that of its members, and of the other shards by their ids.
+/// The sender's own health. A leader adds its verdicts: the health of its members, and the health
+/// of the other shards' members by shard id.
 type Report = (Health, Option<(Members, Vec<(u16, Members)>)>);
 
 layout!(enum Health { 0 Online {} 1 Loading {} 2 Failed {} });
 
-/// What one node knows of the health of all nodes.
+/// One node's knowledge of the health of all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Monitor(RefCell<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// What each other member has last reported, and how many ticks ago.
+    /// The health that each other member has last reported, and how many ticks ago.
     reports: BTreeMap<u64, (Health, u32)>,
     /// The current verdicts on this group, including this node.
     members: Members,
     /// The health of the nodes of each other shard.
     shards: BTreeMap<u16, Members>,
     /// For how many more ticks the leader's verdicts hold.
-    lease: u32,
-    /// The latest report that was sent, and how many connections had been made by then.
+    verdict_ticks_left: u32,
+    /// The latest report that was sent, and how many connections to peers had been made by then.
     sent: (Vec<u8>, u64),
     /// The ticks since the last periodic report.
     ticks: u32,
     start: Start,
-    /// The latest phase of the founding that a member has reported.
+    /// The latest phase of the group's bootstrap that a member has reported, as `Founding::number`.
     furthest_phase: u8,
+    /// Tracks which voters keep up with the log.
     soundness: Soundness,
 }
 
-/// What a node had when its process started.
+/// The data that a node had when its process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Start {
     /// All data, because it was the only member.
@@ -111,7 +118,8 @@ impl Monitor {
         self.0.borrow().soundness.health.clone()
     }
 
-    /// At the leader: why a voter must not lose its vote now, if so.
+    /// At the leader: returns the reason why this voter must not lose its vote now, or `None` if it
+    /// may.
     pub(crate) fn objection_to_removal(&self, node: u64) -> Option<String> {
         self.0.borrow().soundness.objection_to_removal(node)
     }
@@ -133,7 +141,7 @@ impl Monitor {
     /// Whether a recent report of the leader covers the other shards, so that this node need not
     /// ask them.
     pub(crate) fn has_leader_verdicts(&self) -> bool {
-        self.0.borrow().lease > 0
+        self.0.borrow().verdict_ticks_left > 0
     }
 
     /// Records the health that another shard has reported; `None` if it cannot report, or is gone.
@@ -158,7 +166,7 @@ pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -
     };
 
     let inner = &mut *common.health.0.borrow_mut();
-    // Reports of the earlier release end before these fields.
+    // A report of an earlier build ends before the phase and the sound voters.
     if let Ok(phase) = u8::take(&mut rest) {
         inner.furthest_phase = inner.furthest_phase.max(phase);
     }
@@ -171,7 +179,7 @@ pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -
     // Only the current leader's verdicts count.
     if let Some((members, shards)) = verdicts.filter(|_| engine.other_leader() == Some(from)) {
         inner.shards = shards.into_iter().collect();
-        inner.lease = SILENT_TICKS_MAX;
+        inner.verdict_ticks_left = SILENT_TICKS_MAX;
         inner.soundness.from_leader = Vec::take(&mut rest).ok();
         // This node knows its own health better than the leader does.
         let own_id = common.settings.id;
@@ -182,7 +190,7 @@ pub(crate) fn receive_report(engine: &dyn Replica, from: NodeId, frame: &[u8]) -
     true
 }
 
-/// Why no clients should be sent to this node now, if so.
+/// Returns the reason why no clients should be sent to this node now, or `None` if it is ready.
 pub(crate) fn obstacle(engine: &dyn Replica) -> Option<String> {
     if engine.is_loading() {
         return Some("a snapshot is being loaded".into());
@@ -207,7 +215,7 @@ pub(crate) fn obstacle(engine: &dyn Replica) -> Option<String> {
 pub(crate) fn tick(engine: &dyn Replica) {
     let common = engine.common();
     let is_loading = engine.is_loading() || !engine.has_caught_up();
-    let own = if !engine.leads() && common.storage_trouble().is_some() {
+    let own_health = if !engine.leads() && common.storage_trouble().is_some() {
         Health::Failed
     } else if is_loading {
         Health::Loading
@@ -219,7 +227,9 @@ pub(crate) fn tick(engine: &dyn Replica) {
     let facts = engine.raft_facts();
     let is_ready = obstacle(engine).is_none();
     let inner = &mut *common.health.0.borrow_mut();
-    inner.soundness.tick(&facts, is_ready, inner.lease > 0);
+    inner
+        .soundness
+        .tick(&facts, is_ready, inner.verdict_ticks_left > 0);
 
     // Age the reports of the current members.
     let mut others = engine.members();
@@ -240,16 +250,17 @@ pub(crate) fn tick(engine: &dyn Replica) {
     }
 
     // A leader judges the members itself, and so does a node without recent verdicts.
-    inner.lease = inner.lease.saturating_sub(1);
-    if engine.leads() || inner.lease == 0 {
+    inner.verdict_ticks_left = inner.verdict_ticks_left.saturating_sub(1);
+    if engine.leads() || inner.verdict_ticks_left == 0 {
         let reports = inner.reports.iter();
         inner.members = reports.map(|(node, report)| (*node, report.0)).collect();
-        inner.lease = 0;
+        inner.verdict_ticks_left = 0;
     }
-    inner.set(common.settings.id, own);
+    inner.set(common.settings.id, own_health);
 
+    // Encode this node's report.
     let verdicts = || (inner.members.clone(), Vec::from_iter(inner.shards.clone()));
-    let report: Report = (own, engine.leads().then(verdicts));
+    let report: Report = (own_health, engine.leads().then(verdicts));
     let mut frame = PREFIX.to_vec();
     report.put(&mut frame);
     common.founding.number().put(&mut frame);
@@ -261,6 +272,7 @@ pub(crate) fn tick(engine: &dyn Replica) {
     inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
     if inner.ticks == 0 || sent != inner.sent {
         for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {
+            // The history of committed terms is sent on the same schedule.
             common.decided.send(link);
             link.push_urgent(&[&sent.0]);
         }
@@ -269,6 +281,7 @@ pub(crate) fn tick(engine: &dyn Replica) {
 }
 
 impl Inner {
+    /// Replaces the verdict on one member.
     fn set(&mut self, node: u64, health: Health) {
         self.members.retain(|(id, _)| *id != node);
         self.members.push((node, health));

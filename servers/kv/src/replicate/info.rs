@@ -1,4 +1,8 @@
 //! The text of `INFO`: facts about this node, for operators, monitoring and the demo.
+//!
+//! The engine collects the [`Facts`], and the server the memory [`Usage`]; the metrics are computed
+//! from the same two. Sections and field names are those of Redis where it has an equivalent, so
+//! that its tools work. The section `Raft` is kv's own, and a Paxos node fills it too.
 
 mod raft;
 mod replication;
@@ -55,6 +59,7 @@ impl Facts {
             ("Raft", &Facts::raft),
         ];
 
+        // Each of these names selects all sections.
         let everything = ["all", "everything", "default"];
         let is_named = |title: &str| {
             let is_same = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
@@ -100,6 +105,7 @@ impl Facts {
             Some(_) => "err",
         };
         write!(out, "loading:{}\r\n", u8::from(self.is_loading))?;
+        // The write-ahead log is reported as Redis's append-only file (AOF).
         write!(out, "aof_enabled:1\r\n")?;
         write!(out, "aof_last_write_status:{status}\r\n")?;
         if let Some(error) = &self.write_error {

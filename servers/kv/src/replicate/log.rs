@@ -6,11 +6,15 @@
 //! stay while a connected member needs them, up to a limit.
 //!
 //! Old entries are read back from the journal for a member that is behind the window.
+//!
+//! Both engines use this through `Common`. The *journal* is the write-ahead log, the *window* is
+//! the log's tail in memory, a *cut* compacts the window, and the *map* is the replicated key-value
+//! state.
 
 use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use node_io::journal::Position;
 use raft_core::{EntryId, Snapshot};
@@ -34,23 +38,25 @@ const RETAINED_WINDOWS: u64 = 16;
 enum Saving {
     Idle,
     /// The map is being written, starting at this time.
-    Writing(Clock),
+    Writing(Instant),
     /// The file is complete, but counts only once the record of its cut is durable.
     Written(Snapshot),
     /// An attempt has failed, and the next one waits until this time.
-    Paused(Clock),
+    Paused(Instant),
 }
 
+/// The index of a snapshot's last entry.
 fn index_of(snapshot: &Snapshot) -> u64 {
     snapshot.last.index.value()
 }
 
 /// An estimate of a map's size that takes no time to compute.
-fn weight(store: &Store) -> u64 {
+fn map_size(store: &Store) -> u64 {
     store.used_memory() as u64
 }
 
-/// Whether a log is long enough to be replaced, or the disk will soon have no room to replace it.
+/// Whether a log is long enough to be replaced by a snapshot, or the disk will soon have no room
+/// for one: it has less than 1.25 times the last snapshot's size free.
 fn is_long(log_bytes: u64, snapshot_bytes: u64, free_bytes: u64) -> bool {
     log_bytes >= snapshot_bytes || free_bytes < snapshot_bytes + snapshot_bytes / 4
 }
@@ -59,28 +65,31 @@ fn is_long(log_bytes: u64, snapshot_bytes: u64, free_bytes: u64) -> bool {
 #[derive(Debug)]
 pub(super) struct Log {
     index: Index,
-    /// The snapshot that the log follows, which members are sent.
+    /// The oldest retained snapshot. The log on disk follows it, and lagging members are sent it.
     first: Snapshot,
-    /// The snapshot that a start would load.
+    /// The newest snapshot, which a restart would load.
     latest: Snapshot,
     /// Whether pruning is up to date with `first` and `latest`.
     is_pruned: bool,
     saving: Saving,
-    /// The [`weight`] of the map when it was last saved or loaded.
-    weight: u64,
-    /// The entries up to here are of no use to other members, which need a snapshot instead.
+    /// The [`map_size`] of the map when it was last saved or loaded.
+    map_size: u64,
+    /// The entries up to this index are not sent from the journal, for example because they could
+    /// not be read. A member that lacks one needs a snapshot.
     withheld: u64,
     /// The fewest bytes of log that make a snapshot due, however small the map is.
     bytes_min: u64,
+    /// The capacity of the window.
     window_bytes: u64,
     /// For each journal read in flight: `first` at its start, and the last entry that it asks for.
     reads_in_flight: VecDeque<(Snapshot, u64)>,
     /// The open file of `first`, and when it was read last.
-    source: Option<(Source, Clock)>,
+    source: Option<(Source, Instant)>,
     metrics: Rc<Metrics>,
 }
 
 impl Log {
+    /// Creates the state for a node that starts from `snapshot`. `id` is the node's id.
     pub(super) fn new(
         index: Index,
         snapshot: Snapshot,
@@ -94,9 +103,10 @@ impl Log {
             latest: snapshot,
             is_pruned: false,
             saving: Saving::Idle,
-            weight: 0,
+            map_size: 0,
             withheld: 0,
-            // Not the same on all nodes, so that they do not all save at once.
+            // About half a window. It varies with the node's id, so that the nodes do not all save
+            // at once.
             bytes_min: window_bytes / 2 - window_bytes / 16 * (id % 3),
             window_bytes,
             reads_in_flight: VecDeque::new(),
@@ -138,7 +148,7 @@ impl Log {
 
     /// Records the size of the map when it is saved or loaded.
     pub(super) fn record_map_size(&mut self, store: &Store) {
-        self.weight = weight(store);
+        self.map_size = map_size(store);
     }
 
     /// Whether to take a snapshot: the log is long enough, the map has shrunk to less than half of
@@ -147,9 +157,9 @@ impl Log {
         let latest = index_of(&self.latest);
         let size = self.latest.size;
         let bytes = self.index.bytes_since(latest);
-        (bytes >= self.bytes_min && is_long(bytes, size, storage.free_bytes()))
-            || (size >= self.bytes_min && weight(store) * 2 < self.weight)
-            || latest < self.withheld
+        let is_log_long = bytes >= self.bytes_min && is_long(bytes, size, storage.free_bytes());
+        let has_shrunk = size >= self.bytes_min && map_size(store) * 2 < self.map_size;
+        is_log_long || has_shrunk || latest < self.withheld
     }
 
     /// Begins to save a map that contains `last`, unless a save is in progress or would gain
@@ -160,7 +170,7 @@ impl Log {
         }
 
         info!("saving the map as of entry {}", last.index);
-        self.saving = Saving::Writing(Clock::now());
+        self.saving = Saving::Writing(Instant::now());
         self.record_map_size(store);
         if let Err(failure) = storage.save(store.freeze(), last) {
             self.saved(Err(failure));
@@ -174,25 +184,28 @@ impl Log {
             return;
         };
         self.saving = saved.map(Saving::Written).unwrap_or_else(|failure| {
+            // The snapshot referred to data of a slot move between shards, which has been freed
+            // meanwhile. That is no fault, so retry at once.
             if failure.kind() == io::ErrorKind::Interrupted {
                 info!("a move has overtaken the snapshot, which will begin again");
-                return Saving::Paused(Clock::now());
+                return Saving::Paused(Instant::now());
             }
             error!("cannot save the map: {failure}");
             self.metrics.snapshots_failed.inc();
-            Saving::Paused(Clock::now() + RETRY_DELAY + start.elapsed())
+            Saving::Paused(Instant::now() + RETRY_DELAY + start.elapsed())
         });
     }
 
     /// Makes a saved snapshot the latest one once its cut is durable, and ends a pause that is
     /// over.
-    fn adopt(&mut self, now: Clock) {
+    fn adopt(&mut self, now: Instant) {
         match self.saving {
             Saving::Paused(until) if now >= until => self.saving = Saving::Idle,
             Saving::Written(saved) if self.index.last_cut() >= index_of(&saved) => {
                 self.saving = Saving::Idle;
                 self.is_pruned = false;
-                // A received snapshot or a new epoch may have overtaken it.
+                // A received snapshot or a new Paxos epoch may have made the saved snapshot
+                // obsolete.
                 let index = index_of(&saved);
                 let size = saved.size;
                 if index > index_of(&self.latest) && self.index.cut(index).is_some() {
@@ -207,10 +220,11 @@ impl Log {
 
     /// Prunes the snapshots and the log that neither this node nor a connected member needs.
     /// `matched` has the last entry of each such member.
-    pub(super) fn prune(&mut self, matched: &[u64], storage: &Storage, now: Clock) {
+    pub(super) fn prune(&mut self, matched: &[u64], storage: &Storage, now: Instant) {
         self.adopt(now);
 
-        // When the disk is nearly full, nothing is retained for other members.
+        // When the disk is nearly full, nothing is retained for other members. With a log size of
+        // 0, `is_long` tests the free space.
         let is_tight =
             storage.is_on_reserve() || is_long(0, self.latest.size, storage.free_bytes());
         if self.first != self.latest && (is_tight || !self.keeps_first(matched)) {
@@ -221,13 +235,14 @@ impl Log {
         // An open file is closed once its snapshot is replaced, or is no longer being sent.
         let first = self.first;
         let latest = self.latest;
-        let is_unused = |(source, at): &mut (Source, Clock)| {
+        let is_unused = |(source, at): &mut (Source, Instant)| {
             source.snapshot() != first || now >= *at + SENDING_TIME
         };
         if let Some((source, _)) = self.source.take_if(is_unused) {
             source.close();
         }
 
+        // Delete the obsolete files, once after each change of the snapshots.
         if !core::mem::replace(&mut self.is_pruned, true)
             && let Some(position) = self.index.drop_until(index_of(&first))
         {
@@ -255,12 +270,14 @@ impl Log {
         is_needed && is_bounded && first >= self.withheld
     }
 
-    /// From now on a member that lacks this entry gets a snapshot that contains it.
+    /// Stops sending the entries up to `index`. A member that lacks one gets a snapshot that
+    /// contains them.
     pub(super) fn withhold(&mut self, index: u64) {
         self.withheld = self.withheld.max(index);
     }
 
-    /// Whether a member that holds the log up to this entry can get the rest from the journal.
+    /// Whether a member that holds the log up to the index `after` can get the rest from the
+    /// journal.
     pub(super) fn reaches(&self, after: u64) -> bool {
         after >= index_of(&self.first).max(self.withheld)
     }
@@ -270,7 +287,8 @@ impl Log {
         Some(self.first).filter(|first| first.size > 0 && index_of(first) >= self.withheld)
     }
 
-    /// Reads a chunk of the [sendable](Self::sendable) snapshot. A damaged one is replaced.
+    /// Reads a chunk of the [sendable](Self::sendable) snapshot. Returns `None` if there is no such
+    /// chunk, or the file is damaged; a damaged snapshot is then replaced.
     pub(super) fn chunk(
         &mut self,
         offset: u64,
@@ -278,15 +296,15 @@ impl Log {
         storage: &Storage,
     ) -> Option<Vec<u8>> {
         let first = self.sendable()?;
-        let mut chunk =
-            vec![0; usize::try_from(first.size.checked_sub(offset)?.min(len_max)).ok()?];
+        let len = first.size.checked_sub(offset)?.min(len_max);
+        let mut chunk = vec![0; usize::try_from(len).ok()?];
 
         let source = match self.source.take() {
             Some((source, _)) if source.snapshot() == first => Ok(source),
             Some(_) | None => storage.snapshots().open(&first),
         };
         let read = source.and_then(|source| {
-            let (source, _) = self.source.insert((source, Clock::now()));
+            let (source, _) = self.source.insert((source, Instant::now()));
             source.read(offset, &mut chunk)
         });
 
@@ -299,8 +317,9 @@ impl Log {
         Some(chunk)
     }
 
-    /// Begins to read entries that the log [reaches](Self::reaches), with the one before them
-    /// unless a snapshot ends there. Reads complete in the order in which they began.
+    /// Begins to read the entries after `after` up to `last`, which the log must
+    /// [reach](Self::reaches). The entry at `after` is read too, unless a snapshot ends there.
+    /// Reads complete in the order in which they began.
     pub(super) fn read_entries(
         &mut self,
         after: u64,
@@ -336,6 +355,8 @@ impl Log {
 
 #[test]
 fn the_log_does_not_take_the_room_of_the_next_snapshot() {
+    // The log size at which a snapshot is due, on a disk of this size that holds a snapshot of 100
+    // bytes.
     let due_at = |disk: u64| (0..).find(|log| is_long(*log, 100, disk - 100 - log));
     assert_eq!([1000, 250, 210].map(due_at), [100, 26, 0].map(Some));
 }

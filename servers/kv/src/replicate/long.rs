@@ -2,11 +2,15 @@
 //!
 //! Peers take frames of 1 MiB, and a longer one would hold up heartbeats. So a longer write enters
 //! the log in [parts](Part), one in each turn. Other requests wait until it is applied: they would
-//! be ordered after it anyway, and neither scripts nor the quota can look into parts.
+//! be ordered after it anyway, and neither scripts nor the memory quota can look into parts.
 //!
-//! [`Version::SEVENTH`] raises the bounds on strings and deletions. A write of an older kind may
-//! need those bounds too. The leader then commits an entry of that version first, so that every
-//! replica changes its bounds at the same index.
+//! [`Version::SEVENTH`] of the log's operations raises the *bounds*: the limits on the length of a
+//! string and the size of a deletion. A write that earlier versions can encode may need the higher
+//! bounds too. The leader then commits an entry of that version first, so that every replica
+//! changes its bounds at the same index.
+//!
+//! Admission control calls `write`, and the event loop calls `advance` after each *turn* (pass) of
+//! the engine.
 
 use core::task::{Context, Poll, Waker};
 use std::rc::Rc;
@@ -23,8 +27,10 @@ use crate::state::command::Write;
 use crate::state::operation::Part;
 use crate::state::store::{Cost, STRING_BYTES_MAX};
 
-/// The longest operation that fits one entry with either protocol.
+/// The longest operation that fits one entry with either protocol. The rest of a frame is left for
+/// headers.
 const ENTRY_BYTES_MAX: usize = FRAME_BYTES_MAX - 512;
+/// The most bytes of a long write in one part.
 const PART_BYTES_MAX: usize = 960 * 1024;
 
 /// The progress of a long write, and of raising the bounds.
@@ -36,7 +42,8 @@ pub(super) struct LongWrites {
     is_in_flight: bool,
     /// Receives the reply to the entry that raises the bounds.
     raising: Rc<Outbox>,
-    /// By how many bytes keys may have grown since the last time that no write was in flight.
+    /// An estimate of the bytes by which the writes in flight may enlarge keys. It restarts from 0
+    /// when no write is in flight.
     growth: usize,
 }
 
@@ -45,9 +52,11 @@ pub(super) struct LongWrites {
 struct Unsent {
     /// The whole encoded write.
     operation: Vec<u8>,
+    /// The write's timestamp, which all its parts carry.
     stamp: Timestamp,
     /// Where the next part begins.
     offset: usize,
+    /// The checksum of `operation`, which the last part carries.
     checksum: u64,
     reply_to: ReplyHandle,
     reply: Reply,
@@ -69,6 +78,7 @@ pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
     {
         return false;
     }
+    // The entry is already in flight.
     if engine.common().long.raising.waiting() > 0 {
         return true;
     }
@@ -90,15 +100,15 @@ pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
 pub(super) fn must_raise_bounds_for(cost: &Cost, engine: &mut dyn Replica) -> bool {
     let common = engine.common_mut();
     // The cost was computed on the applied map, and writes in flight may still grow its keys.
-    let before = if common.pending.is_empty() {
+    let earlier_growth = if common.pending.is_empty() {
         0
     } else {
         common.long.growth
     };
-    common.long.growth = before
+    common.long.growth = earlier_growth
         .saturating_add(cost.growth)
         .saturating_add(cost.moved);
-    cost.needs_raised_bounds(before) && must_raise_bounds(engine)
+    cost.needs_raised_bounds(earlier_growth) && must_raise_bounds(engine)
 }
 
 /// Hands a write to the engine, in parts if its strings are too long for one entry.
@@ -110,8 +120,8 @@ pub(super) fn write(
     protocol: Protocol,
 ) -> Taken {
     // Most writes are far too short for parts, and are not encoded here.
-    let strings = write.string_bytes();
-    if strings < ENTRY_BYTES_MAX / 2 || !engine.leads() || engine.common().long.is_busy() {
+    let string_bytes = write.string_bytes();
+    if string_bytes < ENTRY_BYTES_MAX / 2 || !engine.leads() || engine.common().long.is_busy() {
         return engine.write(write, reply, outbox, protocol);
     }
 
@@ -120,12 +130,15 @@ pub(super) fn write(
     write.operation(now).encode(&mut operation);
     let refusal = match operation.len() {
         ..=ENTRY_BYTES_MAX => return engine.write(write, reply, outbox, protocol),
-        len if strings > STRING_BYTES_MAX || len - strings > ENTRY_BYTES_MAX => Some(format!(
-            "ERR the write is too large: it may have at most {STRING_BYTES_MAX} bytes of strings, \
+        len if string_bytes > STRING_BYTES_MAX || len - string_bytes > ENTRY_BYTES_MAX => {
+            Some(format!(
+                "ERR the write is too large: it may have at most {STRING_BYTES_MAX} bytes of strings, \
              and {ENTRY_BYTES_MAX} bytes besides"
-        )),
+            ))
+        }
         len => match engine.objection(Version::SEVENTH) {
-            // Parts cannot be used now, but the write may still fit one entry.
+            // Parts need version 7, which the log cannot get now. But the write may still fit one
+            // entry.
             Some(_) if len <= FRAME_BYTES_MAX => {
                 return engine.write(write, reply, outbox, protocol);
             }
@@ -154,6 +167,8 @@ pub(super) fn write(
 pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
     let leads = engine.leads();
     let common = engine.common_mut();
+
+    // Once the last part is applied or the leadership is lost, the waiting requests can proceed.
     if common.long.is_in_flight {
         common.long.is_in_flight = leads && !common.pending.is_empty();
         return !common.long.is_in_flight;

@@ -1,5 +1,9 @@
 //! Metrics in the Prometheus exposition format 0.0.4.
 //!
+//! The engines and the server update [`Metrics`], and the HTTP endpoint calls [`Metrics::text`] for
+//! each scrape. A *turn* is one iteration of the event loop, and the *window* is the log's tail in
+//! memory.
+//!
 //! A stored gauge goes stale when an update is missed, and one for a removed peer stays for ever.
 //! So only counters and histograms, which cannot be derived from the state, are stored here. Gauges
 //! are computed from [`Facts`] at each scrape.
@@ -22,7 +26,8 @@ use quorum::NodeId;
 use crate::io::slots::Health;
 use crate::replicate::info::{Facts, PeerFacts, RaftFacts, Usage};
 
-/// The histograms' buckets: from the sync of a fast disk to the time when a client has given up.
+/// The histograms' buckets in seconds: from the sync of a fast disk to the time when a client has
+/// given up.
 const SECONDS: &[f64] = &[
     0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
     10.0,
@@ -156,6 +161,7 @@ impl Metrics {
     }
 }
 
+/// Adds the gauges about the process, its keys and its disk.
 fn server_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
     let uptime = facts.uptime.as_secs();
     let write_error = u64::from(facts.write_error.is_some());
@@ -196,6 +202,7 @@ fn server_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
     Ok(())
 }
 
+/// Adds the metrics about memory, blocked clients, certificates and the shard.
 fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
     let max = Some(usage.map_max).filter(|max| *max > 0);
     for (name, help, value) in [
@@ -256,6 +263,7 @@ fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Resu
     Ok(())
 }
 
+/// Adds the gauges about this node's role and log.
 fn raft_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Result<()> {
     let roles = ROLES.map(|role| ([role], u64::from(role == raft.role)));
     gauge(
@@ -334,8 +342,9 @@ fn member_gauges(facts: &Facts, out: &mut Vec<MetricFamily>) -> prometheus::Resu
         .iter()
         .map(|peer| (peer.id, peer.is_voter, peer.health));
     let describe = |(id, is_voter, health): (u64, bool, Health)| {
-        // Only a sound leader has judged the voters' progress. Otherwise the member's reported
-        // health has to do.
+        // A voter is *sound* if it keeps up with the log, as the leader judges. If no voter is,
+        // there is no such judgement, and the health that the member has reported is used instead,
+        // as it is for a learner.
         let is_judged = is_voter && voters.iter().any(|(_, is_sound)| *is_sound);
         let is_ready = if is_judged {
             voters.contains(&(NodeId::new(id), true))
@@ -416,6 +425,7 @@ fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
         gauge(out, name, help, &["peer"], known)?;
     }
 
+    // This gauge has fractions, so it cannot use `gauge`.
     let name = "raft_peer_contact_seconds";
     let heard = peers().filter_map(|(peer, id)| Some(([id.as_str()], peer.contact?)));
     let contact = prometheus::GaugeVec::new(
@@ -423,10 +433,10 @@ fn peer_gauges(raft: &RaftFacts, out: &mut Vec<MetricFamily>) -> prometheus::Res
         &["peer"],
     )?;
     for (labels, since) in heard {
-        let value: Duration = since;
+        let silence: Duration = since;
         contact
             .get_metric_with_label_values(&labels)?
-            .set(value.as_secs_f64());
+            .set(silence.as_secs_f64());
     }
     push(out, contact.collect());
     Ok(())

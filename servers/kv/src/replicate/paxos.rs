@@ -1,5 +1,5 @@
 //! The Multi-Paxos engine: drives `paxos-core`'s state machine (the *machine*), and applies decided
-//! slots to the map.
+//! slots to the *map*, the replicated key-value state.
 //!
 //! Like [`engine`](crate::replicate::engine), it implements
 //! [`Replica`](crate::replicate::replica::Replica): input only marks it as due, and
@@ -22,6 +22,8 @@
 //! acknowledged whichever leader completed it, and never by mistake. In its [`EntryId`], the term
 //! is that ballot's round if the ballot is this node's, and otherwise zero. The index is its
 //! position among all writes.
+//!
+//! `Instant` is a time on the machine's clock, and `Clock` is the standard library's `Instant`.
 
 mod admin;
 mod amnesia;
@@ -80,8 +82,8 @@ const ELECTION_DELAY: clocks::Duration = clocks::Duration::from_millis(1000);
 /// The room for the header that a message puts before a frame of the machine.
 const ENVELOPE_BYTES: usize = 40;
 
-/// How long clients wait for a leader after a change of members or leader, before they get an
-/// error.
+/// The longest *vacancy*: the time for which clients wait for a leader after a change of members or
+/// leader, before they get an error.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// With the default election timeout, a leader that is silent for this long counts as gone.
@@ -91,6 +93,7 @@ const SILENCE_MAX: Duration = Duration::from_micros(4 * ELECTION_TIMEOUT.as_micr
 #[derive(Debug)]
 pub struct Engine {
     common: Common,
+    /// This node's id and incarnation.
     own: Identity,
     group: GroupId,
     machine: Box<Machine>,
@@ -102,15 +105,17 @@ pub struct Engine {
     window_used: u64,
     /// The number of decided slots at the last turn.
     decided_last_turn: u64,
-    /// The number of decided slots at the turn before the current disk write began. A node applies
-    /// slots before it has stored them, so only this number shows a disk that hangs.
+    /// The value of `decided_last_turn` when the current disk write began. A node applies
+    /// slots before it has stored them, so this number, unlike `applied`, stops growing when the
+    /// disk hangs.
     decided_before_write: u64,
     /// The state whose snapshot is being loaded.
     loading: Option<State>,
+    /// The reads of old slots from the disk, for members that lag.
     log_reads: LogReads,
     /// The ballot in which this node leads, as of the last `update_leadership`.
     leadership: Option<Ballot>,
-    /// The ballot in which this node last checked which version the log requires.
+    /// The ballot in which this node last checked which version of operations the log requires.
     versions_known_in: Option<Ballot>,
     /// The writes that were accepted but are not proposed yet.
     next_batch: BatchBuilder,
@@ -118,10 +123,12 @@ pub struct Engine {
     proposed: VecDeque<(Slot, Batch)>,
     /// How often writes were withdrawn. A change tells scripts that their view of the log is stale.
     withdrawals: u64,
+    /// The linearizable reads that wait for leadership to be confirmed.
     reads: Reads<ReadTicket>,
     /// The heartbeat round in flight that confirms the leadership for waiting reads.
     read_ticket: Option<ReadTicket>,
     timing: Timing,
+    /// The operators' requests to change the members or the leader.
     admin: AdminRequests,
     /// This leader has proposed a stop, or found one in its log, so it can propose nothing more.
     is_stopping: bool,
@@ -134,10 +141,14 @@ pub struct Engine {
     vacancy_end: Option<Clock>,
     /// Until when this node tries to take over the leadership, after a leader has asked it to.
     takeover_end: Option<Clock>,
+    /// The state of snapshot transfers.
     transfer: Transfer,
     /// The progress that each other member has reported in its latest message.
     peer_progress: BTreeMap<NodeId, Progress>,
+    /// The members that may have lost slots that they had acknowledged.
     suspects: Suspects,
+    /// The waivers sent and received. A leader waives its lease so that followers may replace it
+    /// early.
     waivers: failover::Waivers,
     /// The machine's ticket for the disk write in flight.
     persist_ticket: Option<Ticket>,
@@ -253,8 +264,8 @@ impl Engine {
         self.vacancy_end = Some(Clock::now() + VACANCY_TIME_MAX);
     }
 
-    /// Detects gaining or losing leadership. Writes that were batched but not proposed never take
-    /// effect.
+    /// Detects that this node has gained or lost the leadership. It then withdraws the writes that
+    /// were batched but not proposed.
     fn update_leadership(&mut self) {
         let ballot = self.machine.ballot();
         let leadership = ballot.filter(|_| self.machine.role() == Role::Leader);
@@ -291,6 +302,7 @@ impl Engine {
     }
 
     fn is_voter(&self) -> bool {
+        // The machine identifies a member by its rank in id order.
         let rank = self.state.members.rank_of(self.own.node);
         rank.is_some_and(|rank| self.state.members.voters().contains(rank))
     }
@@ -352,8 +364,9 @@ impl Engine {
         let now = self.now();
         let epoch = self.state.members.epoch();
 
-        // A campaign in an epoch that others have left would use up the request.
+        // Wait while a peer is in a later epoch: a campaign in this one would waste the request.
         let is_current = || self.peer_progress.values().all(|peer| peer.epoch <= epoch);
+        // The request ends when it times out, or when the campaign starts.
         let is_over = |end| Clock::now() >= end || (is_current() && self.machine.campaign(now));
         if self.takeover_end.is_some_and(is_over) {
             self.takeover_end = None;

@@ -1,8 +1,9 @@
-//! The state that all blocked clients of a node share.
+//! The state that all blocked clients of a node share: their number, the queues of blocking pops,
+//! and the demands of `XREADGROUP` consumers.
 //!
-//! A blocked consumer of a stream registers a demand for the entries that its retry asks for. The
+//! A blocked consumer of a stream registers a *demand* for the entries that its retry asks for. The
 //! other consumers of its group retry only if the stream has more new entries than that, so one new
-//! entry does not cost one log entry per consumer.
+//! stream entry does not cost one entry of the replicated log per consumer.
 
 use core::cell::RefCell;
 use core::task::Waker;
@@ -24,6 +25,7 @@ pub(crate) struct Demands {
     requested: Rc<RefCell<HashMap<Source, Requested>>>,
     /// Each blocked client holds a weak reference, so the weak count is their number.
     pub(super) waiting: Rc<()>,
+    /// The FIFO queues of the blocking pops.
     pub(super) queues: Rc<Queues>,
 }
 
@@ -32,7 +34,7 @@ pub(crate) struct Demands {
 struct Requested {
     /// The number of entries that the retries in flight ask for.
     count: usize,
-    /// The consumers to wake when one of these retries ends.
+    /// The consumers that wait for these retries, and are woken when one ends.
     holding_back: Vec<Waker>,
 }
 
@@ -41,6 +43,7 @@ struct Requested {
 pub(super) struct Demand {
     demands: Demands,
     source: Source,
+    /// The most stream entries that the retry asks for.
     count: usize,
 }
 
@@ -61,7 +64,7 @@ impl Demands {
         waker: &Waker,
     ) -> Option<Demand> {
         let mut by_source = self.requested.borrow_mut();
-        let source = |key: &[u8]| (key.into(), read.group.into());
+        let source_of = |key: &[u8]| (key.into(), read.group.into());
         let is_worth_retrying = |key: &&[u8]| {
             let stream = store.get::<Stream>(key, now).ok().flatten();
             let Some((stream, group)) =
@@ -71,14 +74,15 @@ impl Demands {
                 return true;
             };
             let mut new_entries = stream.entries().after(group.last);
-            let Some(requested) = by_source.get_mut(&source(key)) else {
+            let Some(requested) = by_source.get_mut(&source_of(key)) else {
                 return new_entries.next().is_some();
             };
             requested.holding_back.push(waker.clone());
+            // Whether any entry is left after those that the retries in flight will take.
             new_entries.nth(requested.count).is_some()
         };
 
-        let source = source(read.keys.iter().find(is_worth_retrying)?);
+        let source = source_of(read.keys.iter().find(is_worth_retrying)?);
         let count =
             usize::try_from(read.count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
         by_source.entry(source.clone()).or_default().count += count;
@@ -92,6 +96,7 @@ impl Demands {
 }
 
 impl Drop for Demand {
+    /// Withdraws the demand, and wakes the consumers that held back for it.
     fn drop(&mut self) {
         let mut by_source = self.demands.requested.borrow_mut();
         let Some(requested) = by_source.get_mut(&self.source) else {

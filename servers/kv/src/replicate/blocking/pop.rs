@@ -4,6 +4,10 @@
 //! than the pops in flight will take, and then wakes the next. Many pops can thus be in flight, in
 //! queue order, and a push wakes one client however many wait. A client whose item went to a
 //! non-blocking pop returns to its old position.
+//!
+//! These are `BLPOP`, `BZPOPMIN` and the like. `Blocked`, in the parent module, drives each `Pop`.
+//! A key's *supply* is its number of items in the applied map, and a pop in flight *claims* the
+//! items that it will take.
 
 use core::cell::{Cell, RefCell};
 use core::task::Waker;
@@ -55,7 +59,9 @@ impl Queue {
 /// One client's blocking pop.
 #[derive(Debug)]
 pub(super) struct Pop {
+    /// The whole request, which is parsed again for each attempt.
     args: OwnedArgs,
+    /// All queues of the node, from which the pop removes its unused ones when it is dropped.
     registry: Rc<Queues>,
     /// The queues of the pop's keys, in the order in which the client named them.
     queues: Vec<Rc<Queue>>,
@@ -79,10 +85,11 @@ impl Pop {
         change: &TypedChange<'_>,
         registry: &Rc<Queues>,
     ) -> Self {
+        // By default a pop has no further keys, and takes one item.
         let (other_keys, count) = change.demand().unwrap_or(((&[][..]).into(), 1));
         let mut by_name = registry.by_name.borrow_mut();
         let queues = [key].into_iter().chain(other_keys.iter()).map(|key| {
-            let new = |name: &Name| {
+            let new_queue = |name: &Name| {
                 Rc::new(Queue {
                     name: name.clone(),
                     ..Queue::default()
@@ -91,7 +98,7 @@ impl Pop {
             Rc::clone(
                 by_name
                     .entry((change.kind(), key.into()))
-                    .or_insert_with_key(new),
+                    .or_insert_with_key(new_queue),
             )
         });
 
@@ -134,14 +141,14 @@ impl Pop {
         self.supplies(engine).any(|(_, supply)| supply > 0)
     }
 
-    /// Whether it is this client's turn to get an item or an error.
+    /// Whether the client can now get an item or a type error, so that its pop should be proposed.
     pub(super) fn is_due(&self, engine: &dyn Replica) -> bool {
         self.source(engine).is_some()
     }
 
     /// Proposes the pop if it is due. Otherwise makes an empty linearizable read, which proves that
-    /// the map is up to date. So a timeout is a linearizable reply, and an idle client adds nothing
-    /// to the log.
+    /// the applied map is up to date. So a timeout is a linearizable reply, and an idle client adds
+    /// nothing to the log.
     pub(super) fn attempt(&mut self, admission: Admission<'_>) -> Taken {
         let source = self.source(admission.engine).cloned();
         // On a node that does not lead, the write gets the client redirected.
@@ -177,7 +184,8 @@ impl Pop {
         taken
     }
 
-    /// Parses the stored arguments again. They were valid when the request arrived.
+    /// Parses the stored arguments again, into the first key and the pop. They were valid when the
+    /// request arrived.
     fn change(&self) -> Option<(&[u8], TypedChange<'_>)> {
         match command::parse(self.args.args()) {
             Ok(Command::Write(Write::Blocking(key, change, _))) => Some((key, change)),

@@ -1,9 +1,12 @@
 //! The notice with which a Raft leader tells a member how far that member has acknowledged the log;
 //! see [`Acknowledged`]. A member that lacks those entries has lost data, and stops.
 //!
+//! `Engine::receive` passes every peer frame through `intercept`, on the leader and on the member.
+//!
 //! The notice is a frame of kv's own. Its numbers are big endian, and no frame of `raft-core`
-//! begins with a zero. It is only sent to a member that disputes its match index, so a member of an
-//! earlier release, which logs it as damaged, sees none while it is healthy.
+//! begins with a zero. It is only sent to a member that rejects an append for lack of an entry that
+//! it had acknowledged. So a member of an earlier release, which would log a notice as a damaged
+//! frame, sees none while it is healthy.
 //!
 //! ```text
 //! 0 | group u64 | incarnation u32 | leader's term u32 | entry's index u64 | entry's term u32
@@ -50,6 +53,7 @@ pub(super) fn intercept(
     }
 }
 
+/// Encodes a notice in the layout that the module describes.
 fn encode(notice: &Acknowledged) -> Vec<u8> {
     let parts: [&[u8]; 6] = [
         &[0],

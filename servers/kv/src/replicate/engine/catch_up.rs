@@ -3,9 +3,14 @@
 //! They get entries from the journal if it has them, and otherwise a snapshot and the entries after
 //! it. One batch of entries or snapshot chunk is in flight per member. Raft repeats its request
 //! with each heartbeat until it is met.
+//!
+//! The *window* is the log's tail in memory, and the *journal* is the write-ahead log, which keeps
+//! older entries after a *cut* has compacted the window. `raft-core` asks for such entries with a
+//! `Fetch`, and calls sending them *lending*. A `Piece` is a snapshot chunk. On a follower, this
+//! module also stores the chunks that arrive.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use quorum::NodeId;
 use raft_core::error::LendError;
@@ -16,6 +21,7 @@ use super::machine::Machine;
 use crate::io::storage::{Job, Storage, StoredEntries};
 use crate::replicate::common::Common;
 
+/// The most snapshot bytes in one frame, which leaves room for the header and the configuration.
 const CHUNK_BYTES_MAX: u64 = 960 * 1024;
 /// The time after which an unacknowledged chunk is sent again.
 const RESEND_DELAY: Duration = Duration::from_millis(500);
@@ -27,7 +33,7 @@ struct Transfer {
     /// The number of bytes that the member has stored.
     offset: u64,
     /// When the chunk at `offset` was sent; `None` if it is due.
-    sent: Option<Clock>,
+    sent: Option<Instant>,
 }
 
 /// The journal reads and snapshot transfers in progress.
@@ -49,8 +55,8 @@ impl CatchUp {
             .map(|transfer| (transfer.snapshot, transfer.offset))
     }
 
-    /// Moves a transfer to the offset that its member acknowledges in this frame, if it does. The
-    /// offset goes back if the member has had to start again.
+    /// Moves a transfer to the offset that its member acknowledges in this frame. Any other frame
+    /// is ignored. The offset goes back if the member has had to start again.
     pub(super) fn observe_frame(&mut self, from: NodeId, frame: &[u8]) {
         if let Some(transfer) = self.transfers.get_mut(&from)
             && let Ok(Body::Ack(ack)) = wire::decode(frame).map(|message| message.body)
@@ -106,8 +112,8 @@ impl CatchUp {
             }
         }
 
-        // A transfer ends when its member has caught up, when another snapshot has replaced its
-        // own, or when its next chunk cannot be sent.
+        // Send the chunks that are due. A transfer ends when its member has caught up, when its
+        // snapshot has been replaced, or when its next chunk cannot be sent.
         self.transfers.retain(|to, transfer| {
             let is_needed = raft
                 .matched(*to)
@@ -119,7 +125,8 @@ impl CatchUp {
     }
 
     /// Completes the oldest journal read, and sends its entries if they are still needed. `stored`
-    /// is `None` if the read failed. Raft repeats a request that stays unanswered.
+    /// is `None` if the read failed. Callers ignore the result, which only allows early returns:
+    /// Raft repeats a request that stays unanswered.
     pub(super) fn send_fetched(
         &mut self,
         stored: Option<StoredEntries>,
@@ -194,13 +201,16 @@ impl Transfer {
             let chunk = common
                 .log
                 .chunk(self.offset, CHUNK_BYTES_MAX, &common.storage)?;
+
+            // A chunk carries the configuration as of the snapshot, which its cut has recorded.
             let members = &common
                 .log
                 .index()
                 .cut(self.snapshot.last.index.value())?
                 .configuration;
             if self.offset == 0 {
-                // The member takes the snapshot only with a history that reaches its end.
+                // The member takes the snapshot only after it has compared this node's history of
+                // committed terms (see `decided`) up to the snapshot's end.
                 common.decided.send(link);
             }
             link.push_frame(raft.lend_chunk(
@@ -211,7 +221,7 @@ impl Transfer {
                 &chunk,
                 buffer,
             )?);
-            self.sent = Some(Clock::now());
+            self.sent = Some(Instant::now());
         }
         Some(())
     }

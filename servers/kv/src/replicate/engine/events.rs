@@ -1,4 +1,8 @@
 //! Logs the Raft node's events and reacts to them.
+//!
+//! The engine calls these methods in each turn. Most events are only logged or counted. The module
+//! also notices the node's own removal, and gives up the leadership when the node cannot serve or
+//! is shutting down. The *window* is the log's tail in memory.
 
 use raft_core::{DropReason, Event, Role};
 use tracing::{debug, error, info, warn};
@@ -8,7 +12,8 @@ use super::leadership::{candidates, successor};
 use crate::replicate::amnesia;
 
 impl Engine {
-    /// Handles all events that the Raft node has queued.
+    /// Handles all events that the Raft node has queued. Fails if this node's committed log
+    /// conflicts with a peer's, so that it must stop.
     pub(super) fn handle_events(&mut self) -> anyhow::Result<()> {
         while let Some(event) = self.raft.poll_event() {
             match event {
@@ -86,12 +91,14 @@ impl Engine {
     /// and gets no more messages from the other members.
     pub(super) fn detect_own_removal(&mut self) {
         let leads = self.raft.is_leader();
-        if core::mem::replace(&mut self.was_leader, leads) && !leads {
+        let has_stepped_down = self.was_leader && !leads;
+        self.was_leader = leads;
+        if has_stepped_down {
             let own = self.raft.identity();
             self.common.is_removed |= !self.raft.members().any(|member| member.identity == own);
         }
 
-        // A removed node never learns the next leader, so its clients must not wait for that.
+        // A removed node never learns the next leader, so its clients must not wait for one.
         if self.common.is_removed {
             self.leadership.end_vacancy();
         }
@@ -107,18 +114,20 @@ impl Engine {
         }
 
         let best = successor(&self.raft, &self.common.links);
-        let all = candidates(&self.raft, &self.common.links);
+        let voters = candidates(&self.raft, &self.common.links);
+        // `Handover` spaces the attempts, and picks another voter each time.
         if let Some(to) = self
             .common
             .handover
-            .poll(std::time::Instant::now(), best, all)
+            .poll(std::time::Instant::now(), best, voters)
             && let Err(refused) = self.raft.transfer(now, to)
         {
             warn!("cannot transfer leadership to node {to}: {refused}");
         }
     }
 
-    /// Starts a leadership transfer to the most up-to-date member. Returns whether there is one.
+    /// Starts a leadership transfer to the most up-to-date member, unless one is in progress.
+    /// Returns whether a transfer is now in progress.
     pub fn hand_over(&mut self) -> bool {
         let now = self.now();
         self.raft.transferring_to().is_some()

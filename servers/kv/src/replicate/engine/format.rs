@@ -1,4 +1,8 @@
 //! Decodes a Raft node's journal records for the journal's index, which knows no protocol.
+//!
+//! The *journal* is the write-ahead log, and each of its records is one write that `raft-core`
+//! asked to persist. The [index](crate::io::storage::Index) uses this decoder to find old entries
+//! on disk. `paxos::format` is the counterpart for Paxos.
 
 use raft_core::{ENTRY_HEADER_BYTES, Entries, EntryKind, LogIndex, Record};
 

@@ -1,6 +1,11 @@
 //! Passes peer frames and storage completions to the Raft node.
 //!
-//! The resulting messages, disk writes and replies are left to the engine's next turn.
+//! The event loop calls `Engine::receive` and `Engine::report`. The resulting messages, disk writes
+//! and replies are left to the engine's next turn (`Engine::pump`).
+//!
+//! This module also keeps the node's *history*, the terms of its committed entries, which peers
+//! compare to detect divergence. And it watches the leader's messages to learn when the node has
+//! caught up (see `readiness`).
 
 use anyhow::bail;
 use quorum::NodeId;
@@ -18,9 +23,10 @@ use crate::replicate::decided::Run;
 const CONTACT_PRECISION: clocks::Duration = clocks::Duration::from_millis(10);
 
 /// The leader may be holding entries back if less than `1 / HOLDING_BACK_SHARE` of a follower's
-/// window is free.
+/// in-memory log window is free.
 const HOLDING_BACK_SHARE: usize = 8;
 
+/// An entry as a history run of length one.
 fn run_of(entry: EntryId) -> Run {
     Run::single(entry.index.value(), entry.term.value().into())
 }
@@ -29,6 +35,8 @@ impl Engine {
     /// Handles a frame from a peer.
     pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
         let common = &mut self.common;
+        // Drop the frames of a peer whose history conflicts with this node's. A notice of lost
+        // entries is not meant for the Raft node either.
         if !common.shares_history(from, None)?
             || amnesia::intercept(&self.raft, &common.links, &common.storage, from, frame)?
         {
@@ -67,6 +75,7 @@ impl Engine {
                 readiness.set_target(message.term, reply.index);
             } else if let Body::Append(append) = &message.body
                 && readiness.observe_append(message.term, append, room)
+                // Near the end of the log, send a ReadIndex request, unless one is in flight.
                 && self.raft.reads() == 0
                 && let Err(refused) = self.raft.read(now)
             {
@@ -92,6 +101,7 @@ impl Engine {
     pub(super) fn record_commits(&mut self) {
         let decided = &mut self.common.decided;
         let base = self.raft.base();
+        // A received snapshot may have moved the start of the log beyond the recorded history.
         decided.skip_to(base.index.value(), &self.common.storage);
         decided.push(run_of(base));
         while decided.end() < self.raft.commit().value()
@@ -102,7 +112,8 @@ impl Engine {
         decided.announce(&self.common.links);
     }
 
-    /// Whether the window has enough room that the leader sends all the entries that it has.
+    /// Judges whether the log window has so much room that the leader sends all the entries that it
+    /// has.
     fn room(&self) -> Room {
         let free = self.raft.log_bytes_max() - self.raft.log_bytes();
         if free < self.raft.log_bytes_max() / HOLDING_BACK_SHARE {

@@ -1,10 +1,14 @@
 //! Leadership transfer, on an operator's request or before shutdown.
 //!
 //! Writes wait during the transfer. The successor requests votes before it can announce itself, so
-//! this node briefly knows no leader. That gap is called the vacancy here. Requests keep waiting
+//! this node briefly knows no leader. That gap is called the *vacancy* here. Requests keep waiting
 //! through it instead of failing.
 //!
 //! This module also starts the first election of a node that is its group's only voter.
+//!
+//! The engine owns one `Leadership`, and calls it in each turn. `Machine` is the Raft node, a
+//! `Standing` is a member's role in the configuration, and `Clock` is the standard library's
+//! `Instant`.
 
 use std::time::Instant as Clock;
 
@@ -48,8 +52,9 @@ struct Waiting {
 }
 
 impl Leadership {
-    /// Schedules an early election if this node is the only voter. It waits out the stickiness
-    /// period, in which it refuses to vote, but not a long election timeout.
+    /// Schedules an early election if this node is the only voter. The node waits for the
+    /// stickiness period, in which it refuses to vote, but not for the whole election timeout,
+    /// which may be long.
     pub(super) fn new(raft: &Machine, watch: &Watch) -> Self {
         let voters = raft
             .members()
@@ -62,6 +67,7 @@ impl Leadership {
         }
     }
 
+    /// Starts the election that `new` has scheduled, once its time has come.
     pub(super) fn campaign_if_due(&mut self, raft: &mut Machine, watch: &Watch) {
         if self.campaign_at.take_if(|at| *at <= Clock::now()).is_some() {
             // If Raft refuses, the election timeout still starts an election later.
@@ -92,6 +98,7 @@ impl Leadership {
         }
     }
 
+    /// When the engine must next call this module.
     pub(super) fn deadline(&self) -> Option<Clock> {
         let check = (!self.waiting.is_empty()).then(|| Clock::now() + CHECK_INTERVAL);
         [check, self.vacancy_end, self.campaign_at]
@@ -116,7 +123,8 @@ impl Leadership {
         self.vacancy_end = self.vacancy_end.map(|end| end.min(Clock::now()));
     }
 
-    /// Tracks a leadership transfer. Returns whether the clients that waited for it can proceed.
+    /// Notes a transfer in progress, and the end of the vacancy after it. Returns `true` once, when
+    /// the clients that waited can proceed.
     pub(super) fn track_transfer(&mut self, raft: &Machine) -> bool {
         if let Some(target) = raft.transferring_to() {
             self.last_target = Some(target);
@@ -130,6 +138,7 @@ impl Leadership {
     /// Answers the operators whose transfers have succeeded, failed or timed out.
     pub(super) fn tick(&mut self, raft: &Machine) {
         let now = Clock::now();
+        // A request is kept only while its outcome is open.
         self.waiting.retain(|request| {
             let Waiting {
                 to,
@@ -181,8 +190,8 @@ pub(super) fn successor(raft: &Machine, links: &Links) -> Option<NodeId> {
     })
 }
 
-/// Whether a member can become the next leader. It must vote in the newest configuration, and must
-/// not be a witness, which votes but cannot lead.
+/// Whether a member can become the next leader. It must vote in the incoming (new) half of a joint
+/// configuration, or in the only one, and must not be a witness, which votes but cannot lead.
 fn can_succeed(standing: Standing) -> bool {
     standing.is_in_incoming() && !standing.is_witness()
 }

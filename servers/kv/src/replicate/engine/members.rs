@@ -4,6 +4,11 @@
 //! the new one, then the configuration changes, one at a time. Each engine turn attempts the next
 //! possible step. A new node becomes a voter only when it has nearly caught up; before that it
 //! would raise the quorum without helping to reach it.
+//!
+//! Addresses are part of the replicated *map* (the key-value state), not of Raft's configuration.
+//! To *announce* an address is to propose it as an entry. A leader is *established* once it has
+//! committed an entry of its own term, and `delivered` is Raft's applied index. `Instant` is a time
+//! on the Raft node's clock, and `Clock` is the standard library's `Instant`.
 
 use core::time::Duration;
 use std::time::Instant as Clock;
@@ -36,13 +41,16 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The membership change that an operator requests.
 #[derive(Clone, Debug)]
 pub(super) enum Request {
+    /// Add a node, with its addresses for other nodes and for clients.
     Add {
         identity: Identity,
         peer: Box<str>,
         client: Box<str>,
     },
     Remove(NodeId),
+    /// Make a voter a learner, which is not promoted again automatically.
     Demote(NodeId),
+    /// Make a demoted learner a voter again, once it has caught up.
     Promote(NodeId),
 }
 
@@ -52,7 +60,7 @@ struct Task {
     request: Request,
     reply_to: ReplyHandle,
     deadline: Clock,
-    /// The first step is done or proposed: recording the node's address, or whether it is to vote.
+    /// The first step is proposed or done: recording the node's address, or whether it should vote.
     is_announced: bool,
     /// The entry that must commit for the request to complete, once this leader has appended it.
     accepted: Option<EntryId>,
@@ -60,8 +68,10 @@ struct Task {
 
 /// The result of advancing a task in one turn.
 enum Step {
+    /// The task is not complete. A later turn continues it.
     Wait,
     Done,
+    /// The task has ended with this error reply.
     Refused(String),
 }
 
@@ -95,6 +105,7 @@ impl Members {
         }
     }
 
+    /// When to try the pending requests again.
     pub(super) fn deadline(&self) -> Option<Clock> {
         (!self.tasks.is_empty()).then(|| Clock::now() + RETRY_DELAY)
     }
@@ -140,8 +151,8 @@ impl Members {
         });
     }
 
-    /// Once per term, proposes the leader's own addresses if the map lacks them, and drops those of
-    /// non-members.
+    /// Once per term, proposes the leader's own addresses if the map lacks them, and drops the
+    /// addresses of non-members.
     fn announce_self(&mut self, raft: &mut Machine, store: &Store, settings: &Settings) {
         if self.announced_in == Some(raft.term()) {
             return;
@@ -195,9 +206,9 @@ impl Task {
                 peer,
                 client,
             } => {
-                let known = raft
+                let is_member = raft
                     .members()
-                    .find(|member| member.identity.node == identity.node);
+                    .any(|member| member.identity.node == identity.node);
                 let newcomer = Newcomer {
                     identity: *identity,
                     peer,
@@ -215,9 +226,9 @@ impl Task {
                     return Step::Wait;
                 }
                 self.is_announced = true;
-                if known.is_some() {
+                if is_member {
                     // The node is already a member, so only its address may change. Wait until the
-                    // log is applied up to its current end, which includes that entry.
+                    // log is applied up to its current end, which includes the address.
                     self.accepted = Some(raft.last()).filter(|last| last.term == raft.term());
                     return Step::Wait;
                 }
@@ -329,12 +340,15 @@ fn record_vote(
     let Some(address) = store.address(node) else {
         return Step::Refused(format!("ERR node {node} is no member"));
     };
-    if address.is_learner != is_wanted {
+    let is_meant_to_vote = !address.is_learner;
+    if is_meant_to_vote == is_wanted {
         return Step::Done;
     }
 
     let change = MapChange::Vote { node, is_wanted };
-    *is_announced = *is_announced || propose(raft, store, change).is_some();
+    if !*is_announced {
+        *is_announced = propose(raft, store, change).is_some();
+    }
     Step::Wait
 }
 
@@ -350,8 +364,8 @@ fn promote(now: Instant, raft: &mut Machine, store: &Store) {
         .find(|node| {
             let matched = raft.matched(*node).unwrap_or(LogIndex::ZERO);
 
-            // A learner that lacks the current configuration may yet apply an earlier removal, and
-            // stop.
+            // A learner that lacks the current configuration may yet apply an earlier removal of
+            // itself, and stop.
             matched > LogIndex::ZERO
                 && matched >= raft.configuration_index()
                 && last.since(matched) <= PROMOTION_LAG_MAX
@@ -376,6 +390,7 @@ fn is_known(store: &Store, node: u64, peer: &str, client: &str) -> bool {
         .is_some_and(|known| *known.peer == *peer && *known.client == *client)
 }
 
+/// Proposes a node's addresses. Returns the entry, or `None` if Raft refuses it.
 fn propose_address(
     raft: &mut Machine,
     store: &Store,
@@ -387,7 +402,7 @@ fn propose_address(
 }
 
 /// Drops the addresses of non-members. The leader that removed them may have lost leadership before
-/// it could, and a recovered group has lost all its other members.
+/// it dropped them, and a recovered group has lost all its other members.
 fn forget_non_members(raft: &mut Machine, store: &Store) {
     let is_member = |node: u64| {
         let mut members = raft.members();

@@ -1,8 +1,11 @@
-//! Refuses two kinds of join: a new incarnation of a node that still responds, and a node at
+//! Refuses two kinds of join: a new incarnation of a node that is still a member, and a node at
 //! another member's address.
 //!
-//! Both are operator mistakes. The first would lead to advice to remove a healthy member, and the
-//! second would leave an unreachable member.
+//! An *incarnation* tells apart the nodes that have used one id, such as before and after a wiped
+//! disk. The operator is advised to remove the old incarnation only if it no longer responds. A
+//! node at an address that is taken would be unreachable.
+//!
+//! The leader of either engine runs this check before it adds a node.
 
 use core::time::Duration;
 
@@ -32,7 +35,8 @@ pub(crate) struct Newcomer<'a> {
 }
 
 impl Newcomer<'_> {
-    /// The error for the operator, if this node must not be added to `members`.
+    /// Returns the error for the operator if this node must not be added to `members`, or `None` if
+    /// it may join.
     pub(crate) fn objection(
         &self,
         members: &[Identity],
@@ -45,7 +49,7 @@ impl Newcomer<'_> {
             .find(|known| known.node == node && **known != self.identity);
         if let Some(known) = other_incarnation {
             // Followers send each other no frames, so a connection also counts as a sign of life.
-            // It ends when its pings go unanswered.
+            // A connection ends when its pings go unanswered.
             let is_connected = links.find(node).is_some_and(|link| link.is_connected());
             let advice = if is_connected || answers(links, node) {
                 "and answers: run `kv join` with another id".to_owned()

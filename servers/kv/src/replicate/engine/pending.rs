@@ -4,10 +4,14 @@
 //! effect; otherwise another leader's entry replaced it, and it never will. An entry that was only
 //! overwritten on this node resolves nothing, since a third node may still hold it and become
 //! leader. The client is then told that the outcome is unknown.
+//!
+//! Both engines use `Pending`: they `push` each write that they propose, and pass every committed
+//! entry to `apply`, which changes the *map* (the key-value state), answers the client, and
+//! notifies subscribers. To *give up* a write is to answer it with `UNCERTAIN`.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use prometheus::Histogram;
 use prometheus::local::LocalHistogram;
@@ -32,12 +36,13 @@ const UNCERTAIN: &str =
 /// The writes that this node has proposed and not answered yet.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    /// In log order.
+    /// The writes, in log order.
     writes: VecDeque<Waiting>,
     /// The clients whose writes will never take effect, until the engine redirects them.
     overwritten: Vec<ReplyHandle>,
-    /// Since when the oldest write has belonged to a leadership that has ended.
-    lost_at: Option<Clock>,
+    /// When `settle` first found that the oldest write is from a term in which this node no longer
+    /// leads.
+    lost_at: Option<Instant>,
     /// The time from proposing a write to applying it.
     commit_time: LocalHistogram,
     /// Scratch space for the replies of a transaction.
@@ -54,7 +59,8 @@ struct Waiting {
     reply_to: ReplyHandle,
     /// How to build the reply when the entry is applied.
     reply: Reply,
-    since: Clock,
+    /// When the write was proposed.
+    since: Instant,
 }
 
 impl Pending {
@@ -74,7 +80,7 @@ impl Pending {
     pub(crate) fn push(&mut self, id: EntryId, reply_to: ReplyHandle, reply: Reply) {
         // Any earlier writes at this index or beyond were overwritten in this node's log.
         self.give_up_from(id.index);
-        let since = Clock::now();
+        let since = Instant::now();
         self.writes.push_back(Waiting {
             id,
             reply_to,
@@ -87,7 +93,7 @@ impl Pending {
         self.writes.is_empty()
     }
 
-    /// Sends the reply to the latest write to `reply_to` instead.
+    /// Changes the recipient of the latest write's reply to `reply_to`.
     pub(crate) fn readdress_last(&mut self, reply_to: ReplyHandle) {
         if let Some(write) = self.writes.back_mut() {
             write.reply_to = reply_to;
@@ -101,13 +107,14 @@ impl Pending {
         id: EntryId,
         operation: &Operation<'_>,
         store: &mut Store,
-        now: Clock,
+        now: Instant,
     ) {
+        // The subscribers are notified of this entry's keyspace events below.
         store.record_events();
 
         // A `SET` is not timed for the slow log, because reading the clock would be a large share
         // of its cost.
-        let start = (!matches!(operation.change, Change::Set { .. })).then(Clock::now);
+        let start = (!matches!(operation.change, Change::Set { .. })).then(Instant::now);
         let write = self.resolve(id);
         match &write {
             Some(write) => self.answer(write, operation, store, now),
@@ -141,7 +148,7 @@ impl Pending {
         write: &Waiting,
         operation: &Operation<'_>,
         store: &mut Store,
-        now: Clock,
+        now: Instant,
     ) {
         let protocol = write.reply_to.protocol;
         let response = write
@@ -198,15 +205,15 @@ impl Pending {
         }
     }
 
-    /// When `settle` gives up the writes of a leadership that has ended.
-    pub(crate) fn deadline(&self) -> Option<Clock> {
+    /// The time at which `settle` gives up the writes of a leadership that has ended.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         self.lost_at.map(|at| at + UNCERTAIN_DELAY)
     }
 
     /// Gives up the writes of a leadership that ended too long ago. `leader_term` is the term in
     /// which this node leads, if any. Leading again resolves nothing: those entries may have been
     /// overwritten, and the log may not grow back to their indices.
-    pub(crate) fn settle(&mut self, leader_term: Option<Term>, now: Clock) {
+    pub(crate) fn settle(&mut self, leader_term: Option<Term>, now: Instant) {
         self.commit_time.flush();
 
         let is_lost = |write: &Waiting| Some(write.id.term) != leader_term;
@@ -228,8 +235,8 @@ impl Pending {
         }
     }
 
-    /// Handles a snapshot that replaces the entries up to `last`. It does not show which writes
-    /// took effect, so their clients are told that the outcome is unknown.
+    /// Handles a snapshot that replaces the entries up to `last`. A snapshot does not show which
+    /// writes took effect, so their clients are told that the outcome is unknown.
     pub(crate) fn skip_to(&mut self, last: LogIndex) {
         self.hub.skip_to(last);
         let is_covered = |write: &Waiting| write.id.index <= last;
@@ -293,7 +300,7 @@ mod tests {
                 outbox.reserve(0);
             }
             let id = pending.writes[0].id;
-            pending.apply(id, &operation, &mut store, Clock::now());
+            pending.apply(id, &operation, &mut store, Instant::now());
             assert!(store.is_empty());
             assert_eq!(outbox.job().is_none(), has_sent_more);
             let error = "-TRYAGAIN a key changed while the script was in flight\r\n";
@@ -308,7 +315,7 @@ mod tests {
     fn a_node_that_leads_again_gives_up_the_writes_of_its_earlier_term_alone() {
         let mut pending = Pending::new(Metrics::new().unwrap().commit_time, 0);
         let earlier = push(&mut pending, 1, 7);
-        let start = Clock::now();
+        let start = Instant::now();
         pending.settle(Some(Term::new(1)), start);
         assert_eq!(pending.deadline(), None, "the leader of their term decides");
         pending.settle(None, start);

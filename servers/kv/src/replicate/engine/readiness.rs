@@ -1,14 +1,17 @@
 //! Readiness: the node is a member, is in contact with its leader, can write to disk, and has
 //! caught up since it started.
 //!
-//! After a restart a node's data may be hours old. It would serve that to `READONLY` clients, and a
-//! rolling restart that did not wait could leave a majority lagging. So it is ready only once it
-//! has applied all that the leader had committed at some time after the start.
+//! The engines use this to decide whether clients should be sent to the node, as `/readyz` reports.
 //!
-//! No append states that index, since its commit index is capped at its own entries. So the node
-//! asks with a ReadIndex request. It does so only near the end of the log, or the answer would be
-//! old by the time it is reached. A leader sends as much as fits, so there are two signs of the
-//! end:
+//! After a restart a node's data may be hours old. It would serve that data to `READONLY` clients,
+//! and a rolling restart that did not wait could leave a majority lagging. So it is ready only once
+//! it has applied up to a commit index that the leader had at some time after the start: the
+//! *target*.
+//!
+//! No append states that index, since an append's commit index is capped at its last entry. So the
+//! node asks with a ReadIndex request. It does so only near the end of the log, or the target would
+//! be old by the time the node reaches it. A leader sends as much as fits into the follower's
+//! in-memory log *window*, so there are two signs of the end:
 //!
 //! - An append carries entries beyond its commit index. This holds only from the leader's own first
 //!   entry on, because until then the leader does not know what is committed.
@@ -50,14 +53,15 @@ pub(crate) struct Conditions {
     pub(crate) silence: Option<Duration>,
     /// Why writes do not reach the disk, if so.
     pub(crate) trouble: Option<String>,
+    /// The node's applied index.
     pub(crate) applied: LogIndex,
 }
 
 /// How far a node has caught up with its leader since it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readiness {
-    /// The leader's commit index is not known yet. Holds the first heartbeat round that was
-    /// received from the leader, if any.
+    /// The leader's commit index is not known yet. Holds the term and the first heartbeat round
+    /// that was received from the leader, if any.
     Starting(Option<(Term, Round)>),
     /// The leader of this term had committed up to this index, which is the target.
     CatchingUp(Term, LogIndex),
@@ -87,16 +91,16 @@ impl Readiness {
         *first = Some((term, first_round));
 
         let entries = append.entries.iter(append.prev.index.next());
-        let end = entries.last().map_or(append.prev, |entry| entry.id);
+        let last = entries.last().map_or(append.prev, |entry| entry.id);
         let is_end = if append.entries.is_empty() {
             // In the first round, the leader cannot know yet how much room there is.
             room == Room::Ample && append.round > first_round
         } else {
-            append.commit < end.index
+            append.commit < last.index
         };
 
         // Neither sign counts before the leader's own first entry.
-        is_end && end.term == term
+        is_end && last.term == term
     }
 
     /// Takes the commit index that the leader of `term` has reported as the target, unless there
@@ -120,7 +124,7 @@ impl Readiness {
         }
     }
 
-    /// Why clients should not be sent to this node, if so.
+    /// Returns the reason why clients should not be sent to this node, or `None` if it is ready.
     pub(crate) fn obstacle(self, conditions: Conditions) -> Option<String> {
         let Some(leader) = conditions.leader else {
             return Some("no leader is known".into());

@@ -13,6 +13,10 @@
 //! later one is applied. So on one connection a `GET` sees an earlier `SET`, and not a later one.
 //! Expiry is also evaluated as of the read's arrival: by the time of the reply, a key could appear
 //! expired although an earlier write, still in flight, keeps it alive.
+//!
+//! Both engines use `Reads`. They `park` each read, ask the protocol for a *ticket* (one ReadIndex
+//! request), and report its outcome. In the code, a read is *proven* once leadership is confirmed
+//! for it. The *map* is the replicated key-value state.
 
 use std::collections::VecDeque;
 
@@ -132,10 +136,12 @@ impl<T: PartialEq> Reads<T> {
         }
         self.term = term;
 
-        let shared = self.shared_time.filter(|(at, _)| *at == position);
-        let (_, now) = *self
-            .shared_time
-            .insert(shared.unwrap_or_else(|| (position, Now::read(log_time))));
+        // Read the clock only once for reads that arrive together.
+        let now = match self.shared_time {
+            Some((at, now)) if at == position => now,
+            _ => Now::read(log_time),
+        };
+        self.shared_time = Some((position, now));
         self.waiting.push_back(Waiting {
             position,
             now,
@@ -163,8 +169,8 @@ impl<T: PartialEq> Reads<T> {
         self.tickets.push_back(PendingTicket { ticket, end });
     }
 
-    /// Confirms all waiting reads without a ticket. The caller knows that no other node has led
-    /// since they arrived.
+    /// Confirms all waiting reads, and needs no ticket for that. The caller knows that no other
+    /// node has led since they arrived.
     pub(crate) fn prove(&mut self) {
         self.ticketed = self.end();
         self.proven = self.end();
@@ -198,9 +204,9 @@ impl<T: PartialEq> Reads<T> {
         }
     }
 
-    /// Call this before applying the committed entry `next`. If this leader proposed it, it
-    /// confirms the reads that arrived before it, which are answered now so that they do not see
-    /// it.
+    /// Answers the reads that arrived before the committed entry `next`, if this leader proposed
+    /// it: its commit confirms the leadership for them. Call this before applying `next`, which
+    /// they must not see.
     pub(crate) fn answer_before(&mut self, next: EntryId, store: &Store) {
         if next.term != self.term || self.waiting.is_empty() {
             return;
@@ -210,8 +216,9 @@ impl<T: PartialEq> Reads<T> {
         }
     }
 
-    /// Answers the confirmed reads whose entries are applied. `now` must be later than the last
-    /// apply; the map then holds the state of that time until the next entry is applied.
+    /// Answers the confirmed reads whose entries are applied. `now` is checked against the lease.
+    /// It must be read after the last entry was applied, so that the map holds the state of that
+    /// time.
     pub(crate) fn answer_proven(&mut self, applied: LogIndex, now: Instant, store: &Store) {
         self.shared_time = None;
         if self.waiting.is_empty() || self.proven <= self.finished {
@@ -254,7 +261,8 @@ impl<T: PartialEq> Reads<T> {
 
 impl Waiting {
     fn answer(self, store: &Store) {
-        // A read-only script ran ahead of this read, and one of its keys has changed since.
+        // The read is a read-only script whose reply was computed in advance, and one of its keys
+        // has changed since.
         if let Some(precomputed) = self.pending_read.outdated(store) {
             return self.reply_to.try_again(precomputed.job.as_ref());
         }

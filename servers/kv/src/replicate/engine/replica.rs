@@ -1,4 +1,7 @@
-//! Implements the replica interface for the Raft engine.
+//! Implements `Replica`, the server's interface to a consensus protocol, for the Raft engine.
+//!
+//! The methods are documented on the trait, in [`replica`](crate::replicate::replica). Most only
+//! forward to the Raft node, or to the engine's other modules.
 //!
 //! Where a method seems to call itself, it calls the inherent method of the same name, which takes
 //! precedence.
@@ -73,6 +76,7 @@ impl Replica for Engine {
     }
 
     fn outlook(&mut self) -> Outlook {
+        // A script needs a leader whose log and applied state can be read now.
         if self.is_unsettled() {
             return Outlook::Soon;
         }

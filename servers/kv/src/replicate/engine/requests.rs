@@ -1,5 +1,10 @@
 //! Client requests at the leader: writes are proposed, and reads wait for leadership to be
 //! confirmed.
+//!
+//! Admission control calls these methods through the `Replica` trait. A reply goes to the client's
+//! `Outbox`, at once or into a slot that is reserved for it. `Taken::Yes` means that the request is
+//! or will be answered, perhaps with an error or a redirection; `Taken::NoRoom` means that the
+//! caller must submit it again later.
 
 use std::rc::Rc;
 
@@ -15,7 +20,7 @@ use resp::encode::Encoder;
 
 impl Engine {
     /// Whether requests must wait: for the successor after a leadership transfer, for a write that
-    /// enters the log in parts, or for this leader's map to be loaded.
+    /// enters the log in parts, or for this leader to load a snapshot.
     pub(super) fn is_unsettled(&self) -> bool {
         self.leadership.is_vacant(&self.raft)
             || self.common.long.is_busy()
@@ -51,6 +56,9 @@ impl Engine {
         // A script's write keeps the time at which the script ran, so that the same keys count as
         // expired.
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
+
+        // Refuse an operation that some member could not decode, and any write while a restored
+        // group waits for its members.
         if self.raft.is_leader()
             && let Some(objection) = self.objection(operation.change.version())
         {
@@ -68,6 +76,7 @@ impl Engine {
             Err(ProposeError::NotLeader { .. }) => {
                 outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
             }
+            // The in-memory log is full. Ask for a compaction, after which the write is retried.
             Err(ProposeError::Full) => {
                 self.common.cuts.note_window_full();
                 return Taken::NoRoom;
@@ -101,6 +110,7 @@ impl Engine {
         }
 
         let reply_to = ReplyHandle::reserve(outbox, pending_read.size(), protocol);
+        // The read will see exactly the entries that are in the log now.
         let position = self.raft.last().index;
         let log_time = self.common.store.clock();
         self.reads

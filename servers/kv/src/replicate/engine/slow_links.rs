@@ -1,8 +1,10 @@
 //! Keeps slow links from causing elections.
 //!
 //! A large frame can take longer to arrive than an election timeout, and delays the heartbeats
-//! behind it. So the progress of a transfer counts as contact in both directions, and heartbeats
-//! overtake queued entries.
+//! behind it. So the progress of a transfer counts as a sign of life (a *contact*) in both
+//! directions, and heartbeats overtake queued entries.
+//!
+//! The transport's `Link` observes the progress, and the engine passes it on to the Raft node here.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -15,6 +17,7 @@ impl Engine {
     pub(super) fn handle_partial_frame(&mut self, from: NodeId) {
         let now = self.now();
         self.raft.handle_partial_frame(now, from);
+        // The node also stays ready for clients, which requires recent contact with the leader.
         if let Some((_, at)) = self
             .leader_contact
             .as_mut()

@@ -1,4 +1,8 @@
 //! A Raft node's status reports on itself and its group, and the dispatch of operator commands.
+//!
+//! The reports feed `CLUSTER SLOTS`, `INFO`, `RAFT.INFO`, `RAFT.STATUS`, `/readyz` and the metrics.
+//! Membership changes go on to `members`, and leadership transfers to `leadership`. A member's
+//! *standing* is its role in the configuration, such as voter or learner.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -78,6 +82,7 @@ impl Engine {
         }
     }
 
+    /// The status of each other member.
     fn peers(&self) -> impl Iterator<Item = PeerFacts> {
         let own = self.raft.identity().node;
         let others = self.raft.members();
@@ -93,7 +98,8 @@ impl Engine {
         })
     }
 
-    /// Why clients should not be sent to this node now, if so.
+    /// Returns the reason why clients should not be sent to this node now, or `None` if it is
+    /// ready.
     pub fn obstacle(&self) -> Option<String> {
         let own = self.raft.identity().node;
         let leader = self.raft.leader();
@@ -126,6 +132,7 @@ impl Engine {
         Some(progress)
     }
 
+    /// The time that has passed since `at` on the Raft node's clock.
     fn since(&self, at: Instant) -> Duration {
         let micros = self.now().as_micros().saturating_sub(at.as_micros());
         Duration::from_micros(micros)
@@ -180,6 +187,7 @@ impl Engine {
         self.members.submit(request, reply_to);
     }
 
+    /// Starts a leadership transfer for an operator, to `to` or else to the most up-to-date member.
     fn transfer(&mut self, to: Option<NodeId>, outbox: &Rc<Outbox>, protocol: RespVersion) {
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
@@ -200,8 +208,8 @@ impl Engine {
     }
 }
 
-/// Encodes the reply to `RAFT.STATUS` for either protocol. A node that wants to join asks for it
-/// first. `members` yields each member with the name of its standing, such as `Voter`.
+/// Encodes the reply to `RAFT.STATUS` for either protocol. A node that wants to join sends this
+/// command first. `members` yields each member with the name of its standing, such as `Voter`.
 pub(crate) fn encode_status(
     facts: &RaftFacts,
     members: impl Iterator<Item = (Identity, String)>,
@@ -211,6 +219,7 @@ pub(crate) fn encode_status(
     let leader = facts
         .leader
         .map_or(String::new(), |leader| leader.to_string());
+    let is_ready = facts.health == Health::Online && common.storage_trouble().is_none();
     let fields = [
         ("group", format!("{:016x}", facts.group)),
         ("protocol", facts.protocol.name().to_owned()),
@@ -226,14 +235,12 @@ pub(crate) fn encode_status(
         ("window-used", facts.window_used.to_string()),
         ("snapshot", facts.snapshot.to_string()),
         ("snapshot-bytes", facts.snapshot_len.to_string()),
+        // The version of operations that the log has, and the latest that this node can decode.
         ("version", facts.version.to_string()),
         ("reads", Version::LATEST.to_string()),
+        // The phase of the group's bootstrap.
         ("founding", common.founding.to_string()),
-        (
-            "ready",
-            u8::from(facts.health == Health::Online && common.storage_trouble().is_none())
-                .to_string(),
-        ),
+        ("ready", u8::from(is_ready).to_string()),
         ("health", common.health.group().to_string()),
     ];
 
@@ -285,6 +292,8 @@ fn describe(peer: &PeerFacts, facts: &RaftFacts, out: &mut String) {
     }
 }
 
+/// Names the way in which the leader replicates to a member. `lending` means that it serves old
+/// entries from the disk.
 fn mode(catching_up: CatchingUp) -> String {
     match catching_up {
         CatchingUp::Probing => "probing".into(),

@@ -3,17 +3,22 @@
 //!
 //! A member pays nearly as much for one entry as for ten: a message, a sync and their wake-ups. So
 //! while one entry is in flight at a time, the members that the last commit did not wait for get
-//! messages only once per [`DELAY`]. That also bounds the time that a write loses if the majority
-//! stalls, and the next write then goes to all. To Raft this is a slower link, so safety does not
-//! depend on it.
+//! messages only once per [`DELAY`]. That delay also bounds the time that a write loses if the
+//! quick majority stalls; the next write then goes to all members. To Raft, deferral looks like a
+//! slower link, so it cannot affect safety.
+//!
+//! `transmit` calls `Thrift::update` in each turn of the engine, and then skips the members that
+//! `Thrift::defers` names.
 
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use quorum::NodeId;
 
-/// The longest that a member's messages are deferred. Slower commits would gain nothing from it.
+/// The longest that a member's messages are deferred. Nothing is deferred if commits take longer
+/// than this.
 const DELAY: Duration = Duration::from_millis(2);
-/// At this interval one entry goes to all members at once, to find out which are the quickest.
+/// At this interval one entry goes to all members at once (a *race*), to find out which are the
+/// quickest.
 const RACE_INTERVAL: Duration = Duration::from_millis(100);
 /// A member that lacks more entries is catching up, and is never deferred.
 const LAG_MAX: u64 = 256;
@@ -24,13 +29,13 @@ pub(super) struct Thrift {
     /// The commit index at the last update.
     commit: u64,
     /// When the entry in flight was appended.
-    appended: Option<Clock>,
+    appended: Option<Instant>,
     /// The members that the last commit did not wait for.
     unneeded: Vec<NodeId>,
     /// When the deferred messages must be sent.
-    deferred_until: Option<Clock>,
+    deferred_until: Option<Instant>,
     /// When an entry next goes to all members.
-    next_race: Option<Clock>,
+    next_race: Option<Instant>,
 }
 
 impl Thrift {
@@ -39,11 +44,11 @@ impl Thrift {
     ///
     /// `log` is the commit index and the last index of a leader that has nothing but entries to
     /// send, and otherwise `None`. `matched` has each member's match index.
-    pub(super) fn follow(
+    pub(super) fn update(
         &mut self,
         log: Option<(u64, u64)>,
         matched: impl Iterator<Item = (NodeId, u64)>,
-        now: Clock,
+        now: Instant,
     ) -> bool {
         // Nothing is deferred while several entries are in flight.
         let Some((commit, last)) = log.filter(|(commit, last)| *last <= commit + 1) else {
@@ -57,6 +62,7 @@ impl Thrift {
             self.unneeded.clear();
             let was_quick = self.appended.take().is_some_and(|at| now < at + DELAY);
             if self.next_race.is_none_or(|at| now >= at) {
+                // `unneeded` stays empty, so the next entry goes to all members.
                 self.next_race = Some(now + RACE_INTERVAL);
             } else if was_quick {
                 let near = commit.saturating_sub(LAG_MAX)..commit;
@@ -81,7 +87,8 @@ impl Thrift {
         self.deferred_until.is_some() && self.unneeded.contains(&node)
     }
 
-    pub(super) fn deadline(&self) -> Option<Clock> {
+    /// When the deferred messages must be sent.
+    pub(super) fn deadline(&self) -> Option<Instant> {
         self.deferred_until
     }
 }
@@ -95,11 +102,11 @@ mod tests {
     /// A leader whose own disk takes no time, in steps of 100 µs.
     struct Leader {
         thrift: Thrift,
-        now: Clock,
+        now: Instant,
         last: u64,
         matched: [u64; 2],
         /// For each follower, when the append in flight is answered, and its last entry.
-        in_flight: [Option<(Clock, u64)>; 2],
+        in_flight: [Option<(Instant, u64)>; 2],
         appends: [u64; 2],
     }
 
@@ -107,7 +114,7 @@ mod tests {
         fn new() -> Self {
             Self {
                 thrift: Thrift::default(),
-                now: Clock::now(),
+                now: Instant::now(),
                 last: 0,
                 matched: [0; 2],
                 in_flight: [None; 2],
@@ -127,7 +134,7 @@ mod tests {
             let commit = self.matched[0].max(self.matched[1]);
             let matched = FOLLOWERS.into_iter().zip(self.matched);
             self.thrift
-                .follow(Some((commit, self.last)), matched, self.now);
+                .update(Some((commit, self.last)), matched, self.now);
 
             for (follower, node) in FOLLOWERS.into_iter().enumerate() {
                 let is_due =
@@ -190,7 +197,7 @@ mod tests {
             leader.write(3, [200, 300]);
             let thrift = &mut leader.thrift;
             assert!(thrift.defers(FOLLOWERS[1]));
-            assert!(thrift.follow(log, core::iter::empty(), leader.now));
+            assert!(thrift.update(log, core::iter::empty(), leader.now));
             assert!(!thrift.defers(FOLLOWERS[1]));
         }
     }

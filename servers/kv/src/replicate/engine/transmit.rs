@@ -1,4 +1,10 @@
 //! Queues the frames that are due for the peers.
+//!
+//! The engine calls `transmit` in each turn. It asks the Raft node for frames, but only for the
+//! peers whose send queue has room. Two optimisations hold frames back briefly: `pacing` delays a
+//! bare commit index, and `thrift` batches the messages to members that the quorum does not need.
+//!
+//! `Instant` is a time on the Raft node's clock, and `Clock` is the standard library's `Instant`.
 
 use std::time::Instant as Clock;
 
@@ -9,6 +15,8 @@ use super::Engine;
 use crate::replicate::common::Common;
 
 impl Engine {
+    /// Queues the due heartbeats, votes, entries and snapshot chunks. Fails if the Raft node has
+    /// stopped.
     pub(super) fn transmit(&mut self, now: Instant) -> anyhow::Result<()> {
         self.overtake_backlogs();
         if self.is_pacing() {
@@ -22,10 +30,12 @@ impl Engine {
             common.ready.retain(|node| !self.thrift.defers(*node));
         };
         find_ready(common);
+
+        // A draft is a frame that is complete except for any snapshot data.
         while let Some(draft) = raft.poll_draft(now, Ready::Only(&common.ready), &mut self.frame)? {
             if draft.wanted().is_some() {
-                // The frame needs snapshot data, but the snapshot that Raft knows is only a cut of
-                // the window, which has no bytes.
+                // The frame needs snapshot data, but the snapshot that Raft knows only marks a
+                // compaction of the in-memory log, and has no bytes. `catch_up` sends a real one.
                 self.catch_up.want_snapshot(draft.to(), raft, common);
             } else if let Some(link) = common.links.find(draft.to())
                 && let Some(frame) = draft.fill(0, &[])
@@ -55,12 +65,13 @@ impl Engine {
 
         let commit = raft.commit().value();
         let last = raft.last().index.value();
+        // Waiting reads need their heartbeats at once, so they too rule out any delay.
         let log = (may_delay && self.reads.is_empty()).then_some((commit, last));
         let peers = common.links.iter();
         let matched = peers.filter_map(|(node, _)| Some((node, raft.matched(node)?.value())));
-        let is_due = self.thrift.follow(log, matched, now);
+        let has_deferred_due = self.thrift.update(log, matched, now);
 
-        let is_idle = log.is_some() && commit == last && !is_due;
+        let is_idle = log.is_some() && commit == last && !has_deferred_due;
         common.pacing.holds(is_idle.then_some(commit), now)
     }
 }

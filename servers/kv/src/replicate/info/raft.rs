@@ -2,6 +2,9 @@
 //!
 //! The text uses the sections and field names of RedisRaft, so that its tools can read it. Fields
 //! that have no equivalent here are omitted. `RAFT.STATUS` and the metrics have more detail.
+//!
+//! Each engine fills in a [`RaftFacts`] on request. `INFO`, `ROLE`, `RAFT.STATUS`, the metrics and
+//! the health checks all read it.
 
 use core::fmt::{self, Write as _};
 use core::time::Duration;
@@ -23,7 +26,7 @@ pub struct RaftFacts {
     pub id: u64,
     /// `leader`, `follower`, …
     pub role: &'static str,
-    /// The latest term it has seen.
+    /// The latest term that the node has seen.
     pub term: u64,
     /// The leader, if known.
     pub leader: Option<u64>,
@@ -31,7 +34,7 @@ pub struct RaftFacts {
     pub commit: u64,
     /// The applied index.
     pub applied: u64,
-    /// The last entry of the log.
+    /// The last index of the log.
     pub last: u64,
     /// The last durable index.
     pub durable: u64,
@@ -39,9 +42,9 @@ pub struct RaftFacts {
     pub members: usize,
     /// Whether this node has a vote.
     pub is_voter: bool,
-    /// The bytes that the log in memory takes.
+    /// The bytes in use in the window, the tail of the log that is kept in memory.
     pub window_used: u64,
-    /// The bytes that the log in memory may take.
+    /// The capacity of the window in bytes.
     pub window_len: u64,
     /// The last entry in the snapshot; 0 without one.
     pub snapshot: u64,
@@ -58,11 +61,11 @@ pub struct RaftFacts {
 /// Another member, as this node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerFacts {
-    /// Its id.
+    /// The member's id.
     pub id: u64,
-    /// Whether it has a vote.
+    /// Whether the member is a voter.
     pub is_voter: bool,
-    /// Where it serves clients, if that is known.
+    /// The host and port at which the member serves clients, if known.
     pub client: Option<(Box<str>, u16)>,
     /// Whether this node can send to it.
     pub is_connected: bool,
@@ -107,6 +110,7 @@ impl RaftFacts {
 
     fn write(&self, out: &mut String) -> fmt::Result {
         let voters = self.peers.iter().filter(|peer| peer.is_voter).count();
+        // As in RedisRaft, -1 means that no leader is known.
         let leader = self
             .leader
             .map_or(-1, |leader| i64::try_from(leader).unwrap_or(i64::MAX));
@@ -156,6 +160,7 @@ impl fmt::Display for PeerFacts {
             Some((host, port)) => (&**host, *port),
             None => ("?", 0),
         };
+        // -1 means that no connection was ever made.
         let since = self.connected.map(|since| i64::try_from(since.as_secs()));
         let since = since.map_or(-1, |since| since.unwrap_or(i64::MAX));
         let id = self.id;

@@ -1,7 +1,8 @@
 //! A node's role in terms of Redis replication, by which load balancers and clients find the
 //! master.
 //!
-//! The leader is the master and the other members are its replicas. An offset is a log position.
+//! The leader is the master and the other members are its replicas. A replication offset is a log
+//! index. This module formats the reply to `ROLE`, and the section `Replication` of `INFO`.
 
 use core::fmt::{self, Write as _};
 
@@ -37,9 +38,10 @@ impl RaftFacts {
         })
     }
 
-    /// The state of the link to the leader, as `ROLE` spells it.
+    /// The state of the link to the leader, as `ROLE` spells it: `connect` if the leader is silent,
+    /// `sync` while this node is catching up, and otherwise `connected`.
     fn link_state(&self, master: &PeerFacts) -> &'static str {
-        let is_heard = master.contact.is_some() && silence(master) < SILENCE_SECONDS_MAX;
+        let is_heard = master.contact.is_some() && silence_seconds(master) < SILENCE_SECONDS_MAX;
         if !is_heard {
             "connect"
         } else if self.health == Health::Loading {
@@ -53,6 +55,7 @@ impl RaftFacts {
     pub fn encode_role(&self, encoder: &mut Encoder<'_>) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         if self.is_leader() {
+            // A master's reply: its role, its offset, and each replica's host, port and offset.
             encoder.array(3);
             encoder.bulk(b"master");
             encoder.integer(number(self.last));
@@ -74,6 +77,8 @@ impl RaftFacts {
             Some((master, host, port)) => (self.link_state(master), host, port),
             None => ("connect", "", 0),
         };
+        // A replica's reply: its role, the master's host and port, the link's state, and its
+        // offset.
         encoder.array(5);
         encoder.bulk(b"slave");
         encoder.bulk(host.as_bytes());
@@ -94,7 +99,9 @@ impl RaftFacts {
             write!(out, "connected_slaves:{}\r\n", self.replicas().count())?;
             for (number, (peer, host, port)) in self.replicas().enumerate() {
                 let offset = peer.matched().unwrap_or(0);
-                let lag = silence(peer);
+                let lag = silence_seconds(peer);
+                // In Redis, `send_bulk` is the state of a replica that is still receiving the data
+                // set.
                 let state = match peer.health {
                     Health::Online => "online",
                     Health::Loading | Health::Failed => "send_bulk",
@@ -107,7 +114,7 @@ impl RaftFacts {
         } else {
             let (status, host, port, silence) = match self.master() {
                 Some((master, host, port)) => {
-                    (self.link_state(master), host, port, silence(master))
+                    (self.link_state(master), host, port, silence_seconds(master))
                 }
                 None => ("connect", "", 0, 0),
             };
@@ -132,7 +139,7 @@ impl RaftFacts {
 }
 
 /// The whole seconds since the peer's last message; 0 if there was none.
-fn silence(peer: &PeerFacts) -> u64 {
+fn silence_seconds(peer: &PeerFacts) -> u64 {
     peer.contact.map_or(0, |since| since.as_secs())
 }
 

@@ -1,9 +1,13 @@
 //! Operators' requests to change the members or the leader.
 //!
-//! Each membership change ends the epoch, and the next one begins with the new members. A new node
-//! is a learner until it has caught up; a separate change then makes it a voter.
+//! The Paxos engine queues the requests here, and `changes` carries them out. Each membership
+//! change ends the *epoch*, a period of fixed membership, and the next epoch begins with the new
+//! members.
+//!
+//! A member's `Standing` is its role. A new node is a `Newcomer`: a learner that a separate change
+//! makes a voter once it has caught up. A plain `Learner` stays one.
 
-use std::time::{Duration, Instant as Clock};
+use std::time::{Duration, Instant};
 
 use paxos_core::multi::Slot;
 use quorum::NodeId;
@@ -20,7 +24,7 @@ pub(super) const PROMOTION_LAG_MAX: u64 = 64;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often to check whether a request has completed.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An operator's request.
 #[derive(Clone, Debug)]
@@ -42,7 +46,7 @@ pub(super) enum Request {
 pub(super) struct PendingRequest {
     pub(super) request: Request,
     pub(super) reply_to: ReplyHandle,
-    pub(super) deadline: Clock,
+    pub(super) deadline: Instant,
 }
 
 /// The requests and the address change that are in progress.
@@ -54,8 +58,9 @@ pub(super) struct AdminRequests {
 }
 
 impl AdminRequests {
+    /// Queues a request, which times out after `CHANGE_TIMEOUT`.
     pub(super) fn push(&mut self, request: Request, reply_to: ReplyHandle) {
-        let deadline = Clock::now() + CHANGE_TIMEOUT;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         self.pending.push(PendingRequest {
             request,
             reply_to,
@@ -76,8 +81,8 @@ impl AdminRequests {
     }
 
     /// When to check the pending requests again.
-    pub(super) fn deadline(&self) -> Option<Clock> {
-        (!self.pending.is_empty()).then(|| Clock::now() + LOOK_INTERVAL)
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        (!self.pending.is_empty()).then(|| Instant::now() + CHECK_INTERVAL)
     }
 }
 
@@ -132,6 +137,7 @@ pub(super) fn members_after(members: &Members, request: &Request) -> Result<Memb
     }
 }
 
+/// A member's id and incarnation, in the type that both engines share.
 pub(super) fn identity(member: &MemberInfo) -> Identity {
     Identity::new(member.node, Incarnation::new(member.incarnation))
 }
