@@ -1,9 +1,14 @@
 //! Automatic bootstrap and admission: nodes discover or create their group, and the leader adds
 //! them.
 //!
+//! [`Node`](crate::Node) and the server each own an [`Admission`], pass it the admission messages,
+//! and drive it in every turn (`exchange.rs`). The *seeds* are the nodes that a new node contacts.
+//! To *found* a group is to bootstrap it, and the *founders* are its initial members. An
+//! *incarnation* is one lifetime of a node's storage.
+//!
 //! A joining node repeats its request, and each time the leader takes the next step that is
-//! possible. The leader keeps no state about it, so a new leader continues where the old one
-//! stopped.
+//! possible. The leader keeps no state about the request, so a new leader continues where the old
+//! one stopped.
 //!
 //! These rules make that safe:
 //!
@@ -51,14 +56,14 @@ use pace::Pace;
 #[derive(Clone, Debug)]
 pub(crate) struct Admission<const N: usize> {
     id: NodeId,
-    /// Entropy for stamps and for a new incarnation. It is unrelated to `seeds`.
-    seed: u64,
+    /// The random seed for stamps and for a new incarnation.
+    entropy: u64,
     /// The seed nodes, which this node asks for its group.
     seeds: Vec<NodeId, N>,
     /// The leader as reported by other nodes, which need not be a seed. Initially this node.
     leader: NodeId,
     /// When to send the next request.
-    next: Instant,
+    next_request_at: Instant,
     pace: Pace,
     /// This incarnation's identity is durable.
     is_stored: bool,
@@ -66,7 +71,8 @@ pub(crate) struct Admission<const N: usize> {
     /// it means that it was removed.
     was_admitted: bool,
     stage: Stage,
-    /// Requests admission even if the local configuration lists this node.
+    /// Whether to request admission even if the local configuration lists this node. A server sets
+    /// this when the node may have been removed without learning of it.
     #[cfg(feature = "std")]
     pub(crate) is_in_doubt: bool,
 }
@@ -84,7 +90,8 @@ enum Stage {
     Formed,
 }
 
-/// For each seed, the time until which it counts as blank. Only a blank node tracks this.
+/// For each seed, in the order of `Admission::seeds`: the time until which its report of empty
+/// storage is trusted. Only a blank node tracks this.
 #[derive(Clone, Debug)]
 pub(crate) struct Blanks<const N: usize>([Instant; N]);
 
@@ -94,10 +101,10 @@ impl<const N: usize> Blanks<N> {
     }
 }
 
-/// The nonce of a period. `seed` makes it specific to this incarnation. It is never zero.
+/// The nonce of a period. `entropy` makes it specific to this incarnation. It is never zero.
 #[inline(never)]
-fn stamp(seed: u64, period: u64) -> u32 {
-    low_half(fnv1a(Some(seed), &period.to_le_bytes())) | 1
+fn stamp(entropy: u64, period: u64) -> u32 {
+    low_half(fnv1a(Some(entropy), &period.to_le_bytes())) | 1
 }
 
 /// The number of voters, in the incoming configuration if a change is in progress.
@@ -115,13 +122,13 @@ fn changes_voters<P: Protocol + ?Sized>(raft: &P) -> bool {
 
 impl<const N: usize> Admission<N> {
     /// The state of a blank node that has no seeds to contact.
-    pub(crate) const fn without_seeds(id: NodeId, seed: u64) -> Self {
+    pub(crate) const fn without_seeds(id: NodeId, entropy: u64) -> Self {
         Admission {
             id,
-            seed,
+            entropy,
             seeds: Vec::new(),
             leader: id,
-            next: Instant::ZERO,
+            next_request_at: Instant::ZERO,
             pace: Pace::DEFAULT,
             is_stored: false,
             was_admitted: false,
@@ -135,7 +142,7 @@ impl<const N: usize> Admission<N> {
     /// bootstrap may be unfinished.
     pub(crate) fn new<B, P: Holder<B>>(
         id: NodeId,
-        seed: u64,
+        entropy: u64,
         origin: Origin<'_>,
         machine: &Machine<B, P, N>,
     ) -> Self {
@@ -145,7 +152,7 @@ impl<const N: usize> Admission<N> {
         };
         let mut admission = Admission {
             seeds: seeds.iter().copied().take(N).collect(),
-            ..Admission::without_seeds(id, seed)
+            ..Admission::without_seeds(id, entropy)
         };
 
         if let Some(raft) = machine.raft() {
@@ -158,7 +165,7 @@ impl<const N: usize> Admission<N> {
                     entry.is_some_and(|entry| entry.kind == EntryKind::Command)
                 });
             let is_growing = changes_voters(raft) || voters(raft) < 2;
-            if admission.listed().len() > 1 && !has_commands && is_growing {
+            if admission.initial_members().len() > 1 && !has_commands && is_growing {
                 admission.stage = Stage::Forming;
             }
 
@@ -174,7 +181,8 @@ impl<const N: usize> Admission<N> {
         self
     }
 
-    /// Enables backoff between requests. With `None`, the election timeout decides how far it goes.
+    /// Enables backoff between requests. With `None`, the election timeout decides the longest
+    /// pause.
     #[cfg(feature = "runner")]
     pub(crate) fn back_off(&mut self, backoff: Option<Backoff>) {
         self.pace.back_off(backoff);
@@ -205,7 +213,7 @@ impl<const N: usize> Admission<N> {
         founders::prefix::<N, R>(founders, parts, store)
     }
 
-    /// The initial members, until they all vote.
+    /// The initial members, or an empty slice once they all vote.
     pub(crate) fn founders(&self) -> &[NodeId] {
         if self.is_bootstrapping() {
             &self.seeds
@@ -215,7 +223,7 @@ impl<const N: usize> Admission<N> {
     }
 
     /// The seeds, if this node is one of them. Other nodes use the seeds only as contacts.
-    fn listed(&self) -> &[NodeId] {
+    fn initial_members(&self) -> &[NodeId] {
         let is_seed = self.seeds.contains(&self.id);
         if is_seed { &self.seeds } else { &[] }
     }
@@ -231,13 +239,14 @@ impl<const N: usize> Admission<N> {
         let mut members = raft.members().peekable();
         let has_no_configuration = members.peek().is_none();
         let own = members.find(|seat| seat.identity == raft.identity());
+        // A node that is missing from the configuration was removed, if it was ever admitted.
         own.map_or(has_no_configuration || !self.was_admitted, |seat| {
             seat.standing == Standing::Learner
         })
     }
 
-    /// Admission counts only once it is committed. If the leader is replaced before that, the
-    /// joining node has to ask again.
+    /// Sets `was_admitted` once a committed configuration includes this incarnation. An uncommitted
+    /// one does not count: a new leader may drop it, and the node then has to ask again.
     fn note_membership<P: Protocol + ?Sized>(&mut self, raft: &P) {
         if !self.was_admitted && raft.configuration_index() <= raft.commit() {
             self.was_admitted = raft.is_seated();
@@ -254,6 +263,8 @@ impl<const N: usize> Admission<N> {
         matches!(self.stage, Stage::Founding)
     }
 
+    /// Ends the bootstrap. A server calls this if its stored origin shows that the group has
+    /// formed.
     #[cfg(feature = "std")]
     pub(crate) const fn note_formed(&mut self) {
         self.stage = Stage::Formed;
@@ -282,12 +293,12 @@ impl<const N: usize> Admission<N> {
     pub(crate) fn invitation(&self, group: GroupId, now: Instant) -> DriverMessage<'static> {
         DriverMessage::Member {
             group,
-            stamp: stamp(self.seed, self.pace.period(now)),
+            stamp: stamp(self.entropy, self.pace.period(now)),
             leader: self.id,
         }
     }
 
-    /// A record has become durable, and with it this incarnation's identity.
+    /// Notes that a record has become durable, and with it this incarnation's identity.
     pub(crate) const fn note_stored(&mut self) {
         self.is_stored = true;
     }
@@ -298,7 +309,7 @@ impl<const N: usize> Admission<N> {
         machine: &mut Machine<B, P, N>,
         now: Instant,
     ) {
-        self.next = now;
+        self.next_request_at = now;
         if let Machine::Blank(_, blanks) = machine {
             *blanks = Blanks::new();
         }
@@ -308,7 +319,7 @@ impl<const N: usize> Admission<N> {
     pub(crate) fn deadline<P: Protocol + ?Sized>(&self, raft: Option<&P>) -> Option<Instant> {
         let is_waiting =
             !self.seeds.is_empty() && raft.is_none_or(|raft| self.wants_admission(raft));
-        is_waiting.then_some(self.next)
+        is_waiting.then_some(self.next_request_at)
     }
 }
 

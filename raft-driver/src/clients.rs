@@ -1,5 +1,10 @@
 //! The table of waiting clients, in memory that the caller provides.
 //!
+//! A *client* is the application's value for one command or read. A [`Node`](crate::Node) keeps it
+//! here until it can hand it back with an outcome. A command that a follower has forwarded to the
+//! leader waits under its sequence number until the leader reports its log index, and under that
+//! index from then on.
+//!
 //! A command's log index is known when it is proposed, and indexes are consecutive. So a client's
 //! slot is the index modulo the capacity, and no search is needed. Forwarded commands are placed by
 //! their sequence numbers in the same way.
@@ -17,14 +22,14 @@ enum Key {
     /// A command that was appended to the log as this entry.
     Entry(EntryId),
     /// A forwarded command: its sequence number, and the commit index when it was sent.
-    Sent(u32, LogIndex),
+    Forwarded(u32, LogIndex),
     /// A linearizable read.
     Read(ReadTicket),
 }
 
 impl Key {
-    const fn is_sent(self, count: u32) -> bool {
-        matches!(self, Key::Sent(sent, _) if sent == count)
+    const fn is_forwarded(self, sequence: u32) -> bool {
+        matches!(self, Key::Forwarded(sent, _) if sent == sequence)
     }
 }
 
@@ -62,9 +67,10 @@ impl<C> Default for Place<C> {
 /// commands, and a quarter for reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Clients<C, W> {
+    /// The slots, in the three regions that `regions` returns.
     places: W,
     /// The number of occupied slots.
-    count: usize,
+    occupied: usize,
     /// No client waits for an entry up to this index.
     settled: LogIndex,
     /// If any client waits, none has waited since before this time.
@@ -76,7 +82,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     pub(crate) const fn new(places: W) -> Self {
         Clients {
             places,
-            count: 0,
+            occupied: 0,
             settled: LogIndex::ZERO,
             oldest: Instant::ZERO,
             clients: PhantomData,
@@ -84,17 +90,17 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     }
 
     /// The slots for commands in the log, for forwarded commands, and for reads.
-    fn parts(&mut self) -> [&mut [Place<C>]; 3] {
+    fn regions(&mut self) -> [&mut [Place<C>]; 3] {
         let places = self.places.as_mut();
         let half = places.len() / 2;
         let quarter = places.len() / 4;
         let (entries, rest) = places.split_at_mut(half);
-        let (sent, reads) = rest.split_at_mut(quarter);
-        [entries, sent, reads]
+        let (forwarded, reads) = rest.split_at_mut(quarter);
+        [entries, forwarded, reads]
     }
 
     /// The slot for the entry at `index`.
-    fn entry(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
+    fn entry_slot(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
         let places = self.places.as_mut();
         // The low 32 bits suffice, and are faster to divide.
         let number = low_half(index.value()) as usize;
@@ -103,23 +109,24 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     }
 
     /// The slot for the forwarded command with this number.
-    fn forwarded(&mut self, count: u32) -> Option<&mut Place<C>> {
-        let [_, sent, _] = self.parts();
-        let position = (count as usize).checked_rem(sent.len())?;
-        sent.get_mut(position)
+    fn forwarded_slot(&mut self, sequence: u32) -> Option<&mut Place<C>> {
+        let [_, forwarded, _] = self.regions();
+        let position = (sequence as usize).checked_rem(forwarded.len())?;
+        forwarded.get_mut(position)
     }
 
-    /// Records that a client has taken an empty slot.
+    /// Counts a client that has taken an empty slot. Call it when [`Place::put`] displaces no
+    /// client.
     pub(crate) fn note_waiting(&mut self, since: Instant) {
-        if self.count == 0 || since < self.oldest {
+        if self.occupied == 0 || since < self.oldest {
             self.oldest = since;
         }
-        self.count += 1;
+        self.occupied += 1;
     }
 
     /// The slot for the entry at `index`, if it is empty or its client can be displaced.
     pub(crate) fn available_slot(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
-        self.entry(index).filter(|place| match &place.0 {
+        self.entry_slot(index).filter(|place| match &place.0 {
             None => true,
             // A client that waits for this index or a later one has had its entry overwritten in
             // the local log.
@@ -127,8 +134,9 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         })
     }
 
-    /// Takes the client that waits for a committed index, and returns whether the committed entry
-    /// is its own.
+    /// Takes the client that waits for the index of the committed entry `id`. The flag is `true` if
+    /// the entry is the client's command, and `false` if another leader has overwritten the
+    /// command.
     pub(crate) fn take_committed(&mut self, id: EntryId) -> Option<(C, bool)> {
         let waiting = self.take_entry(id.index, id.index)?;
         Some((waiting.client, waiting.key == Key::Entry(id)))
@@ -136,28 +144,28 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
 
     /// Takes the client from the slot of `index`, if it waits for an entry up to `delivered`.
     fn take_entry(&mut self, index: LogIndex, delivered: LogIndex) -> Option<Waiting<C>> {
-        if self.count == 0 {
+        if self.occupied == 0 {
             return None;
         }
-        let is_passed = |waiting: &mut Waiting<C>| match waiting.key {
+        let is_delivered = |waiting: &mut Waiting<C>| match waiting.key {
             Key::Entry(id) => id.index <= delivered,
             _ => false,
         };
-        let waiting = self.entry(index)?.0.take_if(is_passed)?;
-        self.count -= 1;
+        let waiting = self.entry_slot(index)?.0.take_if(is_delivered)?;
+        self.occupied -= 1;
         Some(waiting)
     }
 
     /// Takes the next client that still waits for an entry up to `delivered`. Those entries are
     /// already applied, so the client would never get an answer.
-    pub(crate) fn take_next_passed(&mut self, delivered: LogIndex) -> Option<C> {
-        if self.count == 0 {
+    pub(crate) fn take_next_overtaken(&mut self, delivered: LogIndex) -> Option<C> {
+        if self.occupied == 0 {
             self.settled = delivered;
             return None;
         }
 
         // Slots repeat after `capacity` entries, so the last `capacity` indexes cover all of them.
-        let capacity = self.parts()[0].len() as u64;
+        let capacity = self.regions()[0].len() as u64;
         let first = LogIndex::new(delivered.value().saturating_sub(capacity));
         self.settled = self.settled.max(first);
         while self.settled < delivered {
@@ -170,77 +178,90 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     }
 
     /// Whether the slot for forwarding a command with this number is free.
-    pub(crate) fn can_send(&mut self, count: u32) -> bool {
-        self.forwarded(count).is_some_and(|place| place.0.is_none())
+    pub(crate) fn can_forward(&mut self, sequence: u32) -> bool {
+        self.forwarded_slot(sequence)
+            .is_some_and(|place| place.0.is_none())
     }
 
     /// Whether the forwarded command with this number is in flight.
-    pub(crate) fn is_sent(&mut self, count: u32) -> bool {
-        let waiting = self.forwarded(count).and_then(|place| place.0.as_ref());
-        waiting.is_some_and(|waiting| waiting.key.is_sent(count))
+    pub(crate) fn is_forwarded(&mut self, sequence: u32) -> bool {
+        let waiting = self
+            .forwarded_slot(sequence)
+            .and_then(|place| place.0.as_ref());
+        waiting.is_some_and(|waiting| waiting.key.is_forwarded(sequence))
     }
 
     /// Whether a client waits for this entry.
     pub(crate) fn is_awaited(&mut self, id: EntryId) -> bool {
-        let waiting = self.entry(id.index).and_then(|place| place.0.as_ref());
+        let waiting = self.entry_slot(id.index).and_then(|place| place.0.as_ref());
         waiting.is_some_and(|waiting| waiting.key == Key::Entry(id))
     }
 
-    /// Whether the forwarded command with this number is in flight, and could be this entry.
-    pub(crate) fn may_have_sent(&mut self, count: u32, entry: &Entry<'_>) -> bool
+    /// Whether the forwarded command with this number is in flight, and `entry` could be that
+    /// command.
+    pub(crate) fn may_have_forwarded(&mut self, sequence: u32, entry: &Entry<'_>) -> bool
     where
         C: AsRef<[u8]>,
     {
-        let waiting = self.forwarded(count).and_then(|place| place.0.as_ref());
+        let waiting = self
+            .forwarded_slot(sequence)
+            .and_then(|place| place.0.as_ref());
         waiting.is_some_and(|waiting| {
             // An entry that was committed before the command was sent cannot be that command.
-            matches!(waiting.key, Key::Sent(sent, commit) if sent == count && commit < entry.id.index)
+            matches!(waiting.key, Key::Forwarded(sent, commit) if sent == sequence && commit < entry.id.index)
                 && waiting.client.as_ref() == entry.payload
         })
     }
 
     /// Puts the client of a forwarded command into its slot, which must be free.
-    pub(crate) fn put_sent(&mut self, count: u32, commit: LogIndex, since: Instant, client: C) {
-        let key = Key::Sent(count, commit);
-        if let Some(place) = self.forwarded(count) {
+    pub(crate) fn put_forwarded(
+        &mut self,
+        sequence: u32,
+        commit: LogIndex,
+        since: Instant,
+        client: C,
+    ) {
+        let key = Key::Forwarded(sequence, commit);
+        if let Some(place) = self.forwarded_slot(sequence) {
             place.0 = Some(Waiting { key, since, client });
             self.note_waiting(since);
         }
     }
 
-    /// Takes the client of a forwarded command that the leader has answered, with its start time.
-    pub(crate) fn take_sent(&mut self, count: u32) -> Option<(Instant, C)> {
-        let is_match = |waiting: &mut Waiting<C>| waiting.key.is_sent(count);
-        let waiting = self.forwarded(count)?.0.take_if(is_match)?;
-        self.count -= 1;
+    /// Takes the client of a forwarded command that the leader has answered. Also returns when the
+    /// client began to wait.
+    pub(crate) fn take_forwarded(&mut self, sequence: u32) -> Option<(Instant, C)> {
+        let is_match = |waiting: &mut Waiting<C>| waiting.key.is_forwarded(sequence);
+        let waiting = self.forwarded_slot(sequence)?.0.take_if(is_match)?;
+        self.occupied -= 1;
         Some((waiting.since, waiting.client))
     }
 
     /// Visits all forwarded commands in flight, with their numbers.
-    pub(crate) fn each_sent(&mut self, mut each: impl FnMut(u32, &C)) {
-        let [_, sent, _] = self.parts();
-        for waiting in sent.iter().filter_map(|place| place.0.as_ref()) {
-            if let Key::Sent(count, _) = waiting.key {
-                each(count, &waiting.client);
+    pub(crate) fn each_forwarded(&mut self, mut each: impl FnMut(u32, &C)) {
+        let [_, forwarded, _] = self.regions();
+        for waiting in forwarded.iter().filter_map(|place| place.0.as_ref()) {
+            if let Key::Forwarded(sequence, _) = waiting.key {
+                each(sequence, &waiting.client);
             }
         }
     }
 
     /// Takes the clients of all forwarded commands. The leader is gone, so their outcomes are
     /// unknown.
-    pub(crate) fn forget_sent(&mut self, mut each: impl FnMut(C)) {
+    pub(crate) fn drain_forwarded(&mut self, mut each: impl FnMut(C)) {
         let mut forgotten = 0;
-        let [_, sent, _] = self.parts();
-        for waiting in sent.iter_mut().filter_map(|place| place.0.take()) {
+        let [_, forwarded, _] = self.regions();
+        for waiting in forwarded.iter_mut().filter_map(|place| place.0.take()) {
             forgotten += 1;
             each(waiting.client);
         }
-        self.count -= forgotten;
+        self.occupied -= forgotten;
     }
 
     /// Whether a slot for a read is free.
     pub(crate) fn can_read(&mut self) -> bool {
-        let [_, _, reads] = self.parts();
+        let [_, _, reads] = self.regions();
         reads.iter().any(|place| place.0.is_none())
     }
 
@@ -251,7 +272,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         since: Instant,
         client: C,
     ) -> Option<C> {
-        let [_, _, reads] = self.parts();
+        let [_, _, reads] = self.regions();
         let Some(place) = reads.iter_mut().find(|place| place.0.is_none()) else {
             return Some(client);
         };
@@ -263,16 +284,17 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
 
     /// Takes the client that waits for this read.
     pub(crate) fn take_reader(&mut self, ticket: ReadTicket) -> Option<C> {
-        let [_, _, reads] = self.parts();
+        let [_, _, reads] = self.regions();
         let is_match = |waiting: &mut Waiting<C>| waiting.key == Key::Read(ticket);
         let waiting = reads
             .iter_mut()
             .find_map(|place| place.0.take_if(is_match))?;
-        self.count -= 1;
+        self.occupied -= 1;
         Some(waiting.client)
     }
 
-    /// Takes the clients that have timed out, and tells for each whether it waited for a read.
+    /// Takes the clients that have timed out. Passes each to `each`, with `true` if it waited for a
+    /// read.
     pub(crate) fn expire(
         &mut self,
         now: Instant,
@@ -280,19 +302,19 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         mut each: impl FnMut(C, bool),
     ) {
         let has_expired = |since: Instant| since.saturating_add(client_timeout) <= now;
-        if self.count == 0 || !has_expired(self.oldest) {
+        if self.occupied == 0 || !has_expired(self.oldest) {
             return;
         }
 
-        // Both are computed again from the clients that remain.
+        // `oldest` and `occupied` are computed again from the clients that remain.
         self.oldest = now;
-        self.count = 0;
+        self.occupied = 0;
         for place in self.places.as_mut() {
             if let Some(waiting) = place.0.take_if(|waiting| has_expired(waiting.since)) {
                 each(waiting.client, matches!(waiting.key, Key::Read(_)));
             } else if let Some(waiting) = &place.0 {
                 self.oldest = self.oldest.min(waiting.since);
-                self.count += 1;
+                self.occupied += 1;
             }
         }
     }
@@ -308,7 +330,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
 
     /// The start time of the longest wait, if any client waits.
     pub(crate) fn oldest(&self) -> Option<Instant> {
-        (self.count > 0).then_some(self.oldest)
+        (self.occupied > 0).then_some(self.oldest)
     }
 }
 

@@ -1,5 +1,8 @@
 //! The data directory of a server node: which node owns it, and whether it is safe to start from.
 //!
+//! A node opens its [`Data`] before it reads the journal, which is its write-ahead log. Two empty
+//! marker files, [`LOST`] and [`DISPLACED`], carry the reason for a stop over to the next start.
+//!
 //! The journal is created first, then the file `identity`, and the cluster id is added to that when
 //! the journal names the group. So an identity without those records means that they were lost. A
 //! journal without an identity is intact: its records name the node and the group, and the
@@ -20,7 +23,7 @@ use crate::files::JOURNAL;
 /// The program name of a `Member`, in its identity and in its handshakes.
 pub(crate) const PROGRAM: &str = "raft-driver";
 /// A marker file, which exists once the node has learned that it has lost acknowledged entries.
-/// Without it, a node that a supervisor restarts could vote before it is told again.
+/// Without it, a node that a supervisor restarts could vote before it learns of the loss again.
 pub(crate) const LOST: &str = "lost-entries";
 /// A marker file, which exists after another cluster has claimed this node's id and address. The
 /// next start then waits for that cluster before it acknowledges anything.
@@ -60,6 +63,8 @@ impl Data {
         Self::check(folder, program, id).map_err(|error| within(path, error))
     }
 
+    /// Fails if the directory belongs to another node, has lost its journal, or has the marker
+    /// [`LOST`].
     fn check(mut folder: Folder, program: &str, id: NodeId) -> Result<Self> {
         let wanted = Identity::new(program, id)?;
         let stored = Identity::load(&mut folder)?;
@@ -91,7 +96,8 @@ impl Data {
         stored.map_err(|error| within(self.folder.path(), error))
     }
 
-    /// Stores the identity with this cluster, unless that contradicts the stored one.
+    /// Stores the identity with the cluster that the journal names. Fails if the identity already
+    /// has a cluster, and the journal names another or none.
     fn store(&mut self, cluster: Option<ClusterId>) -> std::result::Result<(), node_io::Error> {
         if cluster.is_none() && self.identity.cluster.is_some() {
             return Err(node_io::Error::damaged(JOURNAL, 0, "its records are gone"));
@@ -133,10 +139,12 @@ impl Data {
         within(self.folder.path(), Error::other(format!("{stop}{advice}")))
     }
 
+    /// Whether the marker [`DISPLACED`] exists.
     pub(crate) fn was_displaced(&mut self) -> Result<bool> {
         Ok(self.folder.len(DISPLACED)?.is_some())
     }
 
+    /// Removes the marker [`DISPLACED`].
     pub(crate) fn forget_displaced(&mut self) -> Result<()> {
         self.folder.remove(DISPLACED)
     }
@@ -148,8 +156,8 @@ impl Data {
         Ok(self.identity.store(&mut self.folder)?)
     }
 
-    /// Records that acknowledged entries were lost, so that the node never starts from this
-    /// directory again.
+    /// Stores the marker [`LOST`] after the loss of acknowledged entries, so that the node never
+    /// starts from this directory again.
     pub(crate) fn note_amnesia(&mut self) {
         if let Err(error) = file::store(&mut self.folder, LOST, b"") {
             tracing::error!("do not restart this node from its directory: {error}");

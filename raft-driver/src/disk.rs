@@ -1,4 +1,10 @@
 //! The storage interface of a node: write-ahead log records and snapshots.
+//!
+//! A [`Node`](crate::Node) stores everything through [`Disk`], which `Files` and `Flash` implement.
+//! A *record* is one write of the protocol: its term, its vote and new entries. A *full* record
+//! holds the whole log since the last snapshot, so it replaces all earlier records. A [`Snapshot`]
+//! is only a descriptor (last entry, size and checksum), by which a record *names* the stored
+//! bytes.
 
 use core::fmt;
 
@@ -44,7 +50,7 @@ impl Part<'_> {
     }
 }
 
-/// Loads a snapshot from a disk, and says whether that worked. See [`Disk::read_back`].
+/// Loads a snapshot from a disk, and returns whether that worked. See [`Disk::read_back`].
 pub type ReadBack<S, E> = fn(&mut dyn Disk<S, Error = E>, &Snapshot) -> Result<bool, E>;
 
 /// Storage: the write-ahead log and the snapshots of a node.
@@ -92,14 +98,16 @@ pub trait Disk<S> {
     /// The storage failed.
     fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, Self::Error>;
 
-    /// Stores a chunk of the leader's snapshot.
+    /// Stores a chunk of the leader's snapshot. After [the last chunk](Part::is_last),
+    /// [`read`](Disk::read) must find the snapshot.
     ///
     /// # Errors
     ///
     /// The storage failed.
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, Self::Error>;
 
-    /// Reads from a complete snapshot. Returns whether the snapshot exists.
+    /// Fills `into` from a complete snapshot, starting at the byte `offset`. Returns whether the
+    /// snapshot exists.
     ///
     /// # Errors
     ///
@@ -147,7 +155,7 @@ pub trait Disk<S> {
     }
 
     /// Whether a record of this length fits, together with the largest snapshot. The node asks
-    /// once, after it has opened empty storage, and does not start otherwise. A disk that wraps
+    /// once, after it has opened empty storage, and does not start without room. A disk that wraps
     /// another one passes the call on.
     fn has_room(&mut self, _record_bytes: usize) -> bool {
         true
@@ -201,6 +209,7 @@ pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> S
 /// a node loads its snapshots itself.
 pub fn load<S: State>(bytes: &[u8]) -> Option<S> {
     let mut rest = bytes;
+    // Fills `into` with the next bytes, and returns whether there were enough.
     let mut read = |into: &mut [u8]| match rest.split_at_checked(into.len()) {
         Some((part, left)) => {
             into.copy_from_slice(part);

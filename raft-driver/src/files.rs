@@ -5,11 +5,12 @@
 //! finds every acknowledged record or fails, except that damage to the last record after a crash
 //! looks like a torn write. After [`Disk::close`], that is detected too.
 //!
-//! The first start migrates a directory in the format of commit a278bbd8. That release refuses the
-//! directory from then on.
+//! The first start migrates a directory in the format of an earlier release (commit a278bbd8). That
+//! release refuses the directory from then on.
 //!
-//! A server's journal can hold more entries after its last snapshot than its log window does.
-//! [`Disk::open`] gives all of them, so a node that opens its directory may need a larger window.
+//! A server's journal can hold more entries after its last snapshot than its *log window*, the part
+//! of the log that is in memory. [`Disk::open`] passes all of them on, so a node that opens a
+//! server's directory may need a larger window.
 
 mod cuts;
 mod released;
@@ -30,8 +31,10 @@ use raft_core::{EntryId, Snapshot};
 use crate::network::lock;
 use crate::{Disk, Part, State, Stored};
 
+/// The name of the journal's manifest file, and of the whole journal in the old format.
 pub(crate) const JOURNAL: &str = "journal";
-/// The journal's stream for all records.
+/// The stream number of all records. A journal can interleave several streams, and this storage
+/// needs only one.
 const STREAM: u32 = 0;
 /// A snapshot is due when the journal is as large as this many segments and as the last snapshot.
 const SEGMENTS_PER_SNAPSHOT: u64 = 4;
@@ -39,7 +42,7 @@ const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 /// Storage in a directory. Clones share it, so that one can append records, another write
 /// snapshots, and a third read. Only the one that was opened, or a later clone of it, may append.
 ///
-/// On a full disk it gives up the journal's reserve, and
+/// On a full disk it gives up the journal's reserve (a file that only holds space), and
 /// [asks for a snapshot](Disk::wants_snapshot) so that the journal's space can be reused. If that
 /// is not enough, the call fails with [`io::ErrorKind::StorageFull`]. A snapshot that is being
 /// received does not use the reserve. Opening needs no free space, unless it migrates.
@@ -47,6 +50,7 @@ const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 pub struct Files<D = Folder> {
     journal: Journal<D>,
     options: Options,
+    /// The condition in which the journal was found, once it is open.
     recovery: Option<Recovery>,
     /// The size of the records in the journal, without the padding of their blocks.
     record_bytes: u64,
@@ -54,7 +58,7 @@ pub struct Files<D = Folder> {
     received: Option<Writer>,
     /// The snapshot that was read last, and [`Shared::snapshot_changes`] when it was opened.
     reader: Option<(Snapshot, u64, Reader)>,
-    link: Link,
+    lazy: LazyShared,
 }
 
 /// The state that the clones of one [`Files`] share.
@@ -63,6 +67,7 @@ struct Shared {
     /// The position of the journal's last rewrite. The lock is held while journal files may be
     /// created or removed.
     segments: Mutex<Option<Position>>,
+    /// The size of the journal on disk, with the padding of its blocks.
     journal_bytes: AtomicU64,
     /// The size of the snapshot that was stored or read last.
     snapshot_bytes: AtomicU64,
@@ -75,17 +80,17 @@ struct Shared {
 /// The pointer to the shared state. It allocates at its first use, because [`Files::within`] is
 /// `const`.
 #[derive(Debug)]
-struct Link(OnceLock<Arc<Shared>>);
+struct LazyShared(OnceLock<Arc<Shared>>);
 
-impl Link {
+impl LazyShared {
     fn shared(&self) -> &Arc<Shared> {
         self.0.get_or_init(Arc::default)
     }
 }
 
-impl Clone for Link {
+impl Clone for LazyShared {
     fn clone(&self) -> Self {
-        Link(Arc::clone(self.shared()).into())
+        LazyShared(Arc::clone(self.shared()).into())
     }
 }
 
@@ -151,7 +156,7 @@ impl<D: Directory> Files<D> {
             record_bytes: 0,
             received: None,
             reader: None,
-            link: Link(OnceLock::new()),
+            lazy: LazyShared(OnceLock::new()),
         }
     }
 
@@ -165,7 +170,8 @@ impl<D: Directory> Files<D> {
         self.recovery
     }
 
-    /// Opens or creates the journal, and gives its records to `each`. Also returns their size.
+    /// Opens or creates the journal, and gives its records to `each`. Returns the condition in
+    /// which the journal was found, and the size of the records in bytes.
     fn open_journal(
         &mut self,
         each: &mut dyn FnMut(&[u8]),
@@ -184,7 +190,7 @@ impl<D: Directory> Files<D> {
     /// Appends a batch to the journal, or replaces the journal with it. On a full disk it releases
     /// the reserve and tries once more.
     fn write(&mut self, batch: &mut Batch, replaces: bool) -> std::result::Result<(), Error> {
-        let shared = self.link.shared();
+        let shared = self.lazy.shared();
         let mut last_rewrite = lock(&shared.segments);
         let mut write = |journal: &mut Journal<D>| {
             if replaces {
@@ -218,22 +224,24 @@ impl<D: Directory> Files<D> {
     /// a wrapper that is older than that method.
     fn is_mostly_padding(&self) -> bool {
         let bytes = self.journal.bytes();
+        // The journal is twice the size at which a snapshot is due, and three quarters of it are
+        // padding. The rewrite also needs free space, and the records must fit into one batch.
         bytes / 2 > self.journal_bytes_max()
             && bytes / 4 > self.record_bytes
-            && !self.link.shared().is_short_of_space.load(Ordering::SeqCst)
+            && !self.lazy.shared().is_short_of_space.load(Ordering::SeqCst)
             && self.record_bytes < BATCH_BYTES_MAX as u64 / 4
     }
 
     /// The size of the journal above which a snapshot is due.
     fn journal_bytes_max(&self) -> u64 {
         let segments = SEGMENTS_PER_SNAPSHOT.saturating_mul(self.options.segment_bytes);
-        segments.max(self.link.shared().snapshot_bytes.load(Ordering::SeqCst))
+        segments.max(self.lazy.shared().snapshot_bytes.load(Ordering::SeqCst))
     }
 
     /// Frees the journal's reserve and spare segments, to make room for a snapshot.
     fn release_space(&mut self) {
         tracing::warn!("the disk is full, so a snapshot uses the reserve; free some space");
-        let segments = &self.link.shared().segments;
+        let segments = &self.lazy.shared().segments;
         let last_rewrite = lock(segments);
         // Another clone may have rewritten the journal, so this one has to learn which segments are
         // obsolete.
@@ -243,16 +251,17 @@ impl<D: Directory> Files<D> {
         self.journal.release_space();
     }
 
-    /// Records that the snapshot files have changed, and that this is the newest one.
-    fn note_snapshot(&self, name: &Snapshot) {
-        let shared = self.link.shared();
-        shared.snapshot_bytes.store(name.size, Ordering::SeqCst);
+    /// Records that the snapshot files have changed, and the size of the newest snapshot.
+    fn note_snapshot(&self, newest: &Snapshot) {
+        let shared = self.lazy.shared();
+        shared.snapshot_bytes.store(newest.size, Ordering::SeqCst);
         shared.snapshot_changes.fetch_add(1, Ordering::SeqCst);
     }
 
     /// Writes a chunk to the temporary file. The last chunk gives the file its final name.
     fn receive(&mut self, part: &Part<'_>) -> std::result::Result<(), Error> {
         let in_progress = self.received.take();
+        // Offset zero begins a new file. Any other chunk must continue the file in progress.
         let writer = match part.offset {
             0 => Some(Writer::new(snapshots::RECEIVED)),
             offset => in_progress.filter(|writer| writer.size() == offset),
@@ -277,13 +286,15 @@ impl<D: Directory> Files<D> {
         offset: u64,
         into: &mut [u8],
     ) -> std::result::Result<bool, Error> {
-        let shared = self.link.shared();
+        let shared = self.lazy.shared();
         let directory = self.journal.directory();
 
         // The open reader can be reused only if no clone has changed a snapshot file since.
         let changes = shared.snapshot_changes.load(Ordering::SeqCst);
         let reader = match &mut self.reader {
-            Some((name, opened, reader)) if name == of && *opened == changes => reader,
+            Some((cached, changes_then, reader)) if cached == of && *changes_then == changes => {
+                reader
+            }
             stale => {
                 let reader = Reader::open(directory, &snapshots::file_of(of))?;
                 shared.snapshot_bytes.store(reader.size(), Ordering::SeqCst);
@@ -305,13 +316,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> std::result::Result<(), Self::Error> {
         self.received = None;
         self.reader = None;
-        *lock(&self.link.shared().segments) = None;
+        *lock(&self.lazy.shared().segments) = None;
 
         let (recovery, record_bytes) = self.open_journal(each).map_err(to_disk_error)?;
         self.recovery = Some(recovery);
         self.record_bytes = record_bytes;
         snapshots::remove_leftovers(self.directory());
-        let bytes = &self.link.shared().journal_bytes;
+        let bytes = &self.lazy.shared().journal_bytes;
         bytes.store(self.journal.bytes(), Ordering::SeqCst);
         Ok(())
     }
@@ -345,10 +356,10 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         }
 
         self.record_bytes = len + if replaces { 0 } else { self.record_bytes };
-        if let Some(name) = rewrite {
+        if let Some(snapshot) = rewrite {
             // The full record is durable, so no record needs an older snapshot any more.
-            snapshots::prune(self.directory(), name);
-            self.note_snapshot(name);
+            snapshots::prune(self.directory(), snapshot);
+            self.note_snapshot(snapshot);
         }
         Ok(Stored::Done(()))
     }
@@ -363,9 +374,9 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             self.release_space();
             saved = snapshots::save(self.directory(), state, last);
         }
-        let name = saved.map_err(to_disk_error)?;
-        self.note_snapshot(&name);
-        Ok(Stored::Done(name))
+        let descriptor = saved.map_err(to_disk_error)?;
+        self.note_snapshot(&descriptor);
+        Ok(Stored::Done(descriptor))
     }
 
     fn keep(&mut self, part: &Part<'_>) -> std::result::Result<Stored, Self::Error> {
@@ -392,7 +403,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     }
 
     fn wants_snapshot(&self) -> bool {
-        let shared = self.link.shared();
+        let shared = self.lazy.shared();
         shared.journal_bytes.load(Ordering::SeqCst) > self.journal_bytes_max()
             || shared.is_short_of_space.load(Ordering::SeqCst)
     }
@@ -405,7 +416,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         self.reader = None;
         // If the removal fails, the file is removed together with the next obsolete snapshot.
         let _ = self.directory().remove_gradually(&snapshots::file_of(of));
-        self.link
+        self.lazy
             .shared()
             .snapshot_changes
             .fetch_add(1, Ordering::SeqCst);
@@ -419,7 +430,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
 #[cfg(feature = "defmt")]
 impl<D: defmt::Format> defmt::Format for Files<D> {
     fn format(&self, f: defmt::Formatter<'_>) {
-        let bytes = self.link.shared().journal_bytes.load(Ordering::SeqCst);
+        let bytes = self.lazy.shared().journal_bytes.load(Ordering::SeqCst);
         defmt::write!(f, "Files {{ journal_bytes: {=u64}, .. }}", bytes);
     }
 }

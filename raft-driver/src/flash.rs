@@ -1,5 +1,9 @@
 //! Storage on NOR flash, for states that fit into RAM three times.
 //!
+//! [`Flash`] is the [`Disk`] of a [`Node`](crate::Node) on a microcontroller, on top of a
+//! `flashlog` journal. The journal holds the snapshot, then the *full* record that names it and
+//! contains the log up to then, and then the later records.
+//!
 //! The three copies are the state itself, its stored snapshot, and a newer snapshot.
 //!
 //! A new snapshot stays in RAM until it is written together with the record that names it. A power
@@ -12,11 +16,12 @@ use raft_core::{EntryId, Snapshot};
 
 use crate::{Disk, Part, State, Stored, save};
 
-/// The first byte of a journal record is a tag for its kind.
+/// The first byte of a journal record that holds a record of the protocol.
 pub(crate) const RECORD: &[u8] = b"r";
+/// The first byte of a journal record that holds the snapshot.
 pub(crate) const SNAPSHOT: &[u8] = b"s";
 
-/// Storage on NOR flash, for snapshots of at most `BYTES` bytes.
+/// Storage on the NOR flash `F`, with a record buffer `B`, for snapshots of at most `BYTES` bytes.
 #[derive(Debug)]
 pub struct Flash<F, B, const BYTES: usize> {
     journal: JournalState<F>,
@@ -24,7 +29,7 @@ pub struct Flash<F, B, const BYTES: usize> {
     record: B,
     /// The snapshot in the journal. The record that follows it there has its descriptor.
     stored: Vec<u8, BYTES>,
-    /// A newer snapshot, which may be incomplete.
+    /// The descriptor of a newer snapshot, and as many of its bytes as are there so far.
     fresh: (Snapshot, Vec<u8, BYTES>),
 }
 
@@ -57,10 +62,10 @@ impl<F, B, const BYTES: usize> Flash<F, B, BYTES> {
         }
     }
 
-    /// Whether this is the newer snapshot, and all of its bytes are in RAM.
-    fn is_fresh(&self, name: &Snapshot) -> bool {
+    /// Whether `descriptor` is that of the snapshot in `fresh`, and all of its bytes are in RAM.
+    fn is_fresh(&self, descriptor: &Snapshot) -> bool {
         let (fresh, bytes) = &self.fresh;
-        fresh == name && name.size > 0 && bytes.len() as u64 == name.size
+        fresh == descriptor && descriptor.size > 0 && bytes.len() as u64 == descriptor.size
     }
 }
 
@@ -108,11 +113,12 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         record: &[&[u8]],
         rewrite: Option<&Snapshot>,
     ) -> Result<Stored, Self::Error> {
-        let is_fresh = rewrite.is_some_and(|name| self.is_fresh(name));
+        let is_fresh = rewrite.is_some_and(|descriptor| self.is_fresh(descriptor));
         let JournalState::Open(journal) = &mut self.journal else {
             return Err(Error::Unfit);
         };
 
+        // The tag, and the node's parts, of which there are at most five.
         let mut parts = Vec::<&[u8], 6>::from_array([RECORD]);
         parts.extend_from_slice(record).map_err(|_| Error::Unfit)?;
         let len: usize = parts.iter().map(|part| part.len()).sum();
@@ -146,22 +152,23 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
     }
 
     fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, Self::Error> {
-        let (name, bytes) = &mut self.fresh;
+        let (descriptor, bytes) = &mut self.fresh;
         bytes.clear();
         let mut has_room = true;
-        *name = save(state, last, |part| {
+        *descriptor = save(state, last, |part| {
             has_room &= bytes.extend_from_slice(part).is_ok()
         });
         Ok(if has_room {
-            Stored::Done(*name)
+            Stored::Done(*descriptor)
         } else {
             Stored::Full
         })
     }
 
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, Self::Error> {
-        let (name, bytes) = &mut self.fresh;
-        *name = part.of;
+        let (descriptor, bytes) = &mut self.fresh;
+        *descriptor = part.of;
+        // A chunk at offset zero restarts the snapshot.
         bytes.truncate(usize::try_from(part.offset).unwrap_or(usize::MAX));
         let has_room = part.of.size <= BYTES as u64 && bytes.extend_from_slice(part.bytes).is_ok();
         // The snapshot becomes durable with the record that names it. Nothing depends on it until
@@ -190,7 +197,8 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
     }
 
     fn has_room(&mut self, record_bytes: usize) -> bool {
-        // The tag, and the most that the journal adds to a record. The snapshot has both too.
+        // The overhead is the tag plus the most that the journal adds to a record. It counts twice,
+        // because the snapshot is a record too.
         let overhead = 1 + 4 * F::WRITE_SIZE.max(8);
         let needed = record_bytes.saturating_add(BYTES + 2 * overhead);
         record_bytes < self.record.as_mut().len()

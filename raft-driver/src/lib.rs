@@ -105,7 +105,7 @@
 //!
 //! - A [`server`] node belongs to one Raft group of at most 40 members. It has no witnesses, and
 //!   its log storage cannot be replaced.
-//! - Without TLS, peers prove nothing, so use a private network.
+//! - Without TLS, peers are not authenticated, so use a private network.
 //! - Every snapshot writes the whole state, and commands wait while an in-memory state is cloned.
 //! - A [`Node`] applies commands on the thread that serves it, and sends a snapshot one chunk per
 //!   round trip, so it suits small states.
@@ -185,7 +185,8 @@ pub use {embedded_storage, flashlog};
 #[cfg(feature = "runner")]
 pub use {flashlog::embedded_storage_async, links};
 
-/// Whether raft-core can quiesce. The small build overrides the feature, as it does there.
+/// Whether raft-core can quiesce, which stops the heartbeats of an idle group. As in raft-core, the
+/// environment variable `QUORATE_SMALL=1` at build time turns the feature `quiet` off.
 const QUIESCENCE: bool = cfg!(feature = "quiet")
     && !matches!(option_env!("QUORATE_SMALL"), Some(value) if matches!(value.as_bytes(), b"1"));
 

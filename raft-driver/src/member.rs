@@ -1,7 +1,8 @@
 //! The handle that [`tcp`](crate::tcp) and [`udp`](crate::udp) return, which is the older API for
 //! servers. It runs a [`State`], whose commands are plain bytes, on the engine of [`server`].
 //!
-//! Each call is posted to the node's mailbox with a slot, through which its result comes back.
+//! Each call is posted to the node's mailbox with a *slot*, a one-shot channel for its result. A
+//! command first takes a *charge*: its share of the bounded memory for calls that are in flight.
 
 #![allow(deprecated, reason = "this module defines the superseded type")]
 
@@ -33,11 +34,13 @@ use crate::server::{self, Events, Settings, Stop, Waiting};
 use crate::{Outcome, State, Why};
 use bare::Bare;
 
-/// The most members of a [`Member`]'s group, of a bootstrap, and of any group in earlier releases.
+/// The most members of a [`Member`]'s group. It is also the most initial members of any cluster,
+/// and the most members that earlier releases can hold.
 pub(crate) const MEMBERS_MAX: usize = 7;
 /// How long a command or read is retried while it cannot be accepted.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The settings of every `Member`. Commit a278bbd8 has the same window.
+/// The settings of every `Member`. The log window has the same size as in the release at commit
+/// a278bbd8, so that the log of that release fits.
 const SETTINGS: Settings = Settings::new()
     .window_bytes(16 << 20)
     .snapshot_log_bytes_min(7 << 20);
@@ -110,6 +113,7 @@ where
                 are_members_alike: matches!(setup.protocol, Protocol::Tcp),
                 ..SETTINGS
             },
+            // Only the ids of the seeds are needed here. The network has their addresses.
             listed: setup
                 .seeds()
                 .into_iter()
@@ -195,6 +199,7 @@ where
         let (sender, receiver) = channel();
         let slot = Slot::<()>::new(None);
         let act = move |machine: &mut server::Machine, now| {
+            // The server holds the protocol as a trait object, and a `Member`'s is a `Machine`.
             if let Some(raft) = (machine as &mut dyn Any).downcast_mut() {
                 drop(sender.send(act(raft, now)));
             }

@@ -1,8 +1,8 @@
 //! Driver messages: what nodes exchange besides the frames of the consensus protocol.
 //!
 //! A frame has its non-zero version in the high nibble of its first byte, so first bytes below 16
-//! are free for driver messages. Each field below is followed by its size in bytes. Integers are
-//! little-endian:
+//! are free for driver messages. Each line below has that first byte, and then each field followed
+//! by its size in bytes. Integers are little-endian:
 //!
 //! ```text
 //! 0  stamp 4                          Probe: the sender has empty storage and no group.
@@ -21,14 +21,14 @@
 //! 8  group 8  reason 1                The leader refuses admission.
 //! 11                                  See `server/replica/peers.rs`.
 //! 12, 13                              See `runner/versions.rs` and `runner/repeats.rs`.
-//! 9, 10, 14, 15                       See `runner/membership.rs`, `runner/superseded.rs`
-//!                                     and `book.rs`.
+//! 9, 10, 14, 15                       See `runner/membership.rs`, `runner/superseded.rs`,
+//!                                     `runner/freshness.rs` and `book.rs`.
 //! ```
 //!
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
 //! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
-//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added: commit
-//! a278bbd8 drops 6, 7 and 8.
+//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added: the
+//! release at commit a278bbd8 drops 6, 7 and 8.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -37,9 +37,9 @@ use raft_core::{Acknowledged, EntryId, GroupId, Identity, Incarnation, LogIndex,
 use crate::disk::low_half;
 use crate::protocol::Protocol;
 
-/// The size of the longest driver message that carries no command.
+/// The size of the longest driver message that carries no command, which is `Acknowledged`.
 pub(crate) const BYTES_MAX: usize = 29;
-/// The size of a forwarded command's header, without the group.
+/// The size of a forwarded command's header without the group: kind, term, start and count.
 pub(crate) const COMMAND_HEADER_BYTES: usize = 13;
 
 /// The sequence number of a forwarded command.
@@ -47,7 +47,7 @@ pub(crate) const COMMAND_HEADER_BYTES: usize = 13;
 pub(crate) struct Number {
     /// Distinguishes the sender's restarts.
     pub(crate) start: u32,
-    /// A counter that wraps around.
+    /// Counts the commands of one start, and wraps around.
     pub(crate) count: u32,
 }
 
@@ -73,14 +73,16 @@ pub(crate) enum DriverMessage<'a> {
         incarnation: Incarnation,
         stamp: u32,
     },
-    /// A command that a follower forwards to the leader of `term`.
+    /// A command that a follower forwards to the leader of `term`. With a `group` it is kind 7, and
+    /// without one kind 3.
     Command {
         group: Option<GroupId>,
         term: Term,
         number: Number,
         command: &'a [u8],
     },
-    /// The leader's answer to `Command`: the entry that holds the command.
+    /// The leader's answer to `Command`: the entry that holds the command, or one of the special
+    /// indexes in the module doc.
     Taken { number: Number, id: EntryId },
     /// The leader's statement that the receiver has acknowledged `entry`, so that the receiver can
     /// detect that it has lost entries.
@@ -109,12 +111,12 @@ impl Reader<'_> {
         Some(u64::from(self.read_u32()?) | u64::from(self.read_u32()?) << 32)
     }
 
-    fn entry(&mut self) -> Option<EntryId> {
+    fn read_entry_id(&mut self) -> Option<EntryId> {
         let index = LogIndex::new(self.read_u64()?);
         Some(EntryId::new(index, Term::new(self.read_u32()?)))
     }
 
-    fn number(&mut self) -> Option<Number> {
+    fn read_number(&mut self) -> Option<Number> {
         let start = self.read_u32()?;
         let count = self.read_u32()?;
         Some(Number { start, count })
@@ -176,12 +178,12 @@ impl<'a> DriverMessage<'a> {
                     _ => Some(GroupId::new(reader.read_u64()?)),
                 },
                 term: Term::new(reader.read_u32()?),
-                number: reader.number()?,
+                number: reader.read_number()?,
                 command: reader.0,
             },
             4 => DriverMessage::Taken {
-                number: reader.number()?,
-                id: reader.entry()?,
+                number: reader.read_number()?,
+                id: reader.read_entry_id()?,
             },
             5 => DriverMessage::BlankToo {
                 stamp: reader.read_u32()?,
@@ -190,7 +192,7 @@ impl<'a> DriverMessage<'a> {
                 group: GroupId::new(reader.read_u64()?),
                 incarnation: Incarnation::new(reader.read_u32()?),
                 term: Term::new(reader.read_u32()?),
-                entry: reader.entry()?,
+                entry: reader.read_entry_id()?,
             },
             #[cfg(feature = "std")]
             8 => DriverMessage::Refused {
@@ -213,8 +215,8 @@ impl<'a> DriverMessage<'a> {
                 stamp,
                 leader,
             } => {
-                let [low, high] = halves(group.value());
-                let [leader_low, leader_high] = halves(leader.value());
+                let [low, high] = to_words(group.value());
+                let [leader_low, leader_high] = to_words(leader.value());
                 put(out, 1, &[low, high, stamp, leader_low, leader_high])
             }
             DriverMessage::Newcomer {
@@ -222,7 +224,7 @@ impl<'a> DriverMessage<'a> {
                 incarnation,
                 stamp,
             } => {
-                let [low, high] = halves(group.value());
+                let [low, high] = to_words(group.value());
                 put(out, 2, &[low, high, incarnation.value(), stamp])
             }
             DriverMessage::Command {
@@ -231,7 +233,7 @@ impl<'a> DriverMessage<'a> {
                 number,
                 command,
             } => {
-                let [low, high] = halves(group.unwrap_or_default().value());
+                let [low, high] = to_words(group.unwrap_or_default().value());
                 let numbers = [low, high, term.value(), number.start, number.count];
                 let [_, _, without_group @ ..] = &numbers;
                 match group {
@@ -241,7 +243,7 @@ impl<'a> DriverMessage<'a> {
                 out.extend_from_slice(command).ok()
             }
             DriverMessage::Taken { number, id } => {
-                let [low, high] = halves(id.index.value());
+                let [low, high] = to_words(id.index.value());
                 put(
                     out,
                     4,
@@ -254,8 +256,8 @@ impl<'a> DriverMessage<'a> {
                 term,
                 entry,
             } => {
-                let [group_low, group_high] = halves(group.value());
-                let [index_low, index_high] = halves(entry.index.value());
+                let [group_low, group_high] = to_words(group.value());
+                let [index_low, index_high] = to_words(entry.index.value());
                 let numbers = [
                     group_low,
                     group_high,
@@ -269,7 +271,7 @@ impl<'a> DriverMessage<'a> {
             }
             #[cfg(feature = "std")]
             DriverMessage::Refused { group, reason } => {
-                put(out, 8, &halves(group.value()))?;
+                put(out, 8, &to_words(group.value()))?;
                 out.push(reason).ok()
             }
         }
@@ -305,7 +307,7 @@ fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
 }
 
 /// Splits a value into two words, the low one first.
-const fn halves(value: u64) -> [u32; 2] {
+const fn to_words(value: u64) -> [u32; 2] {
     [low_half(value), low_half(value >> 32)]
 }
 

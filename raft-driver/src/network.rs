@@ -1,4 +1,5 @@
-//! Connects a server node to its peers. It is driven by the node's own thread.
+//! Connects a server node to its peers. The node's own thread drives it: each turn of the event
+//! loop waits for frames (opaque messages), sends through [`Link`], and flushes.
 //!
 //! `Network` joins a transport (`carrier.rs`) with the address book. It answers address lookups
 //! itself, keeps the transport informed of the cluster and its members (`roster.rs`), and stops a
@@ -58,12 +59,12 @@ pub(crate) trait Link {
         self.send(to, frame);
     }
 
-    /// The bytes of [`send`](Self::send) that are still in flight, if the link knows that.
+    /// How many bytes of [`send`](Self::send) are still in flight, or zero if the link cannot tell.
     fn backlog(&self, _to: NodeId) -> usize {
         0
     }
 
-    /// Whether those bytes wait behind a long transfer of another group.
+    /// Whether the backlog to this node waits behind a long transfer of another group.
     fn is_delayed(&self, _to: NodeId) -> bool {
         false
     }
@@ -74,7 +75,7 @@ pub(crate) enum Protocol {
     Tcp,
     Udp,
     Custom(Box<dyn Transport>),
-    /// No transport, for a host that is started only to be salvaged.
+    /// No transport, for a host that is started offline, only to salvage its data.
     Unplugged,
 }
 
@@ -87,20 +88,22 @@ pub(crate) struct Setup {
     /// The address at which other nodes should reach this one.
     pub(crate) announce: String,
     pub(crate) security: Security,
-    /// The seed nodes. A node that joins later is not among them.
+    /// The seed nodes, with their addresses. A node that joins later is not among them.
     pub(crate) listed: Listed,
+    /// The length of the longest frame.
     pub(crate) frame_bytes_max: usize,
     /// A connection that is silent for this long is replaced.
     pub(crate) timeout: time::Duration,
     pub(crate) succession: Succession,
 }
 
-/// The facts about a restore or a recovery that handshakes need, besides the stored lineage.
+/// The facts about a restore or a recovery that handshakes need, besides the stored *lineage*,
+/// which lists the clusters that this one has replaced.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Succession {
-    /// The backup from which the node is to restore a cluster.
+    /// The identifier of the backup from which the node is to restore a cluster.
     pub(crate) backup: Option<u64>,
-    /// The cluster that the operator wants stopped, even from other addresses.
+    /// The cluster that the operator wants stopped, even if this one has other addresses.
     pub(crate) replaces: Option<GroupId>,
 }
 
@@ -122,6 +125,7 @@ impl Succession {
 }
 
 impl Setup {
+    /// The ids of the seed nodes.
     pub(crate) fn seeds(&self) -> Vec<NodeId> {
         self.listed.keys().copied().collect()
     }
@@ -134,8 +138,8 @@ pub(crate) fn unlisted(id: u64) -> Error {
 }
 
 /// Records that this address is the node's own, whatever members of another cluster remember. Call
-/// it before a restore stores its new group. The old members are then refused, and do
-/// not stop the node.
+/// it before a restore stores its new group. The old members are then refused, and do not stop the
+/// node.
 pub(crate) fn claim_address(folder: &mut Folder, announce: &str) -> Result<()> {
     let mut history = History::load(folder)?.unwrap_or_default();
     history.settle(announce);
@@ -145,20 +149,24 @@ pub(crate) fn claim_address(folder: &mut Folder, announce: &str) -> Result<()> {
 /// The node's side of a running transport. Dropping it frees the port and the directory.
 pub(crate) struct Network {
     id: NodeId,
+    /// The transport.
     carrier: Carrier,
     /// Whether the node had no cluster when it started.
     was_empty: bool,
     book: Arc<Mutex<Book>>,
     book_file: BookFile,
+    /// The nodes that the transport treats as members.
     roster: Roster,
     /// Present while the node has empty storage, and is the one to create the cluster.
     bootstrap: Option<Bootstrap>,
-    /// The view at the last review of the members, and when the next review is due.
+    /// The view at the last `review` of the members. `None` until the node has a group.
     reviewed: Option<View>,
+    /// When the next review is due, even if the view has not changed.
     next_review: Instant,
 }
 
-/// The index of the configuration, whether it is committed, and the leader.
+/// The facts whose change causes a review: the index of the configuration, whether it is committed,
+/// and the leader.
 type View = (LogIndex, bool, Option<NodeId>);
 
 /// Locks a mutex whose contents stay consistent if a thread panics, so poison is ignored.
@@ -167,6 +175,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Network {
+    /// Reads the address book, and starts the transport.
     pub(crate) fn open(mut setup: Setup, data: &Data) -> Result<Self> {
         let id = setup.id;
         let seeds = setup.seeds();
@@ -251,12 +260,12 @@ impl Network {
         }
     }
 
-    /// Why the node has to stop, if it has to.
+    /// The reason why the node has to stop, if a handshake has revealed one, such as a rollback.
     pub(crate) fn stop(&self) -> Option<Stop> {
         self.carrier.peers.as_ref().and_then(Peers::stop)
     }
 
-    /// Within this time every running member that knows this address dials it.
+    /// The time within which every running member that knows this address dials it.
     pub(crate) fn dial_time_max(&self) -> time::Duration {
         self.carrier.dial_time_max
     }
@@ -266,7 +275,8 @@ impl Network {
         self.carrier.is_built_in()
     }
 
-    /// The first running cluster found to know this node, while this node is in no cluster.
+    /// The running cluster that has this node as a member, if this node was about to create a
+    /// cluster and a handshake has revealed one.
     pub(crate) fn running_cluster(&self) -> Option<GroupId> {
         let cluster = self.bootstrap.as_ref()?.running_cluster()?;
         Some(GroupId::new(cluster.value()))
@@ -279,17 +289,19 @@ impl Network {
             .is_some_and(|bootstrap| bootstrap.running_cluster().is_none())
     }
 
-    /// Tells the transport of the cluster and its members. Call it before the node is served.
+    /// Passes the cluster and its members to the transport. Call it in each turn, before the node
+    /// does its work.
     ///
     /// # Errors
     ///
-    /// The node would create a second cluster if it were served.
+    /// The node would create a second cluster in this turn.
     pub(crate) fn update_cluster(&mut self, now: Instant, raft: Option<&Machine>) -> Result<()> {
         // This is the first call since the node has a group.
         if let (Some(raft), None) = (raft, self.reviewed) {
             if let Some(peers) = &self.carrier.peers {
                 // The node has joined a cluster and not created one. A member of the cluster that
-                // this one was recovered from may be connected, and must not stop the node.
+                // this one was recovered from may be connected, and must not stop the node. So the
+                // node declares that its address is its own.
                 if self.was_empty && !raft.is_voter() {
                     peers.settle();
                 }
@@ -321,15 +333,16 @@ impl Network {
         }
     }
 
-    /// Gives the cluster of a host its lineage, unless it has one.
+    /// For a host of many groups: records which clusters its own has replaced, unless that is
+    /// known.
     pub(crate) fn set_lineage(&self, lineage: Lineage) {
         if let Some(peers) = &self.carrier.peers {
             peers.set_lineage(lineage);
         }
     }
 
-    /// Requests and stores the addresses of the current members, and tells the transport who they
-    /// are.
+    /// Requests and stores the addresses of the current members, and passes the list of members to
+    /// the transport.
     fn review(&mut self, now: Instant, raft: Option<&Machine>) {
         let mut members = self.roster.update(now, raft);
         members.extend(

@@ -6,6 +6,15 @@
 //! means. `paxos-driver` implements it with Multi-Paxos. The traits may gain items in any release,
 //! so they are for the crates of this repository only.
 //!
+//! # Terms
+//!
+//! - A *frame* is one message of the protocol, and a *record* is one write to its log on disk.
+//! - The *window* is the part of the log that is in memory.
+//! - An entry is *delivered* once the driver has taken it to apply it.
+//! - A [`Seat`] is a member of a configuration, with its role.
+//! - An *incarnation* is one lifetime of a node's storage.
+//! - To *found* a group is to bootstrap it. To *lend* entries is to serve them from storage.
+//!
 //! # What an implementation guarantees
 //!
 //! - Terms never decrease along the committed log, and each term has at most one leader.
@@ -51,8 +60,8 @@ pub struct Record<'a> {
     pub after: LogIndex,
     /// The index of the record's last entry.
     pub last: LogIndex,
-    /// The entries, as [`Entries`](raft_core::Entries) encodes them. A decoded record has all of
-    /// them in the first slice.
+    /// The entries, as [`Entries`](raft_core::Entries) encodes them, in two slices that follow each
+    /// other. A decoded record has all of them in the first slice.
     pub entries: [&'a [u8]; 2],
     /// For a full record, which needs no earlier one: the snapshot that precedes its entries.
     pub snapshot: Option<Snapshot>,
@@ -70,7 +79,11 @@ pub trait Seats {
 }
 
 /// An iterator over the members of a [`Protocol`], in the order of their ids.
-pub struct Members<'a>(&'a dyn Seats, usize);
+pub struct Members<'a>(
+    &'a dyn Seats,
+    /// The position of the next member.
+    usize,
+);
 
 impl<'a> Members<'a> {
     /// All members of the table.
@@ -117,7 +130,7 @@ pub trait Protocol {
     fn role(&self) -> Role;
     /// The latest term that this node knows.
     fn term(&self) -> Term;
-    /// The leader of that term, as far as it is known.
+    /// The leader of the current term, as far as it is known.
     fn leader(&self) -> Option<NodeId>;
     /// Whether this node leads.
     fn is_leader(&self) -> bool;
@@ -163,7 +176,7 @@ pub trait Protocol {
     fn entry(&self, index: LogIndex) -> Option<Entry<'_>>;
     /// The length of the longest command that can be proposed.
     fn payload_bytes_max(&self) -> usize;
-    /// Whether at least this share of the window is taken.
+    /// Whether at least `percent` percent of the window is in use.
     fn is_log_filled(&self, percent: u8) -> bool;
     /// Whether a member still needs entries up to `index`, so that compaction should wait.
     fn is_held(&self, index: LogIndex) -> bool;
@@ -187,7 +200,8 @@ pub trait Protocol {
     fn change(&mut self, now: Instant, changes: &[Change]) -> Result<EntryId, ChangeError>;
     /// Transfers the leadership.
     fn transfer(&mut self, now: Instant, to: NodeId) -> Result<(), TransferError>;
-    /// Drops the window up to a delivered entry, for a snapshot or with [`CUT_SIZE`].
+    /// Drops the window up to a delivered entry. `size` and `checksum` describe the snapshot at
+    /// that entry. If there is none, `size` is [`CUT_SIZE`].
     fn compact(&mut self, index: LogIndex, size: u64, checksum: u32) -> Result<(), CompactError>;
     /// Makes the next record a full one, which replaces all earlier records.
     fn rewrite(&mut self);
@@ -212,9 +226,11 @@ pub trait Protocol {
 
     /// When [`handle_timeout`](Self::handle_timeout) is due.
     fn poll_timeout(&self) -> Option<Instant>;
-    /// Gives the next record to `store`, if there is one and none is in flight.
+    /// Gives the next record to `store`, if there is one and none is in flight. Returns the ticket
+    /// with which to report the result of the write.
     fn poll_record(&mut self, store: &mut Store<'_>) -> Option<Ticket>;
-    /// Writes the next frame into a buffer of the configured length.
+    /// Writes the next frame for a member that is `ready` into a buffer of the configured length.
+    /// The returned draft may still need snapshot data.
     fn poll_outgoing<'f>(
         &mut self,
         now: Instant,
@@ -239,7 +255,7 @@ pub trait Protocol {
         entries: &[u8],
         buffer: &'f mut [u8],
     ) -> Result<&'f [u8], LendError>;
-    /// Writes the frame with a chunk of a snapshot, if that member still needs it.
+    /// Writes the frame with a chunk of a snapshot, if the member `to` still needs it.
     fn lend_chunk<'f>(
         &mut self,
         to: NodeId,
@@ -254,7 +270,7 @@ pub trait Protocol {
     /// How much of this snapshot the sender of a frame has stored, if the frame says so.
     fn stored_bytes(&self, frame: &[u8], of: &Snapshot) -> Option<u64>;
 
-    /// If a frame shows that its sender has lost entries, returns what the sender had acknowledged.
+    /// If a frame shows that its sender has lost entries, returns the sender's acknowledgement.
     fn disputed(&self, _from: NodeId, _frame: &[u8]) -> Option<Acknowledged> {
         None
     }
@@ -319,11 +335,12 @@ pub trait Protocol {
     /// Reports when transfers to or from these nodes last made progress. That may postpone an
     /// election, but must not count for a lease or a read.
     fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
-    /// At the leader, in every turn: tells the members if it takes no lease.
+    /// On a leader that uses no lease: tells the members so, which lets them act on
+    /// [`handle_peer_down`](Self::handle_peer_down). Call it in every turn.
     fn waive_lease(&mut self) {}
     /// Gives up the current lease, because the clock may have stood still.
     fn revoke_lease(&mut self) {}
-    /// How many members a member can hold, if it has said so.
+    /// The largest group that this member has room for, if it has reported that.
     fn members_max(&self, _member: NodeId) -> Option<usize> {
         None
     }
@@ -331,8 +348,9 @@ pub trait Protocol {
     /// election, but must not shorten a lease.
     fn handle_peer_down(&mut self, _now: Instant, _peer: NodeId) {}
 
-    /// At the leader: appends encoded commands of its term, all or none, and returns the id of the
-    /// first. It may refuse any run, whose commands are then [proposed](Self::propose) singly.
+    /// At the leader: appends a *run*, which is consecutive encoded commands of its term. It
+    /// appends all or none, and returns the id of the first. It may refuse any run, whose commands
+    /// are then [proposed](Self::propose) singly.
     #[doc(hidden)]
     fn propose_run(&mut self, _run: &[u8]) -> Option<EntryId> {
         None
@@ -343,7 +361,7 @@ pub trait Protocol {
     fn committed_run(&self) -> &[u8] {
         &[]
     }
-    /// Counts the entries of that run up to `last` as delivered.
+    /// Counts the entries of the committed run up to `last` as delivered.
     #[doc(hidden)]
     fn skip_committed(&mut self, _last: LogIndex) {}
 
@@ -354,8 +372,8 @@ pub trait Protocol {
     }
     /// Whether this incarnation is a member of the configuration in force.
     fn is_seated(&self) -> bool {
-        let me = self.identity();
-        self.members().any(|seat| seat.identity == me)
+        let own = self.identity();
+        self.members().any(|seat| seat.identity == own)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Implement [`StateMachine`], and give [`new`] a [`Storage`], a [`Link`], a [`Timer`] and static
 //! [`Resources`]. The runner bootstraps or joins the group, encrypts its messages, stores the log
 //! and snapshots, and sleeps until a message, a call or a timeout arrives. It needs no allocator,
-//! and works with any executor.
+//! and works with any executor. A *board* is a microcontroller that runs one node.
 //!
 //! ```
 //! use raft_driver::links::{Link, Timer};
@@ -110,11 +110,11 @@ pub struct Settings<'a> {
     seeds: &'a [NodeId],
     key: &'a [u8; 32],
     entropy: u64,
-    /// The version to which the bootloader can still revert.
+    /// During the trial of an update: the version to which the bootloader can still revert.
     trial: Maybe<u8>,
     raft: ConfigBuilder,
-    /// How far the pauses between requests for admission grow. Without a preset, that follows from
-    /// the election timeout.
+    /// How far the pauses between requests for admission grow. It is `None` without a preset, and
+    /// the election timeout then decides.
     backoff: Option<Backoff>,
 }
 
@@ -188,7 +188,9 @@ pub struct Resources<
     const FRAME: usize = 256,
     const MEMBERS: usize = 5,
 > {
+    /// The state and the status, which the handles share with the runner.
     shared: Shared<S>,
+    /// The slots of the calls in flight.
     calls: [Call<S::Answer, [u8; FRAME]>; CALLS],
     buffers: Buffers<WINDOW, SNAPSHOT, FRAME>,
 }
@@ -208,7 +210,9 @@ struct Buffers<const WINDOW: usize, const SNAPSHOT: usize, const FRAME: usize> {
     base_snapshot: RefCell<Bytes<[u8; SNAPSHOT]>>,
     /// A newer snapshot, taken or received, to which no record refers yet.
     fresh: Bytes<[u8; SNAPSHOT]>,
+    /// The message that was received last.
     inbox: [u8; FRAME],
+    /// The outgoing messages of one turn: one Raft frame, and as much again for other messages.
     outbox: [[u8; FRAME]; 2],
 }
 

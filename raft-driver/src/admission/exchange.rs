@@ -1,5 +1,8 @@
 //! The exchange of messages by which a node discovers its group and requests admission.
 //!
+//! A *blank* node has empty storage, and the *seeds* are the nodes that it was told to contact. A
+//! *stamp* is a short-lived nonce: a message that echoes it cannot be an old, delayed one.
+//!
 //! 1. A blank node sends `Blank` to the seeds. A seed that is blank too answers `BlankToo`, and a
 //!    member of a group answers `Member`, upon which the node joins that group.
 //! 2. Once its new incarnation is durable, the node sends `Newcomer` without a stamp. Members
@@ -19,8 +22,8 @@ use crate::state::fnv1a;
 
 impl<const N: usize> Admission<N> {
     /// Whether this is the lowest seed, and all others have recently reported empty storage.
-    fn may_found(&self, blanks: &Blanks<N>, now: Instant) -> bool {
-        let mut founders = self.listed().iter().zip(&blanks.0).peekable();
+    fn may_bootstrap(&self, blanks: &Blanks<N>, now: Instant) -> bool {
+        let mut founders = self.initial_members().iter().zip(&blanks.0).peekable();
         let is_ready = |(seed, until): (&NodeId, &Instant)| {
             *seed == self.id || *seed > self.id && now < *until
         };
@@ -36,7 +39,7 @@ impl<const N: usize> Admission<N> {
     }
 
     /// Joins `group`, or bootstraps a new group if it is `None`.
-    fn begin<B, P: Holder<B>>(
+    fn join_or_bootstrap<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
         group: Option<GroupId>,
@@ -45,19 +48,22 @@ impl<const N: usize> Admission<N> {
         let Some((config, raft)) = machine.leave_blank() else {
             return Ok(());
         };
+
+        // The bootstrap has stages only for one of several initial members.
         self.stage = match group {
-            _ if self.listed().len() < 2 => Stage::Formed,
+            _ if self.initial_members().len() < 2 => Stage::Formed,
             None => Stage::Founding,
             Some(_) => Stage::Forming,
         };
         self.pace.restart();
         match group {
-            None => raft.found_in(config, self.seed, now),
-            Some(group) => raft.join_in(config, group, self.seed, now),
+            None => raft.found_in(config, self.entropy, now),
+            Some(group) => raft.join_in(config, group, self.entropy, now),
         }
     }
 
-    /// Handles an admission message. Returns the joining node that this node, as the leader, is to
+    /// Handles an admission message, and answers through `send`. If this node leads and the message
+    /// is a valid request, returns the joining node, which the caller then passes to
     /// [`admit`](super::admit).
     pub(crate) fn handle_message<B, P: Holder<B>>(
         &mut self,
@@ -67,23 +73,24 @@ impl<const N: usize> Admission<N> {
         message: DriverMessage<'_>,
         send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<Option<Identity>, RestoreError> {
-        let seed = self.seed;
+        let entropy = self.entropy;
         let period = self.pace.period(now);
 
         // A seed that was silent so far has become reachable, so the backoff ends.
         if let Some(position) = self.seeds.iter().position(|seed| *seed == from)
             && self.pace.note_heard(position)
         {
-            self.next = now;
+            self.next_request_at = now;
         }
 
         // Whether a message echoes this node's stamp of the current or the previous period.
         let is_fresh = |echoed| {
             [period, period.wrapping_sub(1)]
-                .map(|period| stamp(seed, period))
+                .map(|period| stamp(entropy, period))
                 .contains(&echoed)
         };
 
+        // A blank node only takes part in the discovery of the group (step 1).
         let raft = match machine {
             Machine::Member(raft) => raft.get(),
             Machine::Blank(_, blanks) => {
@@ -97,9 +104,9 @@ impl<const N: usize> Admission<N> {
                     DriverMessage::Member { group, stamp, .. } => {
                         // The stamp depends on the sender's incarnation and clock, so even a device
                         // without an entropy source gets a new incarnation.
-                        self.seed = fnv1a(Some(self.seed), &stamp.to_le_bytes());
-                        self.next = now;
-                        self.begin(machine, Some(group), now)?;
+                        self.entropy = fnv1a(Some(self.entropy), &stamp.to_le_bytes());
+                        self.next_request_at = now;
+                        self.join_or_bootstrap(machine, Some(group), now)?;
                     }
                     _ => {}
                 }
@@ -107,20 +114,22 @@ impl<const N: usize> Admission<N> {
             }
         };
 
+        // This node knows its group. Without a known leader, it names itself.
         let group = raft.group();
         let leader = raft.leader().unwrap_or(self.id);
         let redirect = DriverMessage::Member {
             group,
-            stamp: stamp(seed, period),
+            stamp: stamp(entropy, period),
             leader,
         };
         let answer = match message {
-            // The requester derives its incarnation from this stamp, so it differs each time. A
-            // bootstrap node announces its group only once that is durable.
+            // The requester derives its incarnation from the stamp, so the stamp is made from the
+            // exact time and differs in each answer. A bootstrap node announces its group only
+            // once the group is durable.
             DriverMessage::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
                 DriverMessage::Member {
                     group,
-                    stamp: stamp(seed, now.as_micros()),
+                    stamp: stamp(entropy, now.as_micros()),
                     leader,
                 }
             }
@@ -138,7 +147,9 @@ impl<const N: usize> Admission<N> {
                 }
                 // The leader is reachable, and each request advances the admission one step.
                 self.pace.restart();
-                self.next = self.next.min(now.saturating_add(self.pace.interval()));
+                self.next_request_at = self
+                    .next_request_at
+                    .min(now.saturating_add(self.pace.interval()));
                 newcomer(raft, stamp)
             }
             DriverMessage::Newcomer {
@@ -166,7 +177,8 @@ impl<const N: usize> Admission<N> {
 
     /// Bootstraps the group if that is due, or sends the next discovery or admission request.
     ///
-    /// `now` is the raw clock reading, and `latest` is the clock of the driver's timers.
+    /// `now` is the raw clock reading. `latest` is the clock of the driver's timers, which does not
+    /// follow a step backwards at once (see `clocks::Latest`).
     pub(crate) fn drive<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
@@ -175,9 +187,9 @@ impl<const N: usize> Admission<N> {
         send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<(), RestoreError> {
         if let Machine::Blank(_, blanks) = machine
-            && self.may_found(blanks, latest)
+            && self.may_bootstrap(blanks, latest)
         {
-            self.begin(machine, None, now)?;
+            self.join_or_bootstrap(machine, None, now)?;
         }
 
         let raft = machine.raft();
@@ -193,19 +205,20 @@ impl<const N: usize> Admission<N> {
         }
         raft.into_iter().for_each(|raft| self.note_membership(raft));
 
-        if latest < self.next {
+        // Send the next request if one is due, and this node still has to ask.
+        if latest < self.next_request_at {
             return Ok(());
         }
-        self.next = latest.saturating_add(self.pace.interval());
+        self.next_request_at = latest.saturating_add(self.pace.interval());
         if self.deadline(raft).is_none() {
             return Ok(());
         }
 
         // With backoff, the first request after progress goes only to the known leader.
-        let is_direct = self.pace.note_asked() && self.leader != self.id;
+        let is_direct = self.pace.note_request() && self.leader != self.id;
         let message = match raft {
             None => DriverMessage::Blank {
-                stamp: stamp(self.seed, self.pace.period(now)),
+                stamp: stamp(self.entropy, self.pace.period(now)),
             },
             Some(_) if !self.is_stored => return Ok(()),
             // Zero is never a valid stamp, so the leader answers this request with a valid one.

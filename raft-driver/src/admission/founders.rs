@@ -1,9 +1,11 @@
-//! Stores the initial members in the log records of a bootstrap node that has no file system.
+//! Stores the *founders*, the initial members of a group, in the log records of a bootstrap node
+//! that has no file system. A node that restarts in the middle of the bootstrap then finishes it
+//! with the same members, whatever seeds it is given.
 //!
 //! Until all initial members vote, the bootstrap node prefixes each of its records with them:
 //!
 //! ```text
-//! for each initial member: 69 | node 8, little endian
+//! for each initial member: the tag 0x69 (1 byte) | its node id (8 bytes, little endian)
 //! ```
 //!
 //! No protocol record begins with that byte. Only the last record counts, so the first one without
@@ -20,7 +22,8 @@ const TAG: u8 = b'i';
 pub(crate) struct Founders<const N: usize>(pub(crate) Vec<NodeId, N>);
 
 impl<const N: usize> Founders<N> {
-    /// Parses the prefix, and returns the protocol's record.
+    /// Replaces the members with those in the prefix of `record`, and returns the rest, which is
+    /// the protocol's record.
     #[inline(never)]
     pub(crate) fn strip<'r>(&mut self, mut record: &'r [u8]) -> &'r [u8] {
         self.0.clear();
@@ -40,6 +43,7 @@ pub(super) fn prefix<const N: usize, R>(
     parts: &[&[u8]],
     store: impl FnOnce(&[&[u8]]) -> R,
 ) -> R {
+    // One row for each founder. Its id overwrites all bytes but the first, which stays the tag.
     let mut rows = [[TAG; 9]; N];
     for ([_, id @ ..], founder) in rows.iter_mut().zip(founders) {
         *id = founder.value().to_le_bytes();

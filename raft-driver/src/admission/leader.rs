@@ -1,4 +1,8 @@
 //! The leader's side of admission: the membership change that each request leads to.
+//!
+//! A joining node repeats its request until it votes. The leader keeps no state between requests,
+//! and derives the next step from the configuration: it removes an earlier incarnation of the node,
+//! then adds the node as a learner, and promotes the learner once it has caught up.
 
 use clocks::Instant;
 use heapless::Vec;
@@ -9,8 +13,10 @@ use raft_core::{Change, Identity, LogIndex, Standing};
 use super::voters;
 use crate::protocol::Protocol;
 
-/// Takes the next step of a node's admission, if one is possible. A learner is promoted once its
-/// log matches up to `caught_up`.
+/// Takes the next step of a node's admission. Also returns `Ok` if no step is possible yet.
+///
+/// `founders` are the initial members during the bootstrap, and empty afterwards. A learner is
+/// promoted once its log matches up to `caught_up`.
 pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
     raft: &mut P,
     now: Instant,
@@ -31,6 +37,7 @@ pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
         // The node has lost its storage. Its old incarnation is removed first, and a later request
         // adds the new one.
         Some(seat) if seat.identity != newcomer => raft.change(now, &[Change::Remove(node)]),
+        // This incarnation is a member already, so promote all learners that have caught up.
         Some(_) => {
             // A learner that is behind the log window still needs a snapshot.
             let caught_up = caught_up.max(raft.base().index);
@@ -49,7 +56,7 @@ pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
                 .collect();
 
             // During the bootstrap all initial members are promoted in one change, because a group
-            // of two voters survives no failure.
+            // of two voters survives no failure. The `+ 1` is the leader, which votes already.
             if changes.is_empty() || is_bootstrapping && changes.len() + 1 < founders.len() {
                 return Ok(());
             }

@@ -1,4 +1,9 @@
 //! A consensus node that may not know its group yet.
+//!
+//! The protocol cannot be created without a group id, and a node with empty storage learns that id
+//! only through admission. Until then, [`Machine`] keeps the configuration and the memory from
+//! which the instance is built. `B` is the memory of the log window, `P` is the instance or a
+//! pointer to it, and `N` is the most members.
 
 use raft_core::Config;
 
@@ -9,7 +14,8 @@ use crate::protocol::{Protocol, Start};
 /// it bootstraps or joins a group.
 #[derive(Clone, Debug)]
 pub(crate) enum Machine<B, P, const N: usize> {
-    /// The group is not known yet. Holds the configuration and memory for creating the member.
+    /// The group is not known yet. Holds the configuration and the memory for creating the member
+    /// (`None` in a placeholder), and which seeds have reported empty storage.
     Blank(Option<(Config, B)>, Blanks<N>),
     /// The group is known. The node need not have been admitted to it yet.
     Member(P),
@@ -17,6 +23,7 @@ pub(crate) enum Machine<B, P, const N: usize> {
 
 /// A protocol instance or a pointer to one, which can be created from the memory `B`.
 pub(crate) trait Holder<B> {
+    /// The protocol: `Self` in a `Node`, and a trait object in a server.
     type Target: Protocol + ?Sized;
 
     /// An uninitialised instance, which does nothing until it bootstraps or joins a group.
@@ -59,13 +66,15 @@ impl<B, P, const N: usize> Machine<B, P, N> {
         }
     }
 
-    /// Makes this the given member, and returns it.
+    /// Stores `member` in place of the current state, and returns a reference to it. The result is
+    /// always `Some`; the `Option` avoids linking a panic.
     #[inline(always)]
     pub(crate) fn insert(&mut self, member: P) -> Option<&mut P> {
         *self = Machine::Member(member);
         self.member_mut()
     }
 
+    /// The protocol instance, or `None` while the node is blank.
     pub(crate) const fn member(&self) -> Option<&P> {
         match self {
             Machine::Member(raft) => Some(raft),
@@ -93,6 +102,7 @@ impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
     }
 
     /// Turns a blank node into an uninitialised member, for the caller to initialise in place.
+    /// Returns `None` if the node is a member already, or a placeholder.
     #[cfg(feature = "admission")]
     pub(crate) fn leave_blank(&mut self) -> Option<(Config, &mut P::Target)> {
         let Machine::Blank(parts, _) = self else {

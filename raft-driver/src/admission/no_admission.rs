@@ -15,9 +15,11 @@ use crate::Origin;
 use crate::message::DriverMessage;
 pub(crate) use machine::Machine;
 
+/// Stands in for the progress of bootstrapping or joining. It sends nothing, and sets no timer.
 #[derive(Clone, Debug)]
 pub(crate) struct Admission<const N: usize>;
 
+/// Stands in for the table of the seeds that have reported empty storage.
 #[derive(Clone, Debug)]
 pub(crate) struct Blanks<const N: usize>;
 
@@ -27,6 +29,7 @@ impl<const N: usize> Blanks<N> {
     }
 }
 
+/// Stands in for the initial members that a bootstrap node stores. It is always empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Founders<const N: usize>(pub(crate) [NodeId; 0]);
 

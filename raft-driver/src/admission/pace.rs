@@ -3,17 +3,22 @@
 //! Up to the default timeout of 500 ms, a node asks every 300 ms. A longer timeout means a slow
 //! link, where airtime is scarce too. There all waits grow in proportion.
 //!
-//! The async runner also backs off, because its newcomers share one channel with the heartbeats.
-//! The pause between requests quadruples while nothing new is heard, and a newcomer that the leader
-//! has just answered asks no other seed.
+//! The async runner for firmware also backs off, because its joining nodes share one channel with
+//! the heartbeats. The pause between requests quadruples while nothing new is heard, and a node
+//! that the leader has just answered asks no other seed (initial contact).
+//!
+//! [`Pace`] also divides time into *periods*. A node has one *stamp*, a nonce that answers must
+//! echo, for each period, and accepts those of the current and the previous period.
 
 use clocks::{Duration, Instant};
 
+/// The default of the shortest election timeout. A shorter timeout does not speed up admission.
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The number of retries before backoff starts, so that one lost message costs little.
-const QUICK_PAUSES: u8 = 2;
+const RETRIES_BEFORE_BACKOFF: u8 = 2;
 
-/// How many times the pause between requests quadruples.
+/// The limit of the backoff. The discriminant is how many times the pause between requests may
+/// quadruple.
 #[cfg(feature = "runner")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -71,7 +76,8 @@ impl Pace {
 
     /// The pause after the next request.
     pub(super) fn interval(&self) -> Duration {
-        let steps = self.requests.saturating_sub(QUICK_PAUSES - 1);
+        // Each step shifts by two bits, which quadruples the pause.
+        let steps = self.requests.saturating_sub(RETRIES_BEFORE_BACKOFF - 1);
         self.first_interval()
             .saturating_mul(1 << (2 * steps.min(self.steps_max)))
     }
@@ -81,7 +87,7 @@ impl Pace {
         self.first_interval().saturating_mul(4)
     }
 
-    /// An upper bound on the length of two periods.
+    /// An upper bound on the age of a valid stamp, which is two periods.
     #[cfg(feature = "std")]
     pub(super) const fn stamp_age_max(&self) -> Duration {
         self.timeout.saturating_mul(8)
@@ -89,12 +95,14 @@ impl Pace {
 
     /// The number of the current stamp period. A period lasts two to four timeouts.
     pub(super) const fn period(&self, now: Instant) -> u64 {
-        // The timeout is rounded down to a power of two, so that shifts replace a division.
+        // The timeout is rounded down to a power of two, so that shifts replace a division. The
+        // second shift makes a period four of those long, and `| 1` rules out a panic in `ilog2`.
         (now.as_micros() >> (self.timeout.as_micros() | 1).ilog2()) >> 2
     }
 
-    /// Counts a request, and returns whether it goes only to the leader, if that is known.
-    pub(super) const fn note_asked(&mut self) -> bool {
+    /// Counts a request. Returns `true` if backoff is enabled and this is the first request since
+    /// the last progress, which is sent only to the leader, if the leader is known.
+    pub(super) const fn note_request(&mut self) -> bool {
         if self.steps_max > 0 {
             self.requests = self.requests.saturating_add(1);
         }
@@ -107,7 +115,7 @@ impl Pace {
     pub(super) const fn note_heard(&mut self, position: usize) -> bool {
         let bit = 1 << (position % 32);
         let is_first_message = self.heard & bit == 0;
-        let is_backing_off = self.requests > QUICK_PAUSES;
+        let is_backing_off = self.requests > RETRIES_BEFORE_BACKOFF;
         self.heard |= bit;
         if is_first_message {
             self.restart();
@@ -128,7 +136,7 @@ mod tests {
     #[test]
     fn long_timeout_alone_does_not_enable_backoff() {
         let mut pace = Pace::new(Duration::from_secs(5));
-        assert!((0..20).all(|_| !pace.note_asked()));
+        assert!((0..20).all(|_| !pace.note_request()));
         assert_eq!(pace.interval(), Duration::from_secs(3));
     }
 
@@ -137,7 +145,7 @@ mod tests {
         let timeouts = [200, 500].map(|millis| Pace::new(Duration::from_millis(millis)));
         for mut pace in timeouts.into_iter().chain([Pace::DEFAULT]) {
             for position in 0..20 {
-                pace.note_asked();
+                pace.note_request();
                 assert_eq!(pace.interval(), Duration::from_millis(300));
                 assert!(!pace.note_heard(position / 10));
             }

@@ -1,8 +1,14 @@
-//! Reads and migrates the files of commit a278bbd8.
+//! Migrates the data directory of an earlier release (commit a278bbd8) to the current format. It
+//! runs once, when a directory is opened that has only the old journal.
 //!
-//! Its journal is one file of records. Each has its length and the complement of that (4 bytes
-//! each, little endian), its bytes, their checksum (FNV-1a, 8 bytes), and a last byte that is not
-//! zero. Each was synced before the next was written, so only the last one can be torn.
+//! The old journal is one file of records. Each field is followed by its size in bytes, and
+//! integers are little endian:
+//!
+//! ```text
+//! length 4 | complement of the length 4 | payload | FNV-1a of the payload 8 | end mark 1
+//! ```
+//!
+//! Each record was synced before the next was written, so only the last one can be torn.
 //!
 //! The snapshots are copied first, and the old ones stay. Then the new journal replaces the old one
 //! in one rename. Until then the old release can still open the directory. Afterwards it reports
@@ -18,8 +24,9 @@ use node_io::{Directory, Error, Journal};
 use super::{JOURNAL, STREAM, snapshots};
 use crate::state::fnv1a;
 
-/// Ends a record. Where a crash has stored only the length of the file, there are zeros.
-const MARK: u8 = 0xa5;
+/// The last byte of a record. It is not zero, because a file whose new length has survived a crash
+/// without its data ends in zeros.
+const END_MARK: u8 = 0xa5;
 /// The size of the batches that are written, and of the reads of a snapshot.
 const COPY_BYTES: usize = 1 << 20;
 
@@ -29,9 +36,9 @@ pub(super) fn migrate<D: Directory>(
     bytes: &[u8],
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<Recovery, Error> {
-    let (records, end) = records(bytes)?;
+    let (records, end) = parse_records(bytes)?;
     for file in snapshots::names(journal.directory())? {
-        if snapshots::is_released(&file) {
+        if snapshots::has_old_format(&file) {
             copy_snapshot(journal.directory(), &file)?;
         }
     }
@@ -82,59 +89,62 @@ fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error>
 }
 
 /// The result of parsing the next record of a journal.
-enum Found<'a> {
+enum Parsed<'a> {
     /// An intact record, and the bytes after it.
-    Whole(&'a [u8], &'a [u8]),
+    Intact(&'a [u8], &'a [u8]),
     /// The end of the file, or a record that reaches it and lacks its last byte.
     Unfinished,
     /// The last byte of the header is zero, which it never is for a real length.
     NoHeader,
     /// The header, the checksum or the last byte is damaged.
-    Wrong,
+    Damaged,
 }
 
-fn read_record(bytes: &[u8]) -> Found<'_> {
+/// Parses the record at the start of `bytes`.
+fn read_record(bytes: &[u8]) -> Parsed<'_> {
     let Some(([a, b, c, d, inverse @ ..], rest)) = bytes.split_first_chunk::<8>() else {
-        return Found::Unfinished;
+        return Parsed::Unfinished;
     };
     let len = u32::from_le_bytes([*a, *b, *c, *d]);
     if matches!(inverse, [.., 0]) {
-        return Found::NoHeader;
+        return Parsed::NoHeader;
     }
     if inverse != &(!len).to_le_bytes() {
-        return Found::Wrong;
+        return Parsed::Damaged;
     }
 
     let Some((record, tail)) = rest.split_at_checked(len as usize) else {
-        return Found::Unfinished;
+        return Parsed::Unfinished;
     };
+    // The trailer is the checksum and the end mark. A zero as the file's last byte is a torn write.
     match tail.split_first_chunk::<9>() {
-        None | Some(([.., 0], [])) => Found::Unfinished,
-        Some(([sum @ .., MARK], next)) if *sum == fnv1a(None, record).to_le_bytes() => {
-            Found::Whole(record, next)
+        None | Some(([.., 0], [])) => Parsed::Unfinished,
+        Some(([sum @ .., END_MARK], next)) if *sum == fnv1a(None, record).to_le_bytes() => {
+            Parsed::Intact(record, next)
         }
-        Some(_) => Found::Wrong,
+        Some(_) => Parsed::Damaged,
     }
 }
 
 /// Parses all records except a torn last one. Also returns the offset at which they end.
-fn records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
-    let (mut records, mut rest) = (Vec::new(), bytes);
+fn parse_records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
+    let mut records = Vec::new();
+    let mut rest = bytes;
     loop {
         let end = bytes.len() - rest.len();
         let cause = match read_record(rest) {
-            Found::Whole(record, next) => {
+            Parsed::Intact(record, next) => {
                 records.push(record);
                 rest = next;
                 continue;
             }
-            Found::Wrong => "a record is wrong",
+            Parsed::Damaged => "a record is wrong",
             // Only the last record can be torn, so zeros before an intact record are damage.
-            Found::NoHeader if has_record(rest) => "a record is wrong, and later ones follow it",
-            // All of a short journal may have been lost. If only its first write was torn, treating
-            // that as damage loses nothing.
-            Found::NoHeader if end == 0 => "the first record is wrong",
-            Found::NoHeader | Found::Unfinished => return Ok((records, end)),
+            Parsed::NoHeader if has_record(rest) => "a record is wrong, and later ones follow it",
+            // Zeros at the very start may mean that a short journal was lost entirely, so they
+            // count as damage. If only the first write was torn, the refusal loses no data.
+            Parsed::NoHeader if end == 0 => "the first record is wrong",
+            Parsed::NoHeader | Parsed::Unfinished => return Ok((records, end)),
         };
         return Err(Error::damaged(JOURNAL, end as u64, cause));
     }
@@ -143,5 +153,5 @@ fn records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
 /// Whether a whole record begins anywhere in these bytes.
 fn has_record(bytes: &[u8]) -> bool {
     let mut tails = (0..bytes.len()).filter_map(|start| bytes.get(start..));
-    tails.any(|tail| matches!(read_record(tail), Found::Whole(..)))
+    tails.any(|tail| matches!(read_record(tail), Parsed::Intact(..)))
 }

@@ -1,7 +1,9 @@
 //! The snapshot files of a directory: their names, and how they are written and removed.
 //!
-//! A file is called `snapshot-INDEX-TERM-CHECKSUM.blocks`. A file without that ending has the
-//! format of commit a278bbd8, and holds only the snapshot's bytes.
+//! `Files` and the server's storage both use this module. A snapshot is written to a temporary file
+//! and then renamed to `snapshot-INDEX-TERM-CHECKSUM.blocks`, after its last entry and its
+//! checksum. A file without that ending has the format of an earlier release (commit a278bbd8), and
+//! holds only the snapshot's bytes.
 
 use std::format;
 use std::string::String;
@@ -13,6 +15,7 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
 use crate::State;
 
+/// The ending of a snapshot file in the current format.
 pub(super) const ENDING: &str = ".blocks";
 /// The temporary file of a snapshot that is being saved.
 pub(crate) const SAVED: &str = "saved.new";
@@ -21,19 +24,21 @@ pub(crate) const CHECKED: &str = "checked.new";
 /// The temporary file of a snapshot that is being received.
 pub(crate) const RECEIVED: &str = "received.new";
 /// The temporary file of a journal of commit a278bbd8.
-const RELEASED_JOURNAL: &str = "journal.new";
+const OLD_TEMPORARY_JOURNAL: &str = "journal.new";
 
 /// The file name of a snapshot.
-pub(crate) fn file_of(name: &Snapshot) -> String {
-    let EntryId { index, term } = name.last;
-    format!("snapshot-{index}-{term}-{:08x}{ENDING}", name.checksum)
+pub(crate) fn file_of(snapshot: &Snapshot) -> String {
+    let EntryId { index, term } = snapshot.last;
+    format!("snapshot-{index}-{term}-{:08x}{ENDING}", snapshot.checksum)
 }
 
-/// The last entry and the checksum of the snapshot in this file, if it has the current format.
+/// Parses a file name into the snapshot's last entry and checksum. Returns `None` for any file that
+/// is not a snapshot in the current format.
 pub(crate) fn name_of(file: &str) -> Option<(EntryId, u32)> {
     parse(file.strip_suffix(ENDING)?)
 }
 
+/// Parses `snapshot-INDEX-TERM-CHECKSUM`, where the checksum is hexadecimal.
 fn parse(stem: &str) -> Option<(EntryId, u32)> {
     let (index, rest) = stem.strip_prefix("snapshot-")?.split_once('-')?;
     let (term, checksum) = rest.split_once('-')?;
@@ -43,7 +48,7 @@ fn parse(stem: &str) -> Option<(EntryId, u32)> {
 }
 
 /// Whether this is the name of a snapshot in the format of commit a278bbd8.
-pub(super) fn is_released(file: &str) -> bool {
+pub(super) fn has_old_format(file: &str) -> bool {
     parse(file).is_some()
 }
 
@@ -67,20 +72,20 @@ pub(super) fn save<S: State>(
     let mut writer = Writer::new(SAVED);
     // The callback cannot fail, so the first error is kept for afterwards.
     let mut written = Ok(());
-    let name = crate::save(state, last, |bytes| {
+    let descriptor = crate::save(state, last, |bytes| {
         if written.is_ok() {
             written = writer.write(directory, bytes);
         }
     });
     written?;
-    writer.finish(directory, &file_of(&name))?;
-    Ok(name)
+    writer.finish(directory, &file_of(&descriptor))?;
+    Ok(descriptor)
 }
 
-/// Removes all snapshots that are older than this one.
-pub(super) fn prune(directory: &mut dyn Directory, name: &Snapshot) {
-    let kept = file_of(name);
-    let last = name.last.index;
+/// Removes all snapshots up to the index of `newest`, except `newest` itself.
+pub(super) fn prune(directory: &mut dyn Directory, newest: &Snapshot) {
+    let kept = file_of(newest);
+    let last = newest.last.index;
     remove(directory, |file| {
         name_of(file).is_some_and(|(id, _)| id.index <= last) && file != kept
     });
@@ -91,8 +96,8 @@ pub(super) fn prune(directory: &mut dyn Directory, name: &Snapshot) {
 pub(crate) fn remove_leftovers(directory: &mut dyn Directory) {
     let files = directory.names().unwrap_or_default();
     remove(directory, |file| {
-        let is_copied = is_released(file) && files.contains(&format!("{file}{ENDING}"));
-        [SAVED, CHECKED, RECEIVED, RELEASED_JOURNAL].contains(&file) || is_copied
+        let is_copied = has_old_format(file) && files.contains(&format!("{file}{ENDING}"));
+        [SAVED, CHECKED, RECEIVED, OLD_TEMPORARY_JOURNAL].contains(&file) || is_copied
     });
 }
 

@@ -1,5 +1,8 @@
-//! Runs a [`State`] on the server's engine, in the formats of commit a278bbd8: an entry is the
-//! command, and a snapshot is the output of [`State::save`].
+//! The adapter through which `Member`, the older API, runs a [`State`] on the server's engine.
+//!
+//! The engine applies commands and takes snapshots through its trait `App`. This implementation
+//! keeps the formats of an earlier release (commit a278bbd8): an entry is only the command, and a
+//! snapshot is only the output of [`State::save`].
 
 use std::any::Any;
 use std::io::{self, ErrorKind, Read as _};
@@ -13,11 +16,12 @@ use crate::server::call::answer;
 use crate::server::prelude::*;
 use crate::server::{SnapshotReader, Stop};
 
-/// Adapts a [`State`] to the server's `App`. It is bare in that entries have no envelope around the
-/// command.
+/// Adapts a [`State`] to the server's `App`. It is *bare* because its entries lack the envelope,
+/// the header that a typed server puts before each command.
 pub(super) struct Bare<S>(pub(super) S);
 
 impl<S: State + Send + 'static> Bare<S> {
+    /// Tells the engine how the entries and snapshots of `S` are encoded.
     pub(super) const FORMAT: Format = Format {
         has_envelopes: false,
         version: 0,
@@ -37,6 +41,7 @@ where
     }
 
     fn applied_index(&self) -> Option<u64> {
+        // Only a state with storage of its own has an applied index.
         None
     }
 
@@ -55,13 +60,14 @@ where
         // The export runs later, while further commands are applied, so it needs its own copy.
         let state = self.0.clone();
         Ok(Box::new(move |last, _, out| {
+            // The callback cannot fail, so the first error is kept for afterwards.
             let mut written = Ok(());
-            let name = crate::save(&state, last, |bytes| {
+            let descriptor = crate::save(&state, last, |bytes| {
                 if written.is_ok() {
                     written = out.write_all(bytes);
                 }
             });
-            written.map(|()| name.checksum)
+            written.map(|()| descriptor.checksum)
         }))
     }
 
@@ -83,6 +89,7 @@ fn load<S: State + Send + 'static>(
     let mut bytes = Vec::new();
     reader.read_to_end(&mut bytes)?;
 
+    // The checksum is computed as in `crate::save`, which starts from that of no bytes.
     let actual = || low_half(S::checksum(Some(S::checksum(None, &[])), &bytes));
     let state = match checksum {
         // An empty snapshot is the default state.

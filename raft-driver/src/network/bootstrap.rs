@@ -4,6 +4,9 @@
 //! reported empty storage, and at once if it is the only one. Members that joined later are not
 //! asked. But they keep dialling it, and their handshake says that they have met it. So the node
 //! listens for such a handshake before it creates a cluster.
+//!
+//! The transport's handlers call [`note_hello`], and `Network` calls [`Bootstrap::check`] in each
+//! turn.
 
 use std::collections::BTreeSet;
 use std::format;
@@ -20,8 +23,8 @@ use crate::message::DriverMessage;
 /// peer's cluster. The transport's handler sets it.
 pub(super) type RunningCluster = Arc<OnceLock<(NodeId, ClusterId)>>;
 
-/// Notes if a member of a running cluster remembers this id at the address `announce`. If this node
-/// is empty, it must not create a second cluster then.
+/// Sets `running_cluster` if a peer's handshake remembers this node's id at its address `announce`.
+/// A node with empty storage must then not create a second cluster.
 pub(super) fn note_hello(running_cluster: &RunningCluster, announce: &str, peer: &Greeting) {
     if let (Some(cluster), Some(seen)) = (peer.identity.cluster, &peer.remembers)
         && seen.address == announce
@@ -51,6 +54,7 @@ impl Bootstrap {
         })
     }
 
+    /// The running cluster that remembers this node, if one has shown up.
     pub(super) fn running_cluster(&self) -> Option<ClusterId> {
         self.running_cluster.get().map(|(_, cluster)| *cluster)
     }
@@ -62,7 +66,8 @@ impl Bootstrap {
         }
     }
 
-    /// Fails if the node would now create a cluster although its own is running.
+    /// Fails if a running cluster remembers this node, and all other initial members have reported
+    /// empty storage, so that the node would now create a second cluster.
     pub(super) fn check(&self) -> Result<()> {
         match self.running_cluster.get() {
             Some((peer, cluster)) if self.undecided.is_empty() => Err(Error::other(format!(

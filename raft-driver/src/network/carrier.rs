@@ -1,7 +1,8 @@
 //! The three kinds of transport behind one interface: TCP, UDP and the application's own.
 //!
-//! TCP is polled on the node's thread. The other two deliver frames from other threads, through a
-//! queue.
+//! `Network` owns one [`Carrier`]. TCP is polled on the node's thread. The other two deliver frames
+//! from other threads, through a queue. All three run the handshake of `node-io`, whose state is in
+//! `Peers`: it checks each peer's cluster and id, and detects a node that was rolled back.
 
 use std::boxed::Box;
 use std::format;
@@ -24,17 +25,20 @@ use crate::data::{Data, PROGRAM};
 /// A running transport of any kind.
 pub(super) struct Carrier {
     kind: Kind,
-    /// The state of the handshakes, unless the node is unplugged.
+    /// The state of the handshakes, unless the node has no transport.
     pub(super) peers: Option<Peers>,
-    /// Within this time every running member that knows this node's address dials it.
+    /// The time within which every running member that knows this node's address dials it.
     pub(super) dial_time_max: Duration,
 }
 
 enum Kind {
+    /// The sockets, and the handler that they call while they are polled.
     Tcp(Box<tcp::Reactor>, Reception),
+    /// The transport, and the queue into which its thread puts the frames.
     Udp(udp::Transport, Arc<Queue>),
+    /// The application's transport.
     Custom(Box<Custom>),
-    /// The queue only ends the waits.
+    /// No transport. The queue never has frames, and only lets the waker end a wait.
     Unplugged(Arc<Queue>),
 }
 
@@ -43,13 +47,15 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     let mut settings = Settings::new(&setup.announce);
     if let Protocol::Custom(transport) = &setup.protocol {
         Custom::check(&**transport, &setup.announce)?;
-        // A handshake carries no blanks, so such an address goes without the checks that need it.
-        let is_blank = |character: char| character.is_whitespace() || character.is_control();
-        if setup.announce.contains(is_blank) {
+        // A handshake cannot carry whitespace or control characters. Such an address is left out,
+        // and the checks that compare addresses are skipped.
+        let is_forbidden = |character: char| character.is_whitespace() || character.is_control();
+        if setup.announce.contains(is_forbidden) {
             settings.announce.clear();
         }
         settings.probes_over_tcp = false;
-        // Its methods are not used. It only lets in nodes without a handshake, until all have one.
+        // Setting `legacy` admits nodes of earlier releases, which have no handshake on a custom
+        // transport, until all members are upgraded. Its methods are never called here.
         settings.legacy = Some(Arc::new(legacy::Released));
     } else if !is_address(&setup.announce) {
         let why = format!("the address {:?} is not host:port", setup.announce);
@@ -59,7 +65,8 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     settings.security = setup.security.clone();
     settings.timeout = setup.timeout;
     settings.frame_bytes_max = setup.frame_bytes_max;
-    // The handshake of commit a278bbd8 knows neither TLS nor cluster names.
+    // The handshake of the release at commit a278bbd8 knows neither TLS nor cluster names, so it is
+    // accepted only where neither is used.
     let is_plain = matches!(setup.security, Security::Loopback | Security::Insecure);
     if is_plain && data.identity.program == PROGRAM {
         settings.legacy = Some(Arc::new(legacy::Released));
@@ -82,6 +89,7 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
 }
 
 impl Carrier {
+    /// Starts the transport that `setup` selects, and binds its socket if it has one.
     pub(super) fn open(
         mut setup: Setup,
         data: &Data,
@@ -97,7 +105,7 @@ impl Carrier {
         }
 
         let peers = open_peers(&setup, data)?;
-        // Twice the pause between two dials.
+        // Allow for twice the longest pause between two dials.
         let mut dial_time_max = peers.settings().redial_time_max() * 2;
         let protocol = std::mem::replace(&mut setup.protocol, Protocol::Unplugged);
         if let Protocol::Custom(transport) = protocol {
@@ -149,6 +157,7 @@ impl Carrier {
         matches!(self.kind, Kind::Tcp(..) | Kind::Udp(..))
     }
 
+    /// Returns a function that ends the current or the next `wait`, from any thread.
     pub(super) fn waker(&self) -> Arc<dyn Fn() + Send + Sync> {
         let queue = match &self.kind {
             Kind::Tcp(reactor, _) => {
@@ -169,6 +178,7 @@ impl Carrier {
         }
     }
 
+    /// Waits for at most `timeout`, and appends the frames that have arrived to `inbound`.
     pub(super) fn wait(&mut self, timeout: Duration, inbound: &mut Inbound) -> Result<()> {
         match &mut self.kind {
             Kind::Tcp(reactor, reception) => {

@@ -1,7 +1,8 @@
 //! A transport that the application provides, and node-io's sessions over it.
 //!
-//! The sessions have the handshake and the pings of the built-in transport, and so its checks. They
-//! run on the node's thread. `wire.rs` has the format of the messages.
+//! A *session* emulates a connection to one peer over messages that may be lost. It has the
+//! handshake and the pings of the built-in transport, and so makes the same checks of the peer's
+//! identity. The sessions run on the node's thread. `wire.rs` has the format of the messages.
 
 mod wire;
 
@@ -24,9 +25,11 @@ use super::{Setup, lock};
 use crate::book::{ADDRESS_BYTES_MAX, Book};
 use wire::{Message, Parts, Remote, Tag, Wire};
 
+/// The length of the tag that precedes each message on the transport.
 pub(crate) const TAG_BYTES: usize = 4;
-/// A transport has to carry this much, so that every message without entries fits.
+/// The shortest frame limit that a transport may have. Every message without entries fits into it.
 pub(crate) const FRAME_BYTES_MIN: usize = 1024;
+/// The pause between two rounds of [`Transport::probe`].
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Carries frames between the nodes of a cluster, in place of the built-in TCP transport.
@@ -37,8 +40,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// The handshake of the built-in transport runs inside these frames. So a second process with a
 /// member's id, an older copy of a directory and a member of a replaced cluster stop, and a wiped
-/// node creates no second cluster. For that, give each process an address without blanks, and route
-/// frames by address. Authentication and encryption are the transport's own business.
+/// node creates no second cluster. For that, give each process an address without whitespace, and
+/// route frames by address. Authentication and encryption are up to the transport.
 pub trait Transport: Send + 'static {
     /// Begins to receive. Pass each frame that arrives to `inbox`, from any thread.
     ///
@@ -48,13 +51,14 @@ pub trait Transport: Send + 'static {
     fn start(&mut self, inbox: Inbox) -> io::Result<()>;
 
     /// Sends, queues or drops a frame. `address` is the text that the node `to` has announced or
-    /// was listed with, if one is known. It means nothing to the cluster, and has at most 255
+    /// was listed with, if one is known. The cluster does not interpret it, and it has at most 255
     /// bytes. Prefer it to `to`, because two processes may claim one id.
     fn send(&mut self, to: NodeId, address: Option<&str>, frame: &[u8]);
 
     /// Sends a frame to whichever node is at an address. A restored or recovered cluster does that
-    /// to find its predecessor and its rivals. By default the frame is dropped: `replacing` then
-    /// has no effect, and two recoveries of one cluster both go on.
+    /// to find its predecessor, and other recoveries of that predecessor. By default the frame is
+    /// dropped: `replacing` then has no effect, and two recoveries of one cluster both keep
+    /// running.
     fn probe(&mut self, address: &str, frame: &[u8]) {
         let _ = (address, frame);
     }
@@ -83,9 +87,12 @@ pub struct Inbox(Arc<Shared>);
 
 /// The state that the node shares with all clones of its [`Inbox`].
 struct Shared {
+    /// Identifies the messages of a cluster with this name.
     tag: Tag,
+    /// The longest frame, without its tag.
     frame_bytes_max: usize,
     queue: Arc<Queue>,
+    /// The rate-limited log of dropped frames.
     complaints: Complaints,
 }
 
@@ -144,10 +151,12 @@ impl defmt::Format for Inbox {
 pub(super) struct Custom {
     sessions: Sessions<Wire>,
     shared: Arc<Shared>,
+    /// The session messages of which some parts are still missing.
     parts: Parts,
+    /// Set if a handshake shows that a running cluster remembers this node.
     running_cluster: RunningCluster,
-    /// This node's address, as its handshakes have it.
-    greeted_as: String,
+    /// This node's address in its handshakes. It is empty if they cannot carry the address.
+    handshake_address: String,
     next_probe: Instant,
 }
 
@@ -167,6 +176,7 @@ impl Custom {
         Err(Error::new(ErrorKind::InvalidInput, why))
     }
 
+    /// Gives the transport its inbox, and creates the sessions over it.
     pub(super) fn start(
         mut transport: Box<dyn Transport>,
         setup: &Setup,
@@ -190,7 +200,7 @@ impl Custom {
             shared,
             parts: Parts::default(),
             running_cluster,
-            greeted_as: peers.settings().announce.clone(),
+            handshake_address: peers.settings().announce.clone(),
             next_probe: Instant::now(),
         })
     }
@@ -220,6 +230,7 @@ impl Custom {
         let due = self.sessions.poll_timeout().unwrap_or(self.next_probe);
         let timeout = timeout.min(due.saturating_duration_since(now));
 
+        // The queue delivers raw messages. Keep only the frames among them, without their tags.
         let first = inbound.len();
         self.shared.queue.wait(timeout, inbound)?;
         let now = Instant::now();
@@ -232,6 +243,7 @@ impl Custom {
         Ok(())
     }
 
+    /// Runs the timers of the sessions, dials the nodes that are due, and sends the probes.
     fn handle_timeout(&mut self, now: Instant) {
         for node in self.sessions.handle_timeout(now) {
             let address = lock(&self.sessions.port.book).next_address(node);
@@ -244,7 +256,8 @@ impl Custom {
         }
     }
 
-    /// Handles one input of the transport. Returns whether it is a frame for the node.
+    /// Handles one input of the transport, and updates `down`, the peers whose processes seem to
+    /// have ended. Returns whether the input is a frame for the node.
     fn handle_input(
         &mut self,
         now: Instant,
@@ -271,7 +284,7 @@ impl Custom {
                     down.retain(|node| *node != from);
                 }
             }
-            // The inbox queues only one input that is no message: the report of `peer_down`.
+            // The inbox drops damaged messages, so this is the empty report of `peer_down`.
             None => {
                 sessions.handle_peer_down(from);
                 if !down.contains(&from) {
@@ -282,7 +295,8 @@ impl Custom {
         false
     }
 
-    /// Returns whether the message was a hello that has passed the checks of the handshake.
+    /// Passes a complete message to its session. Returns whether it was a hello that has passed the
+    /// checks of the handshake.
     fn handle_session_message(&mut self, now: Instant, from: NodeId, message: &[u8]) -> bool {
         let Some((header, address, bytes)) = wire::split(message) else {
             return false;
@@ -297,6 +311,7 @@ impl Custom {
             return false;
         };
 
+        // A peer has begun a handshake. Accept it if the transport and the peer agree on its id.
         if peer.node() != from {
             let why = format!("the transport names it node {from}; correct that id");
             sessions.answer(now, number, Err(why));
@@ -305,7 +320,7 @@ impl Custom {
         if let Some(address) = address {
             lock(&book).note(from, address.into());
         }
-        bootstrap::note_hello(&self.running_cluster, &self.greeted_as, &peer);
+        bootstrap::note_hello(&self.running_cluster, &self.handshake_address, &peer);
         sessions.redirect(from, &remote);
         sessions.answer(now, number, Ok(()));
         true

@@ -1,4 +1,8 @@
 //! Frames that have arrived and wait for the node.
+//!
+//! The node's thread passes an [`Inbound`] to each wait for the network, and then reads the frames
+//! from it. TCP fills it directly. UDP and custom transports receive on other threads, and go
+//! through a [`Queue`].
 
 use std::io::{Error, Result};
 use std::ops::Range;
@@ -20,10 +24,12 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 /// Frames that have arrived, in one reused buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Inbound {
+    /// The bytes of all frames, one after the other.
     bytes: Vec<u8>,
     /// The sender of each frame, and its range in `bytes`.
     frames: Vec<(NodeId, Range<usize>)>,
-    /// The peers with which a long transfer has made progress, without duplicates.
+    /// The peers with which a long transfer has made progress, and in which direction, without
+    /// duplicates. That shows that a peer is alive while its heartbeats are held up.
     pub(crate) contacts: Vec<(NodeId, Contact)>,
     /// The peers whose processes seem to have ended, and that have not connected since.
     pub(crate) down: Vec<NodeId>,
@@ -96,9 +102,11 @@ impl Inbound {
 pub(super) struct Queue {
     state: Mutex<State>,
     changed: Condvar,
+    /// The rate-limited log of dropped frames.
     complaints: Complaints,
 }
 
+/// The part of a [`Queue`] that its mutex guards.
 #[derive(Debug, Default)]
 struct State {
     inbound: Inbound,
@@ -127,10 +135,12 @@ impl Queue {
         }
     }
 
+    /// Makes the current or the next `wait` return.
     pub(super) fn wake(&self) {
         self.change(|state| state.is_woken = true);
     }
 
+    /// Drops the queued frames and all later ones, and makes `wait` fail.
     pub(super) fn close(&self) {
         self.change(|state| {
             state.is_closed = true;

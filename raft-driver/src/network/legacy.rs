@@ -1,4 +1,5 @@
-//! The handshake of commit a278bbd8 over TCP, for a rolling upgrade.
+//! The TCP handshake of an earlier release (commit a278bbd8), for a rolling upgrade. The transport
+//! of `node-io` accepts it until all members have used the current handshake.
 //!
 //! The dialer sends its id (8 bytes, little endian) and its address (a length of 4 bytes, and the
 //! text). There is no answer. Over UDP that release has no handshake.
@@ -24,6 +25,7 @@ impl Legacy for Released {
     }
 
     fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting> {
+        // The fixed part is the id, and the four bytes of the address's length.
         let Some((&[node @ .., a, b, c, d], rest)) = bytes.split_first_chunk::<12>() else {
             return Parsed::Incomplete;
         };
@@ -36,9 +38,11 @@ impl Legacy for Released {
             None => Parsed::Incomplete,
             Some(Ok(address)) if is_address(address) => {
                 let node = NodeId::new(u64::from_le_bytes(node));
+                // This handshake names no cluster, and no incarnation.
                 let mut hello = Greeting::new(PROGRAM, None, node, 0);
                 hello.address = address.into();
-                Parsed::Done(hello, bytes.len() - rest.len() + len)
+                let consumed = bytes.len() - rest.len() + len;
+                Parsed::Done(hello, consumed)
             }
             Some(_) => Parsed::Invalid,
         }

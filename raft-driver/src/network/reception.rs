@@ -1,4 +1,8 @@
 //! The callbacks through which the transports of `node-io` query the node and deliver frames.
+//!
+//! `carrier.rs` gives a [`Reception`] to the TCP or UDP transport. It tells the transport where to
+//! dial, learns addresses from handshakes, and collects frames for the node. Over TCP it runs on
+//! the node's thread, and over UDP on the transport's.
 
 use std::net::SocketAddr;
 use std::string::{String, ToString as _};
@@ -18,6 +22,7 @@ pub(super) struct Reception {
     pub(super) book: Arc<Mutex<Book>>,
     /// This node's address.
     pub(super) announce: String,
+    /// Set if a handshake shows that a running cluster remembers this node.
     pub(super) running_cluster: RunningCluster,
     /// Where frames go over UDP, whose transport has a thread.
     pub(super) queue: Option<Arc<Queue>>,
@@ -31,6 +36,7 @@ impl Handler for Reception {
     }
 
     fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String> {
+        // The peer is running, so withdraw any report that it is down.
         self.inbound.down.retain(|node| *node != peer.node());
 
         let address = match self.queue {
@@ -48,8 +54,9 @@ impl Handler for Reception {
         let is_wildcard = address
             .parse()
             .is_ok_and(|socket: SocketAddr| socket.ip().is_unspecified());
+        let may_override = !is_wildcard && !peer.is_legacy();
         let mut book = lock(&self.book);
-        if !(is_wildcard || peer.is_legacy()) || !book.contradicts(peer.node(), &address) {
+        if may_override || !book.contradicts(peer.node(), &address) {
             book.note(peer.node(), address);
         }
 

@@ -1,8 +1,9 @@
 //! Decides which nodes the transport treats as members.
 //!
-//! The transport dials them. Once all of them have used the current handshake, it turns off the
-//! legacy one for good, but only if this node is among them. So this node is left out until its
-//! configuration can be trusted to name every node that may still need the legacy handshake.
+//! `Network` passes this list to the transport, which dials the members. Once all of them have used
+//! the current handshake, the transport turns off the legacy handshake of earlier releases for
+//! good, but only if this node is in the list. So this node is left out until its configuration can
+//! be trusted to name every node that may still need the legacy handshake.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::vec::Vec;
@@ -16,8 +17,11 @@ use crate::server::Machine;
 /// with an empty directory just before it adds the new one.
 const GRACE_TIME: Duration = Duration::from_secs(10);
 
+/// The current and the recently removed members.
 pub(super) struct Roster {
+    /// This node's id.
     id: NodeId,
+    /// The nodes in the settings. They count as members while the configuration may lack some.
     seeds: Vec<NodeId>,
     /// Until when each node counts as a member.
     members: BTreeMap<NodeId, Instant>,
@@ -31,6 +35,7 @@ impl Roster {
 
     /// Returns the members. This node is among them only if the list is complete.
     pub(super) fn update(&mut self, now: Instant, raft: Option<&Machine>) -> BTreeSet<NodeId> {
+        // Renew the members of the configuration and the leader, and let all others expire.
         let configured = || raft.into_iter().flat_map(Machine::members);
         let leader = raft.and_then(Machine::leader);
         let named = configured().map(|seat| seat.identity.node).chain(leader);

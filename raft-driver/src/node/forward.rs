@@ -1,5 +1,8 @@
 //! Client commands: proposed locally on the leader, or forwarded to it by a follower.
 //!
+//! A *client* is the application's value for one command or read. It waits in `clients.rs` until
+//! the node hands it back with an outcome.
+//!
 //! The network can duplicate and delay messages, but a command must not take effect twice. So a
 //! forwarded command carries a sequence number and the term of the leader that it is for (no node
 //! becomes leader twice in one term). The leader remembers the last [`SPAN`] numbers of each
@@ -25,7 +28,8 @@ use crate::{Disk, Outcome, Output, Place, State, Why};
 
 /// The index reported for a command that is too old for the leader to remember.
 const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
-/// A lower bound for timeouts, since a group without leader stickiness also needs time to answer.
+/// The timeouts here derive from the *stickiness* period, for which a voter refuses to vote after
+/// it has heard a leader. This is its lower bound, since a group without one also needs time.
 const STICKINESS_MIN: Duration = Duration::from_millis(200);
 
 /// Whether commands that a follower forwards to its leader name the group. Without that, a node of
@@ -58,8 +62,9 @@ pub(super) struct Forward<const N: usize> {
     /// The term in which the fields below are valid.
     term: Term,
     /// When to retransmit unanswered commands.
-    repeat: Option<Instant>,
-    /// This node has woken a quiescent group, and no leader has answered since.
+    retransmit_at: Option<Instant>,
+    /// This node has woken a quiescent group, which sends no heartbeats, and no leader has answered
+    /// since.
     is_waking: bool,
     /// On the leader: the recent commands of each member, for deduplication.
     senders: Senders<N>,
@@ -72,19 +77,19 @@ impl<const N: usize> Forward<N> {
             mode: Forwarding::Compatible,
             next: Number { start, count: 0 },
             term: Term::ZERO,
-            repeat: None,
+            retransmit_at: None,
             is_waking: false,
             senders: Senders::new(),
         }
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
-        self.repeat
+        self.retransmit_at
     }
 
     /// Whether the next command to apply may be one that this node has forwarded, and whose index
-    /// the leader has not reported yet. Applying it now would lose its result, so it waits until
-    /// the leader answers again, the term ends, or the client times out.
+    /// the leader has not reported yet. Applying it now would lose its result, so applying
+    /// pauses until the leader answers, the term ends, or the client times out.
     #[inline]
     pub(super) fn awaits_index<C, W>(
         &self,
@@ -95,7 +100,7 @@ impl<const N: usize> Forward<N> {
         C: AsRef<[u8]>,
         W: AsMut<[Place<C>]>,
     {
-        if self.repeat.is_none() || self.term != raft.term() {
+        if self.retransmit_at.is_none() || self.term != raft.term() {
             return false;
         }
 
@@ -107,12 +112,14 @@ impl<const N: usize> Forward<N> {
                 break;
             };
             if entry.kind == EntryKind::Command {
+                // The entry may be one of the last `SPAN` forwarded commands, unless a client
+                // already waits for it by its index.
                 let mut recent_counts = (1..)
                     .take(SPAN)
                     .map(|back| self.next.count.wrapping_sub(back));
                 return entry.id.term == self.term
                     && !clients.is_awaited(entry.id)
-                    && recent_counts.any(|count| clients.may_have_sent(count, &entry));
+                    && recent_counts.any(|count| clients.may_have_forwarded(count, &entry));
             }
         }
         false
@@ -120,7 +127,7 @@ impl<const N: usize> Forward<N> {
 
     /// After a clock correction, restarts the timers from `now`.
     pub(super) fn restart_waits(&mut self, now: Instant) {
-        self.repeat = self.repeat.map(|_| now);
+        self.retransmit_at = self.retransmit_at.map(|_| now);
         self.senders.restart_waits(now);
     }
 }
@@ -155,6 +162,7 @@ where
         }
         let why = match raft.propose(client.as_ref()) {
             Ok(id) => {
+                // A client that loses its slot can no longer learn its outcome.
                 let displaced = match slot {
                     Some(slot) => slot.put(id, now, client),
                     None => Some(client),
@@ -179,9 +187,9 @@ where
         answer(client, Outcome::Not(why), out);
     }
 
-    /// A quiescent group does not notice that its leader is gone, so a follower with a command
-    /// wakes it. A node that cannot campaign depends on a message that may be lost, and tries again
-    /// with each command.
+    /// On a follower with a command: wakes a quiescent group, which would not notice that its
+    /// leader is gone. A node that cannot campaign depends on a message that may be lost, so it
+    /// tries again with each command.
     fn wake(&mut self, now: Instant, out: &mut Out<'_, S, C>) {
         if !crate::QUIESCENCE || self.raft().is_none_or(P::is_leader) {
             return;
@@ -209,14 +217,14 @@ where
         (group.filter(|_| is_named), self.forward.term)
     }
 
-    /// How long to wait for the leader's answer before retransmitting.
+    /// How long to wait for the leader's answer before retransmitting: a quarter of the stickiness.
     #[inline(never)]
     pub(super) fn retry_interval(&self) -> Duration {
         let stickiness = self.raft().map_or(STICKINESS_MIN, P::stickiness);
         Duration::from_micros(stickiness.max(STICKINESS_MIN).as_micros() / 4)
     }
 
-    /// The client timeout. It is longer than an election plus a round trip.
+    /// The client timeout: four stickiness periods, which outlast an election plus a round trip.
     pub(super) fn client_timeout(&self) -> Duration {
         Duration::from_micros(self.retry_interval().as_micros().saturating_mul(16))
     }
@@ -257,16 +265,17 @@ where
         // Every command that may be retransmitted must stay within the leader's deduplication
         // window.
         let oldest = number.count.wrapping_sub(SPAN as u32);
-        if !self.clients.can_send(number.count) || self.clients.is_sent(oldest) {
+        if !self.clients.can_forward(number.count) || self.clients.is_forwarded(oldest) {
             return answer(client, Outcome::Not(Why::Busy), out);
         }
 
         self.forward.next.count = number.count.wrapping_add(1);
-        let repeat = now.saturating_add(self.retry_interval());
-        self.forward.repeat.get_or_insert(repeat);
+        let deadline = now.saturating_add(self.retry_interval());
+        self.forward.retransmit_at.get_or_insert(deadline);
         send_command::<S, C, F>(to, addressee, number, client.as_ref(), out);
         let commit = self.raft().map_or(LogIndex::ZERO, P::commit);
-        self.clients.put_sent(number.count, commit, now, client);
+        self.clients
+            .put_forwarded(number.count, commit, now, client);
     }
 
     /// If the term has changed, resets forwarding and ends the commands in flight as unknown.
@@ -274,11 +283,11 @@ where
         let term = self.raft().map_or(Term::ZERO, P::term);
         if term != self.forward.term {
             self.forward.term = term;
-            self.forward.repeat = None;
+            self.forward.retransmit_at = None;
             self.forward.is_waking = false;
             self.forward.senders.clear();
             let forget = |client| answer(client, Outcome::Unknown, out);
-            self.clients.forget_sent(forget);
+            self.clients.drain_forwarded(forget);
         }
     }
 
@@ -286,7 +295,7 @@ where
     pub(super) fn retransmit(&mut self, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
         let now = self.latest.now();
-        if self.forward.repeat.is_none_or(|at| now < at) {
+        if self.forward.retransmit_at.is_none_or(|at| now < at) {
             return;
         }
 
@@ -294,7 +303,7 @@ where
         let addressee = self.addressee();
         let start = self.forward.next.start;
         let mut is_waiting = false;
-        self.clients.each_sent(|count, client| {
+        self.clients.each_forwarded(|count, client| {
             is_waiting = true;
             if let Some(to) = leader {
                 let number = Number { start, count };
@@ -302,7 +311,7 @@ where
             }
         });
         let next = now.saturating_add(self.retry_interval());
-        self.forward.repeat = is_waiting.then_some(next);
+        self.forward.retransmit_at = is_waiting.then_some(next);
     }
 
     /// On the leader: proposes a forwarded command unless it is a duplicate, and answers with its
@@ -347,17 +356,17 @@ where
                 // client was told that its command did not.
                 let id = proposed.and_then(Result::ok);
                 match id {
-                    Some(id) => history.note_taken(number.count, id.index),
+                    Some(id) => history.note_proposed(number.count, id.index),
                     None => history.set_state(number.count, REFUSED),
                 }
                 id.map_or(LogIndex::ZERO, |id| id.index)
             }
             Arrival::Refused => LogIndex::ZERO,
-            Arrival::Taken(low) => {
+            Arrival::Proposed(low_bits) => {
                 // Restore the high bits of the index from the end of the log.
                 let last = raft.last().index.value();
-                let back = low_half(last).wrapping_sub(low);
-                LogIndex::new(last.saturating_sub(back.into()))
+                let distance = low_half(last).wrapping_sub(low_bits);
+                LogIndex::new(last.saturating_sub(distance.into()))
             }
             Arrival::Late => FORGOTTEN,
             // The member may have restarted twice within the duplicate window. It retries until the
@@ -381,7 +390,7 @@ where
             return;
         }
         self.forward.is_waking = false;
-        let Some((since, client)) = self.clients.take_sent(number.count) else {
+        let Some((since, client)) = self.clients.take_forwarded(number.count) else {
             return;
         };
         let delivered = self.raft().map_or(LogIndex::ZERO, P::delivered);
@@ -405,6 +414,7 @@ where
     /// gets the client back exactly once.
     pub fn read(&mut self, now: Instant, client: C, out: &mut Out<'_, S, C>) {
         self.observe(now);
+        // This is the client, if its read cannot start.
         let refused = match &mut self.machine {
             Machine::Member(raft) if self.clients.can_read() => match raft.read(now) {
                 Ok(ticket) => self.clients.put_reader(ticket, self.latest.now(), client),

@@ -46,7 +46,8 @@ impl<const F: usize> Buffer<F> {
     }
 }
 
-/// The state in a received snapshot, from its check until it replaces the node's state.
+/// The state in a received snapshot, from its check until it replaces the node's state. It is
+/// cached together with the snapshot's descriptor.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Loaded<S>(
     #[cfg(feature = "std")] Option<(Snapshot, Box<S>)>,
@@ -59,9 +60,9 @@ impl<S: State> Loaded<S> {
     pub(super) fn check<D: Disk<S>>(
         &mut self,
         disk: &mut D,
-        name: &Snapshot,
+        descriptor: &Snapshot,
     ) -> Result<bool, D::Error> {
-        self.0 = load(disk, name)?.map(|state| (*name, Box::new(state)));
+        self.0 = load(disk, descriptor)?.map(|state| (*descriptor, Box::new(state)));
         Ok(self.0.is_some())
     }
 
@@ -69,31 +70,33 @@ impl<S: State> Loaded<S> {
     pub(super) fn take<D: Disk<S>>(
         &mut self,
         disk: &mut D,
-        name: &Snapshot,
+        descriptor: &Snapshot,
     ) -> Result<Option<S>, D::Error> {
-        match self.0.take().filter(|(loaded, _)| loaded == name) {
+        match self.0.take().filter(|(cached, _)| cached == descriptor) {
             Some((_, state)) => Ok(Some(*state)),
-            None => load(disk, name),
+            None => load(disk, descriptor),
         }
     }
 }
 
 #[cfg(not(feature = "std"))]
 impl<S: State> Loaded<S> {
+    /// Returns whether the snapshot can be loaded. The loaded state is dropped.
     pub(super) fn check<D: Disk<S>>(
         &self,
         disk: &mut D,
-        name: &Snapshot,
+        descriptor: &Snapshot,
     ) -> Result<bool, D::Error> {
-        super::snapshot::is_loadable(disk, name)
+        super::snapshot::is_loadable(disk, descriptor)
     }
 
+    /// Loads the snapshot again. Returns `None` if it is missing or damaged.
     #[inline(always)]
     pub(super) fn take<D: Disk<S>>(
         &self,
         disk: &mut D,
-        name: &Snapshot,
+        descriptor: &Snapshot,
     ) -> Result<Option<S>, D::Error> {
-        load(disk, name)
+        load(disk, descriptor)
     }
 }

@@ -1,5 +1,10 @@
 //! The node's interface for the async runner, which reads storage itself, constructs the node in
 //! place, and takes frames one at a time.
+//!
+//! The runner is the driver for microcontrollers (*boards*). It replays the journal asynchronously,
+//! builds the node with `uninit_in` and `resume_in` to save stack, and then calls
+//! `serve_without_frames` and `transmit_one` in each turn. A *quiescent* (`quiet`) group is idle,
+//! and sends no heartbeats.
 
 use clocks::{Instant, Latest};
 use quorum::NodeId;
@@ -23,6 +28,9 @@ where
     /// Starts an uninitialised node from the replayed records, or from the seeds if there were
     /// none. The node must already hold the state of the records' snapshot. The first write of a
     /// restarted node is a full record.
+    ///
+    /// `founders` are the initial members that the records hold, if the bootstrap was unfinished.
+    /// `is_blank` says that there were no records, and `seed` is entropy.
     #[inline(never)]
     pub(crate) fn resume_in(
         &mut self,
@@ -66,13 +74,13 @@ where
     /// Like [`serve`](Node::serve), but it sends no Raft frame, and `load` builds the state from a
     /// received snapshot. The runner takes the frames with `transmit_one`.
     #[inline(never)]
-    pub(crate) fn serve_silently(
+    pub(crate) fn serve_without_frames(
         &mut self,
         now: Instant,
         load: impl Copy + Fn(&mut D, &Snapshot) -> Option<S>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let load = |_: &mut Loaded<S>, disk: &mut D, name: &Snapshot| Ok(load(disk, name));
+        let load = |_: &mut Loaded<S>, disk: &mut D, snapshot: &Snapshot| Ok(load(disk, snapshot));
         self.serve_with(now, Ready::Only(&[]), load, out)
     }
 
@@ -81,7 +89,7 @@ where
         self.admission.deadline(self.raft()).is_some()
     }
 
-    /// Lets a blank node ask this leader for admission.
+    /// Lets a node with empty storage ask this leader for admission, in addition to its seeds.
     pub(crate) fn note_leader(&mut self, leader: NodeId) {
         self.admission.note_leader(leader);
     }
@@ -107,8 +115,8 @@ where
     /// Wakes a lagging member, which then wakes the leader. Waking the whole group instead would
     /// cost every board energy for as long as one board is dead.
     ///
-    /// The message is an admission request without a stamp. That wakes nodes of commit 14c6d6c0
-    /// too, and changes nothing else.
+    /// The message is an admission request without a stamp (the leader's nonce). Such a request
+    /// admits no node, and also wakes nodes of the release at commit 14c6d6c0.
     pub(crate) fn remind(&self, member: NodeId, out: &mut Out<'_, S, C>) {
         if let Some(raft) = self.raft() {
             send::<S, C>(member, newcomer(raft, 0), out);

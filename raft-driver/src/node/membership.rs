@@ -1,4 +1,8 @@
 //! Connects admission to the node: its messages leave as outputs, and the leader admits newcomers.
+//!
+//! Admission (`admission.rs`) is the exchange by which a node finds or bootstraps (*founds*) its
+//! group, and asks to be added. A *newcomer* is a node that asks. `Node::handle` passes the
+//! admission messages here, and `Node::serve` drives the timers.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -38,8 +42,8 @@ where
             && raft.is_quiet()
             && group == raft.group()
         {
-            // A quiescent group does not notice that its leader is gone, and would send the
-            // newcomer to a dead node.
+            // A quiescent group sends no heartbeats, so it does not notice that its leader is gone,
+            // and would send the newcomer to a dead node.
             raft.wake(now)?;
         }
 
@@ -53,9 +57,11 @@ where
             let caught_up = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
             // A refused change is retried, because the joining node repeats its request.
             let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), caught_up);
+            // The log window has no room for the change, so ask for a compaction.
             if matches!(result, Err(ChangeError::Refused(ReconfigureError::Full))) {
                 self.snapshots.note_lack_of_room();
             }
+            // The runner reports refusals to the application.
             #[cfg(feature = "runner")]
             self.admitted.replace((newcomer.node, result));
         }

@@ -3,7 +3,8 @@
 //! A command's sequence number has two parts: a *start*, which identifies one run of the sender
 //! between two restarts, and a count. For each member, the leader remembers the results of the last
 //! `SPAN` counts of the latest start. It never proposes a command that could be a duplicate of one
-//! that it has forgotten.
+//! that it has forgotten. `forward.rs` has the rest of the forwarding, and calls this module for
+//! each command that arrives.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -16,7 +17,7 @@ use crate::message::Number;
 /// The most forwarded commands that one member can have in flight.
 pub(super) const SPAN: usize = 16;
 /// The longest message delay that is tolerated, unless the command timeout is longer.
-const LATE: Duration = Duration::from_secs(10);
+const DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The members that have forwarded commands in this term.
 ///
@@ -25,13 +26,14 @@ const LATE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub(super) struct Senders<const N: usize> {
     histories: Vec<History, N>,
-    /// A bit set of recently evicted ids, modulo 32, and the time of the last eviction.
+    /// A bit set of recently evicted ids, modulo 32.
     evicted: u32,
+    /// The time of the last eviction.
     evicted_at: Instant,
 }
 
 /// The bit of a node in `Senders::evicted`.
-const fn bit(id: NodeId) -> u32 {
+const fn eviction_bit(id: NodeId) -> u32 {
     1 << (id.value() % 32)
 }
 
@@ -76,11 +78,16 @@ impl<const N: usize> Senders<N> {
         }
 
         // An eviction can be forgotten once the last retransmission can no longer be in flight.
-        let late = LATE.max(timeout);
-        if now >= self.evicted_at.saturating_add(late).saturating_add(timeout) {
+        let delay = DELAY_MAX.max(timeout);
+        if now
+            >= self
+                .evicted_at
+                .saturating_add(delay)
+                .saturating_add(timeout)
+        {
             self.evicted = 0;
         }
-        if self.evicted & bit(from) != 0 {
+        if self.evicted & eviction_bit(from) != 0 {
             return None;
         }
 
@@ -92,7 +99,7 @@ impl<const N: usize> Senders<N> {
             .histories
             .iter_mut()
             .find(|history| !is_member(history.from))?;
-        self.evicted |= bit(slot.from);
+        self.evicted |= eviction_bit(slot.from);
         self.evicted_at = now;
         *slot = new;
         Some(slot)
@@ -107,24 +114,24 @@ pub(super) struct History {
     latest: Number,
     /// The member's previous start, or the current one if there was none. Commands from the
     /// previous start are late.
-    before: u32,
+    previous_start: u32,
     /// When the first command of the latest start arrived.
     since: Instant,
     /// The low 32 bits of the log index of the member's last proposed command.
-    last: u32,
-    /// The state of each recent command: [`ABSENT`], [`REFUSED`], or the distance of its index from
-    /// `last` plus [`TAKEN`]. Indexed by the command's count modulo `SPAN`.
-    places: [u16; SPAN],
+    last_index: u32,
+    /// The state of each recent command: [`ABSENT`], [`REFUSED`], or [`PROPOSED`] plus the distance
+    /// of its index from `last_index`. Indexed by the command's count modulo `SPAN`.
+    states: [u16; SPAN],
 }
 
 /// The command has not arrived.
 const ABSENT: u16 = 0;
 /// The command arrived, and was not proposed.
 pub(super) const REFUSED: u16 = 1;
-/// The command was proposed at `last`. Greater values mean earlier indexes.
-const TAKEN: u16 = 2;
-/// The distance from `last` does not fit into 16 bits.
-const FAR: u16 = u16::MAX;
+/// The command was proposed at `last_index`. Greater values mean earlier indexes.
+const PROPOSED: u16 = 2;
+/// The distance from `last_index` does not fit into 16 bits.
+const TOO_FAR: u16 = u16::MAX;
 
 /// What the leader knows of a forwarded command that has just arrived.
 pub(super) enum Arrival {
@@ -133,7 +140,7 @@ pub(super) enum Arrival {
     /// Already refused.
     Refused,
     /// Already proposed, with these low 32 bits of its index.
-    Taken(u32),
+    Proposed(u32),
     /// Too old: its result is forgotten.
     Late,
     /// The command may come from a start that precedes the two that are remembered.
@@ -145,10 +152,10 @@ impl History {
         History {
             from,
             latest,
-            before: latest.start,
+            previous_start: latest.start,
             since,
-            last: 0,
-            places: [ABSENT; SPAN],
+            last_index: 0,
+            states: [ABSENT; SPAN],
         }
     }
 
@@ -159,18 +166,20 @@ impl History {
     )]
     pub(super) fn classify(&mut self, now: Instant, timeout: Duration, number: Number) -> Arrival {
         if number.start != self.latest.start {
-            if number.start == self.before {
+            if number.start == self.previous_start {
                 return Arrival::Late;
             }
 
             // Starts are not ordered, so an unknown one may be newer or older. If the member has
             // restarted recently, messages from its older starts may still be in flight.
-            let before = self.latest.start;
-            if self.before != before && now < self.since.saturating_add(LATE.max(timeout)) {
+            let current_start = self.latest.start;
+            if self.previous_start != current_start
+                && now < self.since.saturating_add(DELAY_MAX.max(timeout))
+            {
                 return Arrival::Doubtful;
             }
             *self = History::new(self.from, number, now);
-            self.before = before;
+            self.previous_start = current_start;
         }
 
         // Counts wrap around, so a count is newer if it is ahead by less than half their range.
@@ -186,29 +195,32 @@ impl History {
         if self.latest.count.wrapping_sub(number.count) >= SPAN as u32 {
             return Arrival::Late;
         }
-        match self.places.get(number.count as usize % SPAN) {
+        match self.states.get(number.count as usize % SPAN) {
             Some(&ABSENT) => Arrival::First,
             Some(&REFUSED) => Arrival::Refused,
-            Some(&FAR) | None => Arrival::Late,
-            Some(back) => Arrival::Taken(self.last.wrapping_sub((back - TAKEN).into())),
+            Some(&TOO_FAR) | None => Arrival::Late,
+            Some(state) => {
+                Arrival::Proposed(self.last_index.wrapping_sub((state - PROPOSED).into()))
+            }
         }
     }
 
+    /// Sets the entry of `states` for the command with this count.
     pub(super) fn set_state(&mut self, count: u32, state: u16) {
-        if let Some(place) = self.places.get_mut(count as usize % SPAN) {
-            *place = state;
+        if let Some(slot) = self.states.get_mut(count as usize % SPAN) {
+            *slot = state;
         }
     }
 
     /// Records that this command was appended at `index`, after all others of this member.
-    pub(super) fn note_taken(&mut self, count: u32, index: LogIndex) {
+    pub(super) fn note_proposed(&mut self, count: u32, index: LogIndex) {
         let index = low_half(index.value());
-        let ahead = u16::try_from(index.wrapping_sub(self.last)).unwrap_or(FAR);
-        // `last` moves forward, so all distances from it grow. They saturate at `FAR`.
-        let taken = self.places.iter_mut().filter(|place| **place >= TAKEN);
-        taken.for_each(|place| *place = place.saturating_add(ahead));
-        self.last = index;
-        self.set_state(count, TAKEN);
+        let ahead = u16::try_from(index.wrapping_sub(self.last_index)).unwrap_or(TOO_FAR);
+        // `last_index` moves forward, so all distances from it grow. They saturate at `TOO_FAR`.
+        let proposed = self.states.iter_mut().filter(|slot| **slot >= PROPOSED);
+        proposed.for_each(|slot| *slot = slot.saturating_add(ahead));
+        self.last_index = index;
+        self.set_state(count, PROPOSED);
     }
 }
 
@@ -230,7 +242,7 @@ mod tests {
         };
 
         // There is one slot, so each sender evicts the previous one. The evictions are remembered
-        // for `LATE` plus the timeout: 12 seconds.
+        // for `DELAY_MAX` plus the timeout: 12 seconds.
         assert!(has_slot(1, 100) && has_slot(2, 100) && has_slot(3, 100));
         assert!(!has_slot(1, 111) && !has_slot(2, 111));
         assert!(has_slot(1, 112));

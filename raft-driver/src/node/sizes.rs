@@ -1,5 +1,5 @@
 //! Checks for sizes that cannot work together. Without them the cluster would never form, or a node
-//! would stop when its log window first fills.
+//! would stop when its log window (the part of the log that is in RAM) first fills.
 //!
 //! Only a node with empty storage is checked, so an update never locks a node out of its data.
 
@@ -11,8 +11,8 @@ use raft_core::wire::CHUNK_HEADER_BYTES;
 use crate::Failure;
 use crate::protocol::Start;
 
-/// Checks that a configuration of all seeds fits the table of `N` members, and a snapshot chunk of
-/// `frame_bytes`.
+/// Checks that a configuration of all seeds (the initial members) has at most `N` members, and fits
+/// into a frame of `frame_bytes`, since a snapshot chunk carries the configuration.
 #[inline(always)]
 pub(super) fn check_seeds<E, B, P: Start<B>, const N: usize>(
     seeds: &[NodeId],
@@ -35,8 +35,9 @@ pub(crate) fn check_frames<const N: usize>(
         return Ok(());
     }
 
-    // A member takes a varint id, five bytes of incarnation and one for its role. The members
-    // follow a version, a stickiness of up to four minutes, and their count.
+    // A member takes a varint id (seven bits a byte), five bytes of incarnation and one for its
+    // role. Before the members come a version (1 byte), the stickiness period (4 bytes, which
+    // suffice for four minutes), and the number of members (1 byte).
     let member_bytes = |id: &NodeId| (id.value() | 1).ilog2() as usize / 7 + 1 + 5 + 1;
     let configuration = 1 + 4 + 1 + seeds.iter().map(member_bytes).sum::<usize>();
     // A chunk must also carry at least one byte of the snapshot.
@@ -48,17 +49,19 @@ pub(crate) fn check_frames<const N: usize>(
     }
 }
 
-/// The longest encoding of a configuration with this many members.
+/// The longest encoding of a configuration with this many members: a header of up to 13 bytes, and
+/// for each member up to 10 bytes of id, 5 of incarnation and 1 for its role.
 const fn configuration_bytes_max(members: usize) -> usize {
     13 + 16 * members
 }
 
-/// The longest record: a header, a configuration and all entries of a full window. The window also
-/// holds two configurations, and an index that takes an eighth of its size rounded down to a power
-/// of two.
+/// The length of the longest record: a header, a configuration and all entries of a full window.
 pub(crate) const fn record_bytes_max(window_bytes: usize, members: usize) -> usize {
-    let index = (1 << (window_bytes | 1).ilog2()) / 8;
-    let rest = (window_bytes - index).saturating_sub(configuration_bytes_max(members));
+    // Besides its entries, the window holds two configurations and an index. The index takes an
+    // eighth of the window's size, rounded down to a power of two. The record has no index, and
+    // only one configuration.
+    let index_bytes = (1 << (window_bytes | 1).ilog2()) / 8;
+    let rest = (window_bytes - index_bytes).saturating_sub(configuration_bytes_max(members));
     rest.saturating_add(RECORD_HEADER_BYTES_MAX)
 }
 

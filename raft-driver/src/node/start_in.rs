@@ -1,7 +1,10 @@
 //! Starting a node from its disk, in the caller's memory.
 //!
-//! These are the steps of `Node::start`, and a change to one belongs in both. They share no code,
-//! because even a common function for the replay makes `start` take more flash or stack.
+//! `Node::start` returns the node by value, which can copy it on the stack. A microcontroller may
+//! have no room for that, so `Node::start_in` builds the node where it stays.
+//!
+//! These are the same steps as in `Node::start`, and a change to one belongs in both. They share
+//! no code, because even a common function for the replay makes `start` take more flash or stack.
 
 use clocks::{Instant, Latest};
 use quorum::NodeId;
@@ -165,6 +168,7 @@ where
                         now,
                     )
                 }
+                // Create an uninitialised member, and then join or bootstrap (`Found`) in place.
                 Origin::Found | Origin::Join(_) => {
                     with_memory::<B, P>(&mut slot, |memory| machine.vacate(memory));
                     match (machine.member_mut(), origin) {
@@ -172,6 +176,8 @@ where
                         (raft, _) => raft.map_or(Ok(()), |raft| raft.found_in(config, seed, now)),
                     }
                 }
+                // The disk is empty, and the node may only restart. `Seeds` gets here only without
+                // the feature `admission`.
                 Origin::Before | Origin::Seeds(_) => Err(RestoreError::NoBeginning),
             };
             started.map_err(Failure::Restore)?;

@@ -1,7 +1,8 @@
 //! A protocol as a trait object, so that the server is compiled once for all protocols.
 //!
-//! An [`Engine`] creates a [`Stored`], into which the server replays its journal. That is then
-//! turned into a running [`Hosted`] protocol.
+//! An [`Engine`] is the factory for one protocol. It creates a [`Stored`], into which the server
+//! replays its journal (its write-ahead log). The `Stored` is then turned into a running [`Hosted`]
+//! protocol. The *window* is the part of the log that is in memory.
 
 use std::any::Any;
 use std::boxed::Box;
@@ -15,6 +16,7 @@ use super::{Protocol, Record, Replay, Start};
 
 /// The most members of a server's cluster, learners included.
 pub const CLUSTER_MEMBERS_MAX: usize = 40;
+/// The [`Engine::prefix`] of Raft.
 const RAFT_PREFIX: &str = "cluster";
 
 /// A protocol that a server can run.
@@ -38,14 +40,16 @@ pub struct Engine {
     /// Precedes the cluster's name, so that directories and peers of another protocol are refused.
     pub(crate) prefix: &'static str,
     open: Open,
+    /// Decodes one of the protocol's stored records.
     pub(crate) decode: fn(&[u8]) -> Option<Record<'_>>,
+    /// Whether the protocol supports lease reads.
     pub(crate) has_leases: bool,
     /// The memory that the protocol needs for itself, in addition to the window.
     extra_bytes: usize,
 }
 
 impl Engine {
-    /// The engine of `P`. The prefix has at most seven letters.
+    /// The engine of `P`. The prefix, which precedes the cluster's name, has at most seven letters.
     #[must_use]
     pub fn of<P>(prefix: &'static str) -> Self
     where
@@ -60,8 +64,8 @@ impl Engine {
         }
     }
 
-    /// The engine of the released [`Machine`](crate::Machine), which `Member` and a host expose or
-    /// resize. It holds seven members.
+    /// The engine of [`Machine`](crate::Machine), a Raft node for at most seven members. `Member`
+    /// exposes that type in its API, and a host of many groups runs it too.
     pub(crate) fn small() -> Self {
         Engine::of::<crate::Machine>(RAFT_PREFIX)
     }
@@ -74,9 +78,12 @@ impl Engine {
 
 /// A replayed journal, and the ways to start a node from it. The node's clock begins at zero.
 pub(crate) trait Stored: Send {
+    /// The state that the replayed records add up to.
     fn records(&self) -> &dyn Replay;
+    /// Replays the next record.
     fn replay(&mut self, record: &[u8]) -> Result<(), RestoreError>;
-    // Each of these calls the constructor of `Start` with the same name.
+
+    // Each of the remaining methods calls the constructor of `Start` with the same name.
     fn vacant(self: Box<Self>) -> Box<dyn Hosted>;
     fn restore(self: Box<Self>, config: Config, applied: LogIndex, seed: u64) -> Started;
     fn found_after(self: Box<Self>, config: Config, snapshot: Snapshot, seed: u64) -> Started;
@@ -88,6 +95,7 @@ pub(crate) trait Stored: Send {
     ) -> Started<RecoverError>;
 }
 
+/// A running protocol, or the error of its start.
 type Started<E = RestoreError> = Result<Box<dyn Hosted>, E>;
 
 /// The replayed journal of the protocol `P`.
@@ -133,8 +141,8 @@ impl Server for crate::Machine {
     fn engine() -> Engine {
         Engine {
             has_leases: true,
-            // Raft keeps room for its longest configurations in the window. With this much more,
-            // a window that `Machine` has filled still fits.
+            // Raft keeps room for its longest configurations in the window. With 2 KiB more, a log
+            // that a node for seven members has filled still fits into a node for forty.
             extra_bytes: 2 << 10,
             ..Engine::of::<Raft<Vec<u8>, CLUSTER_MEMBERS_MAX>>(RAFT_PREFIX)
         }

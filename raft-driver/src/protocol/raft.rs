@@ -1,4 +1,7 @@
 //! Raft as a [`Protocol`]. Most methods delegate to `raft-core`, and the others inspect its frames.
+//!
+//! `protocol.rs` documents each method and the terms. This file also implements [`Start`] and
+//! [`Replay`], through which the driver restores a Raft node from its records.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -18,7 +21,7 @@ use crate::node::sizes;
 
 /// Implements methods by delegating to Raft's methods of the same name. The receiver's `&` or
 /// `&mut` is written in brackets, so that the macro can tell it from `self`.
-macro_rules! same {
+macro_rules! delegate {
     ($(fn $name:ident $(<$life:lifetime>)? ([$($receiver:tt)+] $this:ident $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)*) => {
         $(
             #[inline]
@@ -36,7 +39,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Seats for Raft<B, N> {
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
-    same! {
+    delegate! {
         fn identity([&] self) -> Identity;
         fn group([&] self) -> GroupId;
         fn role([&] self) -> Role;
@@ -136,6 +139,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
     fn poll_record(&mut self, store: &mut Store<'_>) -> Option<Ticket> {
         let write = self.poll_persist()?;
         let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
+        // The parts are the header, the configuration, and the entries in two slices.
         let parts @ [_, configuration, head, tail] = write.record(&mut scratch);
         let record = Record {
             after: write.after(),
@@ -186,6 +190,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         let Body::Ack(ack) = message.body else {
             return None;
         };
+        // The acknowledgement counts only if it is of this term, and about this snapshot.
         let chunk = ack
             .chunk
             .filter(|chunk| is_current && chunk.index == of.last.index);
@@ -215,14 +220,14 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         ids.take_while(|id| id.index <= committed).any(differs)
     }
 
-    /// A leader's first entry is committed before it confirms a read, and logs that share an entry
-    /// are equal up to it.
+    /// Only the leader creates entries of the current term, and logs that share an entry are equal
+    /// up to it. A leader commits such an entry before it confirms a read.
     fn has_matched_leader(&self) -> bool {
         self.last_delivered().term == self.term()
     }
 
-    /// A non-voter has no election timer, so it does not notice by itself that its leader has
-    /// stepped down and is asking for pre-votes in the same term.
+    /// Looks for a pre-vote. A non-voter has no election timer, so it does not notice by itself
+    /// that its leader has stepped down and is asking for pre-votes in the same term.
     fn is_campaign(&self, frame: &[u8]) -> bool {
         wire::decode(frame).is_ok_and(|message| matches!(message.body, Body::PreVote(_)))
     }

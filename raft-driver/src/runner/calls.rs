@@ -25,7 +25,8 @@ const WAITING_TASKS: usize = 8;
 /// The capacity of the event queue.
 const EVENTS: usize = 4;
 
-/// An `Option` whose `None` is represented by zero for every `T`.
+/// An `Option` whose `None` is represented by zero for every `T`, so that a `static` with it needs
+/// no initial value in flash.
 #[derive(Clone, Copy)]
 #[repr(u8)]
 pub(super) enum Maybe<T> {
@@ -46,21 +47,29 @@ impl<T> Maybe<T> {
 pub(super) struct Shared<S> {
     /// The replicated state, while the node runs.
     pub(super) state: RefCell<Maybe<S>>,
+    /// The status of the Raft node, while it runs and knows its group.
     pub(super) status: Cell<Maybe<Status>>,
+    /// Whether this node votes, in a committed configuration.
     pub(super) is_voter: Cell<bool>,
+    /// Whether this node knows that it was removed from the group.
     pub(super) is_removed: Cell<bool>,
+    /// Whether this node has known no leader for a long time.
     pub(super) is_majority_lost: Cell<bool>,
-    /// Whether a read or a command has succeeded since the start, and since the last expiry.
+    /// Whether the state is known to be up to date: a read or a command has succeeded since the
+    /// start, and since the last call of `expire`.
     pub(super) is_current: Cell<bool>,
     /// Whether [`Event::NotCurrent`] is due. That event is not queued in `events`, because
     /// `next_event` must not return it.
     pub(super) has_expired: Cell<bool>,
+    /// Whether all members run this version of the firmware, or a later one.
     pub(super) is_group_updated: Cell<bool>,
-    /// The version to which the bootloader can revert.
+    /// During the trial of an update: the version to which the bootloader can revert.
     pub(super) trial: Cell<Maybe<u8>>,
+    /// The progress of a key rotation.
     pub(super) old_key: Cell<OldKey>,
+    /// The wear of the flash, as of the last write.
     pub(super) wear: Cell<Maybe<Wear>>,
-    /// `SNAPSHOT`, once there is a runner.
+    /// The size `SNAPSHOT` of the `Resources`, or zero until there is a runner.
     pub(super) snapshot_bytes_max: Cell<usize>,
     /// The index of the first command that could not be applied, or zero.
     pub(super) skipped: Cell<LogIndex>,
@@ -68,7 +77,7 @@ pub(super) struct Shared<S> {
     pub(super) has_failed: Cell<bool>,
     /// Whether a handle has asked `run` to return.
     pub(super) must_stop: Cell<bool>,
-    /// The ticket number of the latest call.
+    /// The ticket number of the latest call. Callers get free slots in the order of their tickets.
     pub(super) latest_ticket: Cell<u64>,
     /// The ticket number of the oldest call that waits for a slot, or zero.
     pub(super) first_ticket: Cell<u64>,
@@ -107,6 +116,7 @@ impl<S: StateMachine> Shared<S> {
         }
     }
 
+    /// The index of the first command that could not be applied, if there is one.
     pub(super) fn skipped(&self) -> Option<LogIndex> {
         Some(self.skipped.get()).filter(|index| *index != LogIndex::ZERO)
     }
@@ -139,6 +149,7 @@ impl<S: StateMachine> Shared<S> {
         }
     }
 
+    /// Stores the waker of the runner's task, for the next `wake_runner`.
     pub(super) fn register_runner(&self, waker: &Waker) {
         let registered = self.runner.take().filter(|old| old.will_wake(waker));
         self.runner.set(registered.or_else(|| Some(waker.clone())));
@@ -150,6 +161,7 @@ impl<S: StateMachine> Shared<S> {
         self.runner.take().into_iter().for_each(Waker::wake);
     }
 
+    /// Returns whether `wake_runner` was called since the last time, and clears that flag.
     pub(super) fn take_work(&self) -> bool {
         self.has_work.replace(false)
     }
@@ -232,6 +244,7 @@ pub(super) enum Stage {
     Done,
 }
 
+/// The operation that a call asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Kind {
@@ -249,10 +262,12 @@ impl Kind {
     }
 }
 
-/// The slot of one call.
+/// The slot of one call. `A` is the type of its answer, and `B` is the buffer for its command.
 pub(super) struct Call<A, B: ?Sized = [u8]> {
     pub(super) stage: Cell<Stage>,
     pub(super) kind: Cell<Kind>,
+    /// The answer or the error, once the call is done. A successful read or membership request has
+    /// none.
     pub(super) result: Cell<Maybe<Result<A, CallError>>>,
     /// The length of the encoded command at the front of `command`.
     pub(super) command_bytes: Cell<usize>,
@@ -272,7 +287,8 @@ impl<A, const FRAME: usize> Call<A, [u8; FRAME]> {
 }
 
 impl<A> Call<A> {
-    /// Records the outcome that the node has reported for the call.
+    /// Records the outcome that the node has reported for the call, or frees the slot if no caller
+    /// waits any more.
     pub(super) fn settle(&self, stage: Stage, result: Maybe<Result<A, CallError>>) {
         if self.stage.get() == Stage::Abandoned {
             return self.stage.set(Stage::Free);
@@ -284,6 +300,7 @@ impl<A> Call<A> {
     /// Handles a stop of the node. A submitted command gets an unknown outcome. The node restarts
     /// from an older state, so even a finished read must be submitted again.
     pub(super) fn interrupt(&self) {
+        // `settle` frees an abandoned slot, whatever stage it is given.
         match (self.stage.get(), self.kind.get().is_read()) {
             (Stage::Free | Stage::Queued, _) | (Stage::Done, false) => {}
             (Stage::Submitted, false) => {

@@ -1,4 +1,5 @@
-//! The journal of a runner on a host: one checksummed file, replaced atomically at each write.
+//! The journal of a runner on a computer with a file system, such as a gateway in a group of
+//! microcontrollers (*boards*): one checksummed file, replaced atomically at each write.
 //!
 //! The file holds the records of a journal on flash, each after its length in four bytes, little
 //! endian. It is as small as a board's journal, so replacing it costs no more than appending would.
@@ -37,6 +38,7 @@ impl<D: Directory> Open<Error> for InDirectory<D> {
         let bytes = file::load(&mut self.0, FILE)?.unwrap_or_default();
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
+            // Split off the length prefix, and then a record of that length.
             let split = rest.split_first_chunk();
             let split = split
                 .and_then(|(len, rest)| rest.split_at_checked(u32::from_le_bytes(*len) as usize));
@@ -53,6 +55,7 @@ impl<D: Directory> Open<Error> for InDirectory<D> {
     }
 }
 
+/// The trait `Open` needs its journal type to be `pub`. This module keeps it out of the API.
 mod sealed {
     /// An open journal, with a copy of the file's content.
     pub struct File<'a> {

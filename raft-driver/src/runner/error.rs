@@ -1,4 +1,10 @@
 //! The errors of calls and of the runner, and the events that do not stop it.
+//!
+//! A call through a `Handle` fails with a [`CallError`], and `Runner::run` ends with an [`Error`].
+//! `WINDOW`, `SNAPSHOT`, `FRAME` and `MEMBERS` are the sizes of the
+//! [`Resources`](super::Resources). A *board* is a microcontroller that runs one node, its
+//! *journal* is its write-ahead log in a *range* of its flash, and the *seeds* are the initial
+//! members.
 
 use core::fmt;
 
@@ -79,7 +85,7 @@ pub enum Error<D, L> {
     /// The link has failed permanently, or does not fit the settings. [`links::Error::StartReused`]
     /// means that two running nodes have this id. Either of them may be the one that stops.
     Link(links::Error<L>),
-    /// The node has stopped or did not start.
+    /// The Raft node inside the runner has stopped, or did not start.
     Node(Failure<()>),
     /// The stored snapshot is longer than `SNAPSHOT`. Raise `SNAPSHOT`.
     SnapshotTooLarge {

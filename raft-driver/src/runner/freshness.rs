@@ -1,16 +1,16 @@
-//! Clears [`is_current`](super::Handle::is_current) when this node may be falling behind.
+//! Clears [`is_current`](super::Handle::is_current) when this node may be falling behind. That flag
+//! tells the application that its copy of the state is up to date. The event loop calls
+//! [`Freshness::turn`] in each turn.
 //!
 //! A follower notices by itself that its leader has changed or fallen silent. It cannot notice that
 //! the leader does not hear it, because it then gets only empty appends, as in an idle group. So
-//! the leader checks its members periodically, and sends one byte to each that has not answered
-//! since the previous check, or still lacks an entry that was committed by then:
+//! the leader checks its members periodically, and sends a *notice*, the single byte 14, to each
+//! member that has not answered since the previous check, or still lacks an entry that was
+//! committed by then.
 //!
-//! ```text
-//! 14
-//! ```
-//!
-//! A late or needless notice costs one read, after which the member is current again. Commit
-//! 639d299d neither sends nor reads the notice. A quiescent node makes no checks.
+//! A late or needless notice costs one read, after which the member is current again. The release
+//! at commit 639d299d neither sends nor reads the notice. A quiescent node, whose idle group has
+//! stopped its heartbeats, makes no checks.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -32,7 +32,7 @@ pub(super) struct Freshness {
     /// The leader in the previous turn.
     leader: Option<NodeId>,
     /// The time of the previous check, and the commit index then.
-    checked: Option<(Instant, LogIndex)>,
+    last_check: Option<(Instant, LogIndex)>,
     /// Whether the leader has sent a message since that check.
     is_leader_heard: bool,
     /// When a follower must wake up for its next check. A learner has no other timer.
@@ -44,7 +44,7 @@ impl Freshness {
         Self {
             election_timeout,
             leader: None,
-            checked: None,
+            last_check: None,
             is_leader_heard: false,
             wake_at: None,
         }
@@ -74,18 +74,20 @@ impl Freshness {
         // Silence means nothing during an election or quiescence, so the interval starts again
         // afterwards.
         if has_lost_leader || raft.is_quiet() {
-            self.checked = None;
+            self.last_check = None;
             return;
         }
 
-        // While the boards' timers differ, the group's stickiness period bounds the heartbeats.
+        // The nodes' own timeouts may differ, as during an update. But the group agrees on its
+        // stickiness period (for which a voter refuses to vote after hearing a leader), and that
+        // period bounds the heartbeat interval.
         let timeout = if raft.is_leader() && raft.stickiness() != Duration::ZERO {
             raft.stickiness()
         } else {
             raft.stickiness().max(self.election_timeout)
         };
         let interval = timeout.saturating_mul(CHECK_INTERVAL);
-        let (since, commit) = *self.checked.get_or_insert((now, raft.commit()));
+        let (since, commit) = *self.last_check.get_or_insert((now, raft.commit()));
         let mut due = since.saturating_add(interval);
         if now >= due {
             if raft.is_leader() {
@@ -93,7 +95,7 @@ impl Freshness {
             } else if !self.is_leader_heard {
                 shared.expire();
             }
-            self.checked = Some((now, raft.commit()));
+            self.last_check = Some((now, raft.commit()));
             self.is_leader_heard = false;
             due = now.saturating_add(interval);
         }

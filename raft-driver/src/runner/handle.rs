@@ -1,4 +1,9 @@
 //! The application's interface to a running node.
+//!
+//! A [`Handle`] and the runner share their data through cells (`calls.rs`). A call takes a
+//! [`Ticket`] to queue for one of the call slots, holds the slot through a [`Claim`], fills it in,
+//! and waits until the runner has written the result. A *board* is a microcontroller that runs one
+//! node.
 
 use core::future::poll_fn;
 use core::task::Poll;
@@ -33,7 +38,8 @@ impl<S: StateMachine> Clone for Handle<'_, S> {
 
 impl<S: StateMachine> Copy for Handle<'_, S> {}
 
-/// Releases a call slot when its caller has finished or was cancelled.
+/// A caller's hold on a call slot. Dropping it releases the slot, when the caller has finished or
+/// was cancelled.
 struct Claim<'a, S: StateMachine> {
     shared: &'a Shared<S>,
     call: &'a Call<S::Answer>,
@@ -128,6 +134,7 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     async fn request(&self, goal: Goal) -> Result<(), CallError> {
         let claim = self.claim_in_turn().await;
         let call = claim.call;
+        // The runner changes the request in the slot as it works on it.
         let untried = Kind::Membership(Request::new(goal));
         call.kind.set(untried);
 
@@ -143,8 +150,8 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         }
     }
 
-    /// Looks at this node's copy of the state, which may be stale. For a moment after a restart, it
-    /// is the state of the last snapshot. Returns `None` while the node is not running.
+    /// Calls `look` with this node's copy of the state, which may be stale. For a moment after a
+    /// restart, it is the state of the last snapshot. Returns `None` while the node is not running.
     pub fn peek<R>(&self, look: impl FnOnce(&S) -> R) -> Option<R> {
         match &*self.shared.state.try_borrow().ok()? {
             Maybe::Some(state) => Some(look(state)),
@@ -269,6 +276,8 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     /// which is safe because the runner sees it only at the caller's next `await`.
     #[inline(never)]
     fn claim(&self, ticket: &Ticket<'a, S>) -> Option<Claim<'a, S>> {
+        // `first_ticket` is zero if no caller waits, and lower than this ticket if an older one
+        // does.
         if (1..ticket.number).contains(&self.shared.first_ticket.get()) {
             return None;
         }
@@ -303,8 +312,8 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     }
 }
 
-/// Encodes a command, and checks that it decodes: an unreadable committed command would stop every
-/// member.
+/// Encodes a command into the call's slot, and returns its length. Also checks that it decodes,
+/// because an unreadable committed command would stop every member.
 fn write_command<S: StateMachine>(
     call: &Call<S::Answer>,
     command: &S::Command,

@@ -1,11 +1,15 @@
 //! Key rotation: a link that still uses the old key, and a storage that remembers its retirement.
 //!
+//! All members encrypt (*seal*) their frames with one shared key. To change it, each node first
+//! gets the new key and goes on using the old one. Then one node *retires* the old key, and every
+//! node that hears it follows.
+//!
 //! [`Rotation`] implements the protocol. The link and the storage here wrap those that the runner
 //! was given, so firmware that does not call [`Runner::with_old_key`] links none of this.
 //!
-//! Once the old key is retired, every rewrite begins with a mark: a [`StartRecord`] whose number is
-//! a fingerprint of the new key. The real start record follows and overrides it, so all other
-//! firmware ignores the mark, and so does the next rotation.
+//! Once the old key is retired, every rewrite of the journal begins with a *mark*: a
+//! [`StartRecord`] whose number is a fingerprint of the new key. The real start record follows and
+//! overrides it, so all other firmware ignores the mark, and so does the next rotation.
 
 use flashlog::Wear;
 use links::sealed::Rotation;
@@ -226,6 +230,7 @@ impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, F
 struct Marked<'a, D, S> {
     inner: D,
     shared: &'a Shared<S>,
+    /// The encoded record that says that the old key is retired.
     mark: [u8; 5],
 }
 
@@ -242,6 +247,7 @@ impl<'s, D: Storage, S: StateMachine> Open<D::Error> for Marked<'s, D, S> {
     const HAS_OLD_KEY: bool = true;
 
     fn larger_range_needed(&self, free: usize) -> Option<usize> {
+        // The mark is one more record in each rewrite.
         self.inner.larger_range_needed(free + OVERHEAD_BYTES_MAX)
     }
 
@@ -255,6 +261,7 @@ impl<'s, D: Storage, S: StateMachine> Open<D::Error> for Marked<'s, D, S> {
         each: &mut dyn FnMut(&[u8]),
     ) -> Result<Self::Journal<'_>, D::Error> {
         let (shared, mark) = (self.shared, self.mark);
+        // A stored mark means that the old key was retired before this start.
         let each = &mut |record: &[u8]| {
             if record == mark {
                 shared.old_key.set(OldKey::Retired);
@@ -278,6 +285,7 @@ impl<E, J: Records<E>, S: StateMachine> Records<E> for Marked<'_, J, S> {
     async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, E> {
         let is_marked = self.shared.old_key.get() != OldKey::InUse;
         let mark = [self.mark.as_slice()];
+        // The mark, and the three records of a rewrite: start number, snapshot and log.
         let mut all = heapless::Vec::<&[&[u8]], 4>::from_array([&mark]);
         let records = if !is_marked {
             records

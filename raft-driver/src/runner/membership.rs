@@ -1,13 +1,15 @@
 //! Removes a member and transfers leadership, for a handle at any member.
 //!
 //! Both requests are retried until this node sees the result, so no other node has to remember
-//! them. A follower asks the leader for a removal with a message type that the node does not use:
+//! them. A follower asks the leader for a removal with a message type that the node does not use.
+//! After its first byte, each field is followed by its size in bytes:
 //!
 //! ```text
 //! 9  group 8  node 8  incarnation 4      little endian
 //! ```
 //!
-//! The message names the incarnation, so a late copy cannot remove a board that has joined again.
+//! The message names the *incarnation*, which changes when a node's storage is erased. So a late
+//! copy cannot remove a board (a microcontroller) that has joined again.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -18,6 +20,7 @@ use super::CallError;
 use super::outbox::Outbox;
 use crate::message::DriverMessage;
 
+/// The runner's Raft node, whose log window is borrowed from the `Resources`.
 pub(super) type Raft<'a, const MEMBERS: usize> = raft_core::Raft<&'a mut [u8], MEMBERS>;
 
 /// The first byte of a request for a removal.
@@ -26,6 +29,7 @@ const REMOVE: u8 = 9;
 /// timeout.
 const ATTEMPTS_MAX: u8 = 64;
 
+/// The change that a caller has asked for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Goal {
     /// Remove the member with this id. Its incarnation is filled in once the id is found in the
@@ -39,6 +43,7 @@ pub(super) enum Goal {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Request {
     goal: Goal,
+    /// How many attempts were made so far.
     attempts: u8,
     /// Whether this node is removing itself. A follower then gets an event instead of the new
     /// configuration.
@@ -59,10 +64,12 @@ impl Request {
         &mut self,
         raft: Option<&Raft<'_, MEMBERS>>,
     ) -> Option<Result<(), CallError>> {
-        let expiry = (self.attempts >= ATTEMPTS_MAX).then_some(Err(CallError::Unknown));
+        let timed_out = (self.attempts >= ATTEMPTS_MAX).then_some(Err(CallError::Unknown));
         let Some(raft) = raft else {
             // A node that knows no group does not lead, so it has nothing to transfer.
-            return (self.goal == Goal::Transfer).then_some(Ok(())).or(expiry);
+            return (self.goal == Goal::Transfer)
+                .then_some(Ok(()))
+                .or(timed_out);
         };
 
         let own = raft.identity().node;
@@ -74,6 +81,7 @@ impl Request {
             // This node has stepped down, and the election is still running.
             Goal::Transfer => None,
             Goal::Remove(node, known) => {
+                // `known` is the incarnation that was first seen, and `found` is the current one.
                 let found = incarnation(raft, *node);
                 *known = known.or(found);
                 self.is_leaving = *node == own && known.is_some();
@@ -92,7 +100,7 @@ impl Request {
         if needs_voter_besides.is_some_and(|node| best_voter(raft, node).is_none()) {
             return Some(Err(CallError::NoOtherVoter));
         }
-        expiry
+        timed_out
     }
 
     /// Makes one attempt. If Raft refuses, the next attempt tries again.
@@ -144,8 +152,11 @@ pub(super) fn handle<const MEMBERS: usize>(
 }
 
 /// Refuses an admission that could grow the group beyond the `MEMBERS` of a voter whose capacity
-/// this leader has not learned. Every voter is taken to have room for `assumed` members, and for
-/// `held`: the size of the group when this leader was elected or last worked on an admission.
+/// this leader has not learned. The error names that voter.
+///
+/// Every voter is taken to have room for `assumed` members, and for `held` members. This function
+/// keeps `held` at the size that the group had when this leader was elected, or last handled a
+/// request from a node that was a member already.
 #[inline(never)]
 pub(super) fn check_growth<const MEMBERS: usize>(
     raft: &Raft<'_, MEMBERS>,
@@ -187,7 +198,8 @@ pub(super) fn is_left_out<const N: usize>(raft: &Raft<'_, N>) -> bool {
         && raft.configuration_index() <= raft.commit()
 }
 
-/// A voter other than `except`. The leader picks the one that responded most recently.
+/// Returns a voter other than `except`, if there is one. On the leader, it is the voter that has
+/// responded most recently.
 #[inline(never)]
 fn best_voter<const N: usize>(raft: &Raft<'_, N>, except: NodeId) -> Option<NodeId> {
     let voters = raft
@@ -199,6 +211,7 @@ fn best_voter<const N: usize>(raft: &Raft<'_, N>, except: NodeId) -> Option<Node
     others.max_by_key(|node| raft.progress(*node).map(|progress| progress.contact))
 }
 
+/// Encodes a request for a removal, as the module doc shows.
 fn encode(group: GroupId, member: Identity) -> [u8; 21] {
     let mut message = [REMOVE; 21];
     message[1..9].copy_from_slice(&group.value().to_le_bytes());
@@ -207,6 +220,7 @@ fn encode(group: GroupId, member: Identity) -> [u8; 21] {
     message
 }
 
+/// Returns the group and the member to remove, or `None` for any other message.
 fn decode(message: &[u8]) -> Option<(GroupId, Identity)> {
     let (group, rest) = message.strip_prefix(&[REMOVE])?.split_first_chunk()?;
     let (node, rest) = rest.split_first_chunk()?;

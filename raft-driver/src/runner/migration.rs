@@ -1,10 +1,12 @@
 //! Converts the journal of a [`Node`](crate::Node) on [`Flash`](crate::Flash), or of the `device`
 //! crate, to that of a runner.
 //!
-//! Both have the runner's records, but no start number, and their snapshots and commands are the
-//! application's own bytes. So the log is replayed and written back as one full record, in which
-//! only those bytes differ. The identity, the vote and each entry's index and term stay, so to Raft
-//! the migration is a restart. The journal's rewrite makes it atomic.
+//! Both have the same Raft records as a runner, but no start number (the counter of restarts that
+//! keeps the link's nonces unique). Their snapshots and commands are the application's own bytes,
+//! and not in postcard's format. So the log is replayed and written back as one *full* record,
+//! which holds the whole log, and in which only those bytes differ. The identity, the vote and each
+//! entry's index and term stay, so to Raft the migration is a restart. The journal's rewrite makes
+//! it atomic.
 
 use clocks::Instant;
 use links::sealed::OVERHEAD_BYTES;
@@ -34,16 +36,21 @@ use crate::{Failure, Stored};
 struct Header {
     version: u8,
     group: u64,
+    /// The writer's node id and incarnation.
     identity: (u64, u32),
     term: u32,
+    /// The node id and incarnation of the candidate that got this node's vote.
     vote: Option<(u64, u32)>,
     commit: u64,
+    /// The tag of the option that only a full record has. The next five fields are its content.
     is_full: bool,
+    /// The index and term of the snapshot's last entry.
     snapshot_last: (u64, u32),
     snapshot_size: u64,
     snapshot_checksum: u32,
     configuration_bytes: u16,
     is_witness: bool,
+    /// The index that precedes the record's entries.
     after: u64,
     entries_bytes: usize,
 }
@@ -80,6 +87,8 @@ impl<
         mut command: impl FnMut(&[u8]) -> Option<S::Command>,
     ) -> Result<bool, Error<D::Error, L::DriverError>> {
         self.check_sizes()?;
+
+        // Replay the old journal.
         let buffers = &mut *self.buffers;
         let old = buffers.base_snapshot.get_mut();
         let record = buffers.record.get_mut();
@@ -95,6 +104,7 @@ impl<
             return Err(refusal.into());
         }
 
+        // Convert the snapshot, and then the log.
         let recovered = replay.recovered;
         let old: &Bytes = old;
         let record: &mut Bytes = record;
@@ -118,6 +128,7 @@ impl<
             .and_then(|mut recovered| recovered.replay(record.as_slice()));
         replayed.map_err(Failure::Restore)?;
 
+        // Replace the journal with a first start number, the snapshot and the log.
         let start = self.starts.next(0, self.timer.now().as_micros());
         let (_, start) = start.ok_or(Error::Link(links::Error::StartExhausted))?;
         let start = start.encode();
@@ -188,7 +199,8 @@ fn convert_log<D, L, const MEMBERS: usize>(
                 let payload = convert(entry.payload, command_buffer)
                     .and_then(|len| command_buffer.get(..len));
                 let payload = payload.ok_or(Error::UnreadableCommand { index })?;
-                // An entry's header packs its term, length and kind. The kind of a command is zero.
+                // An entry's header has its term in bits 0 to 31, its length in bits 32 to 59, and
+                // its kind in the top four bits. The kind of a command is zero.
                 let entry_header = u64::from(entry.id.term.value()) | (payload.len() as u64) << 32;
                 append(record, &entry_header.to_le_bytes()).and_then(|()| append(record, payload))
             } else {
@@ -210,7 +222,7 @@ fn convert_log<D, L, const MEMBERS: usize>(
     let header = postcard::to_slice(&header, &mut scratch).map_err(|_| damaged())?;
     append(record, header).ok_or_else(too_long)?;
     let len = record.as_slice().len();
-    // The record and its tag must fit the buffer at the next start.
+    // The record and its tag must fit the buffer at the next start, so one spare byte is required.
     let whole = record
         .buffer
         .get_mut(..=len)

@@ -2,6 +2,9 @@
 //!
 //! Each turn receives at most one message and sends at most one Raft frame. So neither direction
 //! starves the other, and entries that wait for a slow link are batched into fuller frames.
+//!
+//! A *board* is a microcontroller; it is *superseded* once another has joined under its id. The
+//! link's *start number* rises at each restart (`starts.rs`). A *quiescent* group sends nothing.
 
 mod incarnations;
 
@@ -22,7 +25,7 @@ use super::outbox::Outbox;
 use super::repeats::{self, Peer};
 use super::reports::Reports;
 use super::staging::Staging;
-use super::state::{Lent, is_too_large};
+use super::state::{StateRef, is_too_large};
 use super::versions::Versions;
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, Storage};
 use super::{keys, membership};
@@ -41,7 +44,7 @@ type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
 
 /// The sans-IO node, with the runner's state, disk and clients.
 pub(super) type Node<'n, 'a, S, const FRAME: usize, const MEMBERS: usize> = crate::Node<
-    Lent<'a, S>,
+    StateRef<'a, S>,
     Staging<'a, S>,
     Caller<'a, S>,
     &'a mut [u8],
@@ -84,7 +87,7 @@ pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const 
     pub(super) retry_at: Option<Instant>,
     /// Until when this node may be superseded without knowing it: one election timeout after it
     /// first learned of a leader since its start.
-    pub(super) doubt_until: Option<Instant>,
+    pub(super) may_be_superseded_until: Option<Instant>,
     /// When this quiescent leader next retries its lagging members.
     pub(super) remind_at: Option<Instant>,
 }
@@ -104,7 +107,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let outbox = &mut self.outbox;
 
         if let Some((from, bytes)) = message {
-            node.handle(now, from, bytes, &mut sink(handle, timer, outbox))?;
+            node.handle(now, from, bytes, &mut callback(handle, timer, outbox))?;
             if let Some(raft) = node.raft_mut() {
                 membership::handle(raft, now, bytes);
             }
@@ -112,10 +115,10 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
 
         // A superseded incarnation hears the leader but accepts none of its entries. It learns that
         // it is superseded within a round trip, and must not forward commands until then.
-        let is_in_doubt = node.raft().is_some_and(|raft| {
+        let may_be_superseded = node.raft().is_some_and(|raft| {
             let end = now.saturating_add(self.election_timeout);
             raft.leader().is_some()
-                && now < *self.doubt_until.get_or_insert(end)
+                && now < *self.may_be_superseded_until.get_or_insert(end)
                 && raft.last().term != raft.term()
         });
         for call in handle.calls {
@@ -136,15 +139,15 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     call.stage.set(Stage::Refused);
                 }
                 call.kind.set(Kind::Membership(request));
-            } else if is_due(stage) && is_in_doubt {
+            } else if is_due(stage) && may_be_superseded {
                 call.stage.set(Stage::Refused);
             } else if is_due(stage)
                 && let Some(client) = call.submit()
             {
                 if kind.is_read() {
-                    node.read(now, client, &mut sink(handle, timer, outbox));
+                    node.read(now, client, &mut callback(handle, timer, outbox));
                 } else {
-                    node.execute(now, client, &mut sink(handle, timer, outbox));
+                    node.execute(now, client, &mut callback(handle, timer, outbox));
                 }
             }
         }
@@ -155,14 +158,14 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             && node.raft().is_some_and(|raft| raft.leader().is_some());
         let [.., call] = handle.calls;
         if needs_read
-            && !is_in_doubt
+            && !may_be_superseded
             && self.retry_at.is_none()
             && call.stage.get() == Stage::Free
             && let Some(client) = call.submit()
         {
             // No caller waits for this read, so its outcome frees the slot.
             call.stage.set(Stage::Abandoned);
-            node.read(now, client, &mut sink(handle, timer, outbox));
+            node.read(now, client, &mut callback(handle, timer, outbox));
         }
 
         // The group's stickiness period is a lower bound on every member's election timeout, so a
@@ -177,12 +180,12 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             let _ = raft.change_stickiness(self.election_timeout);
         }
 
-        node.serve_silently(now, Staging::load, &mut sink(handle, timer, outbox))?;
+        node.serve_without_frames(now, Staging::load, &mut callback(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(
                 now,
                 FRAME - OVERHEAD_BYTES,
-                &mut sink(handle, timer, outbox),
+                &mut callback(handle, timer, outbox),
             )?;
         }
 
@@ -233,7 +236,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
     fn remind_lagging(&mut self, now: Instant) {
         let next = now.saturating_add(self.election_timeout.saturating_mul(REMINDER_PAUSE));
         let at = self.remind_at.take().unwrap_or(next);
-        let out = &mut sink(self.handle, &*self.timer, &mut self.outbox);
+        let out = &mut callback(self.handle, &*self.timer, &mut self.outbox);
         for member in self.node.lagging_while_quiet() {
             self.remind_at = Some(if at <= now { next } else { at });
             if at <= now {
@@ -255,11 +258,11 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
         let mut has_receive_failed = false;
-        let mut restart_at = None;
-        let mut members_held = 0;
+        let mut restart_at = None; // When to restart with a higher start number.
+        let mut members_held = 0; // See `membership::check_growth`.
         let mut versions = None::<Versions<MEMBERS>>;
         let mut freshness = Freshness::new(timeout);
-        let mut peers = [Peer::UNUSED; MEMBERS];
+        let mut peers = [Peer::UNUSED; MEMBERS]; // The cache that shortens idle heartbeats.
         let mut short = repeats::Short::default();
         let members_assumed = if settings.raft.are_members_alike() {
             MEMBERS
@@ -286,19 +289,19 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
             }
 
-            let is_busy = self.outbox.len > 0;
+            let has_sent = self.outbox.len > 0;
             for (to, message) in self.outbox.drain() {
                 let message = repeats::shorten(&mut peers, (to, message), &mut short);
                 if let Err(error) = link.send(to, message).await {
                     reports
-                        .tolerate(error, self.timer.now())
+                        .note_link_error(error, self.timer.now())
                         .map_err(Error::Link)?;
                 }
             }
 
             // A turn sends only one Raft frame. If the last turn sent anything, more may be due, so
             // do not sleep.
-            let deadline = if is_busy {
+            let deadline = if has_sent {
                 Some(Instant::ZERO)
             } else {
                 earlier(
@@ -322,7 +325,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 Some(Ok(arrived)) => repeats::restore(&mut peers, arrived, inbox, &mut self.outbox)
                     .map(|bytes| (arrived.0, bytes)),
                 Some(Err(error)) => {
-                    reports.tolerate(error, now).map_err(Error::Link)?;
+                    reports.note_link_error(error, now).map_err(Error::Link)?;
                     None
                 }
                 None => None,
@@ -333,7 +336,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 return Err(Error::Superseded);
             }
             if let Some(message) = message {
-                self.notice_old_group(message, settings.seeds)?;
+                self.handle_old_group(message, settings.seeds)?;
             }
             if let (Some(raft), Some(incoming)) = (self.node.raft(), message)
                 && let Err(reason) =
@@ -366,7 +369,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             reports.watch_leader(now);
             if self.node.raft().is_none() {
                 let is_heard = |seed| seed == settings.node || link.sessions().is_connected(seed);
-                reports.wait_for(
+                reports.note_silent_seeds(
                     settings
                         .seeds
                         .iter()
@@ -417,18 +420,18 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
 
 /// The callback for the node's outputs. Every call of the node gets this one closure, so that it is
 /// linked once.
-fn sink<'a, S: StateMachine>(
+fn callback<'a, S: StateMachine>(
     handle: Handle<'a, S>,
     timer: &impl Timer,
     outbox: &mut Outbox<'_>,
-) -> impl FnMut(Output<'_, Lent<'a, S>, Caller<'a, S>>) {
+) -> impl FnMut(Output<'_, StateRef<'a, S>, Caller<'a, S>>) {
     move |output| take(output, handle, timer, outbox)
 }
 
-/// Acts on an output of the node.
+/// Acts on an output of the node. The size report finds this function by its name.
 #[inline(never)]
 fn take<'a, S: StateMachine>(
-    output: Output<'_, Lent<'a, S>, Caller<'a, S>>,
+    output: Output<'_, StateRef<'a, S>, Caller<'a, S>>,
     Handle { shared, calls }: Handle<'a, S>,
     timer: &impl Timer,
     outbox: &mut Outbox<'_>,
@@ -448,7 +451,7 @@ fn take<'a, S: StateMachine>(
                 {
                     call.settle(Stage::Done, Maybe::None);
                 }
-                // No leader will be elected that could refuse the command.
+                // With a full log no leader is elected, so the command would wait for ever.
                 if let (raft_core::Event::NoRoomToCampaign, Kind::Command, Stage::Refused) =
                     (event, call.kind.get(), call.stage.get())
                     && is_too_large(shared)

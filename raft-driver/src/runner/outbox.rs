@@ -1,4 +1,8 @@
 //! The messages that wait for the link.
+//!
+//! The node emits messages from synchronous code, but sending is async. So one turn of the runner's
+//! event loop pushes its messages here, and the loop then drains them into the link. Each message
+//! is stored as its receiver (8 bytes), its length (2 bytes) and its bytes.
 
 use quorum::NodeId;
 
@@ -30,8 +34,8 @@ impl<'a> Outbox<'a> {
         Some(())
     }
 
-    /// Whether the longest frame still fits. Before it is sealed, a frame takes at most half of the
-    /// buffer.
+    /// Whether the longest Raft frame still fits. The buffer has room for two encrypted frames, so
+    /// an unencrypted one takes at most half of it, even with its prefix.
     pub(super) fn has_room_for_frame(&self) -> bool {
         self.len <= self.buffer.len() / 2
     }

@@ -11,7 +11,7 @@ use crate::admission::Backoff;
 
 /// The timers of a group on one kind of link, for [`Settings::preset`](super::Settings::preset).
 ///
-/// Give all boards the same preset. `members` is the size of the group; in a larger one, idle
+/// Give all nodes the same preset. `members` is the size of the group; in a larger one, idle
 /// traffic grows in proportion. The repository's `docs/hardware.md` has the traffic and the
 /// failover time of each preset.
 ///
@@ -28,7 +28,9 @@ pub struct Preset {
     heartbeat_interval: Duration,
     election_timeout_min: Duration,
     election_timeout_max: Duration,
+    /// Whether an idle group stops its heartbeats.
     is_quiescent: bool,
+    /// How far the pauses between a joining node's requests grow.
     pub(super) backoff: Backoff,
 }
 
@@ -49,9 +51,11 @@ impl Preset {
             return None;
         }
 
-        // A short heartbeat and its acknowledgement are 14 frames of 131 bits. At this interval,
-        // they take 2.8 % of the bus.
+        // All times are in milliseconds. A shortened heartbeat (`repeats.rs`) and its
+        // acknowledgement are 14 frames of 131 bits. With one such pair for each 65,500 bits of
+        // the bus, they take 2.8 % of it.
         let heartbeat = at_least((65_500_000 / bit_rate) as u64 * followers(members), 100);
+        // The shortest timeout is a little over two intervals, so that one heartbeat may be lost.
         // The lower bounds leave time for flash erases, which do not shrink with the bit rate.
         let min = at_least(2 * heartbeat + heartbeat / 16, 500);
         let range = at_least(heartbeat - heartbeat / 4, 500);
@@ -61,7 +65,7 @@ impl Preset {
     /// IEEE 802.15.4 at 250 kbit/s, of which an idle group takes less than 1 %. Two heartbeats in a
     /// row may be lost.
     pub const fn ieee802154(members: usize) -> Self {
-        // A short heartbeat and its acknowledgement take 3.5 ms.
+        // A shortened heartbeat and its acknowledgement take 3.5 ms, which is under 1 % of 400 ms.
         Self::radio(Duration::from_millis(400 * followers(members)))
     }
 
@@ -71,6 +75,7 @@ impl Preset {
     /// `airtime` is that of a frame of 64 bytes, which depends on the spreading factor:
     /// `Modulation::usual(SpreadingFactor::Sf9).airtime(64)`, from `links::transports::airtime`.
     pub const fn lora(airtime: Duration, members: usize) -> Self {
+        // One frame for each follower in 250 airtimes is a duty cycle of 0.4 %.
         Self {
             backoff: Backoff::Long,
             ..Self::radio(airtime.saturating_mul(250 * followers(members)))
@@ -122,7 +127,8 @@ impl Preset {
         }
     }
 
-    /// The timers for a lossy link: the election timeout outlasts two lost heartbeats in a row.
+    /// The timers for a lossy link: the election timeout is 3.25 to 5 heartbeat intervals, so it
+    /// outlasts two lost heartbeats in a row.
     const fn radio(heartbeat_interval: Duration) -> Self {
         Self {
             heartbeat_interval,

@@ -1,8 +1,10 @@
-//! Shortens the heartbeats and acknowledgements of an idle group from 40 and 36 bytes to 7.
+//! Shortens the heartbeats and acknowledgements of an idle group from 40 and 36 bytes to 7. The
+//! event loop passes outgoing messages through [`shorten`], and incoming ones through [`restore`].
 //!
-//! In an idle group, each such *idle frame* differs from the previous one only in its round. A node
-//! caches the latest one from each peer. Once it has received the same one three times, it sends an
-//! *offer* with its hash, and the peer then sends only that hash and the low bits of the round:
+//! In an idle group, each such *idle frame* differs from the previous one only in its *round*, the
+//! number of the heartbeat. A node caches the latest one from each peer. Once it has received the
+//! same one three times, it sends an *offer* with its hash, and the peer then sends only that hash
+//! and the low bits of the round. After the first byte, each field is followed by its size:
 //!
 //! ```text
 //! 13  hash 4             an offer; the hash 0 withdraws it
@@ -14,8 +16,9 @@
 //! frames share a hash (about one change in 2³²). If the receiver holds another frame, as after a
 //! restart, the short one is lost and it withdraws its offer.
 //!
-//! Commit 14c6d6c0 drops offers and makes none, so it gets whole frames. A board that was reverted
-//! to it ends its earlier offer with its first other message, at the latest with a pre-vote.
+//! The release at commit 14c6d6c0 drops offers and makes none, so it gets whole frames. If a node
+//! is reverted to that release, its earlier offer ends with its first message that is not an idle
+//! frame, at the latest with a pre-vote.
 
 use quorum::NodeId;
 
@@ -36,7 +39,9 @@ pub(super) type Short = [u8; 7];
 /// An idle frame without the low 16 bits of its round.
 #[derive(Clone, Copy)]
 struct Idle {
+    /// The frame, in a buffer as long as a heartbeat, which is the longer kind.
     bytes: [u8; HEARTBEAT.1],
+    /// The length of the frame in `bytes`.
     len: u8,
     hash: u32,
 }
@@ -70,6 +75,7 @@ fn round_of(frame: &mut [u8]) -> Option<&mut [u8; 2]> {
     frame.last_chunk_mut::<4>()?.first_chunk_mut()
 }
 
+/// Copies as many bytes as both slices have. Unlike `copy_from_slice`, it cannot panic.
 fn copy(from: &[u8], to: &mut [u8]) {
     to.iter_mut().zip(from).for_each(|(to, from)| *to = *from);
 }
@@ -96,8 +102,8 @@ impl Peer {
     };
 }
 
-/// Finds or adds a peer. The table fills from the front, and as in the sealed link, entries stay
-/// until the next start.
+/// Finds or adds a peer, and returns `None` if the table is full. The table fills from the front,
+/// and as in the encrypted link, entries stay until the node restarts.
 #[inline(never)]
 fn find(peers: &mut [Peer], node: NodeId) -> Option<&mut Peer> {
     let id = low_half(node.value());
@@ -153,6 +159,7 @@ pub(super) fn restore<'m>(
         // A short frame.
         [REPEAT, a, b, c, d, low, high] => {
             if peer.cached.hash != u32::from_le_bytes([a, b, c, d]) {
+                // This node has cached another frame, so it withdraws its offer.
                 offer(0);
                 return None;
             }
@@ -165,6 +172,7 @@ pub(super) fn restore<'m>(
         ref message => match Idle::split(message) {
             Some((idle, _)) => {
                 let is_repeat = idle.hash == peer.cached.hash;
+                // Count a repeat, or start again from zero for a different frame.
                 peer.repeats = peer.repeats.wrapping_add(1) * u8::from(is_repeat);
                 peer.cached = idle;
                 // Offers may be lost, so repeat them with backoff. A peer that ignores them gets

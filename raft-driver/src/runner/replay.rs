@@ -1,7 +1,7 @@
-//! Replays the journal when the node starts.
+//! Replays the journal, the runner's write-ahead log, when the node starts or migrates.
 //!
-//! The journal has three kinds of record, which differ in their first byte: the start number, the
-//! snapshot, and the records of the Raft node.
+//! The journal has three kinds of record, which differ in their first byte: the start number
+//! (the counter of restarts, see `starts.rs`), the snapshot, and the records of the Raft node.
 
 use raft_core::Recovered;
 use raft_core::error::RestoreError;
@@ -15,10 +15,13 @@ use crate::flash::{RECORD, SNAPSHOT};
 
 /// The state that is rebuilt from the journal's records.
 pub(super) struct Replay<'a, 'n, const MEMBERS: usize> {
+    /// The Raft node's term, vote and log.
     pub(super) recovered: Recovered<&'a mut [u8], MEMBERS>,
     /// The initial members, if this node was still bootstrapping the group.
     pub(super) founders: Founders<MEMBERS>,
+    /// The buffer that receives the stored snapshot.
     snapshot: &'n mut Bytes,
+    /// The last start record. Its number is zero if there is none.
     pub(super) start: StartRecord,
     /// Whether the journal has no record of the Raft node.
     pub(super) is_blank: bool,
@@ -28,11 +31,10 @@ pub(super) struct Replay<'a, 'n, const MEMBERS: usize> {
 
 /// Why the journal cannot be replayed.
 pub(super) enum Refusal {
+    /// A record is damaged, or the log does not fit the settings.
     Record(RestoreError),
     /// The stored snapshot is longer than its buffer.
-    Snapshot {
-        bytes: usize,
-    },
+    Snapshot { bytes: usize },
 }
 
 impl<D, L> From<Refusal> for Error<D, L> {

@@ -1,4 +1,8 @@
 //! Turns link errors and admission problems into rate-limited events.
+//!
+//! The runner's event loop keeps one [`Reports`] until the node restarts, and the application reads
+//! the events from its handle. A *newcomer* is a node that asks the leader to add it, and the
+//! *seeds* are the initial members.
 
 use core::mem::{Discriminant, discriminant};
 
@@ -19,6 +23,7 @@ const GRACE: u64 = 4;
 /// The rate limits of the runner's events.
 pub(super) struct Reports<'a, S> {
     shared: &'a Shared<S>,
+    /// [`PAUSE`] election timeouts.
     pause: Duration,
     /// The kind of the link error that was last reported.
     link_error: Option<Discriminant<links::Error<()>>>,
@@ -48,10 +53,10 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         }
     }
 
-    /// Turns an error that only loses one message into an event. Returns a fatal error to the
-    /// caller.
+    /// Turns an error that only loses one message into an event, and returns `Ok`. A fatal error is
+    /// returned to the caller.
     #[inline(never)]
-    pub(super) fn tolerate<E>(
+    pub(super) fn note_link_error<E>(
         &mut self,
         error: links::Error<E>,
         now: Instant,
@@ -75,8 +80,8 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         Ok(())
     }
 
-    /// Reports a refusal only if it persists, since a newcomer normally has to wait for the
-    /// previous membership change.
+    /// Records the result of a newcomer's request. A refusal is reported only if it persists, since
+    /// a newcomer normally has to wait for the previous membership change.
     #[inline(never)]
     pub(super) fn note_admission(
         &mut self,
@@ -90,6 +95,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         };
 
         // Only one newcomer is tracked at a time. Another replaces it once it has stopped asking.
+        // `grace` is `GRACE` election timeouts.
         let grace = self.pause.saturating_div(PAUSE / GRACE);
         let is_gone = now >= self.last_asked_at.saturating_add(grace);
         self.refused
@@ -123,7 +129,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
 
     /// Reports the seeds that a node without a group has not heard from.
     #[inline(never)]
-    pub(super) fn wait_for(&mut self, seeds: impl Iterator<Item = NodeId>, now: Instant) {
+    pub(super) fn note_silent_seeds(&mut self, seeds: impl Iterator<Item = NodeId>, now: Instant) {
         if now >= self.next_waiting_at {
             self.next_waiting_at = now.saturating_add(self.pause);
             seeds.for_each(|seed| self.shared.report(Event::WaitingForSeed { seed }));

@@ -3,6 +3,11 @@
 //! A *start* lasts until the node fails or has to restart. All the state of a start lives in the
 //! future of [`Runner::run`]. So dropping that future is the same as a power cut, and needs no
 //! other recovery.
+//!
+//! The *journal* is the node's write-ahead log. Each start stores a higher *start number* in it,
+//! which keeps the nonces of the encrypted (*sealed*) link unique. The *rollback mark* in the same
+//! record keeps a node stopped whose storage is an older copy. `starts.rs` explains both. A *board*
+//! is a microcontroller that runs one node.
 
 use core::cell::{Cell, RefCell};
 use core::convert::Infallible;
@@ -24,14 +29,14 @@ use super::{Buffers, Error, Event, Handle, Settings, StateMachine, Storage, opaq
 use crate::node::record_bytes_max;
 use crate::{Failure, Stored};
 
-/// An upper bound on what the tag and the journal add to a record, and on the size of the start
-/// record.
+/// An upper bound on the bytes that a record's tag and the journal add to it, and on the stored
+/// size of the start record.
 pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
 /// After this many election timeouts a start counts as stable. Two running boards with one id force
 /// each other to restart sooner than that.
 const STABLE_START: u64 = 20;
-/// The most objections of any kind between two stable starts. A peer *objects* to a start number if
-/// it remembers a higher one for this id.
+/// The most objections between two stable starts. A peer *objects* to a start number if it
+/// remembers a higher one for this id.
 const OBJECTIONS_MAX: u8 = 64;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
 /// from a quarter of an election timeout, and add up to about 32 election timeouts.
@@ -95,10 +100,13 @@ where
 
         // Whether any start of this run has found the storage empty.
         let mut was_blank = false;
+        // Whether another board has taken this node's id.
         let mut is_superseded = false;
         // The restarts that another running board with this id has forced.
         let mut restarts = 0;
+        // The starts in a row that an error of the flash driver has ended.
         let mut retries = 0;
+        // The starts that a peer's objection has ended, since the last stable one.
         let mut objections = 0_u8;
         loop {
             let timeout = self.settings.raft.election_timeout_min();
@@ -190,6 +198,8 @@ where
 
     /// Runs the node from its storage until an error. If the storage was found to be rolled back,
     /// this start only stores the rollback mark.
+    ///
+    /// It sets `was_blank` if the storage is empty, and resets `retries` after each write.
     async fn start(
         &mut self,
         was_blank: &mut bool,
@@ -230,6 +240,7 @@ where
             return Err(error.into());
         }
 
+        // Choose the number of this start.
         *was_blank |= is_blank;
         // An erase ends a rollback, as `forget` does.
         self.starts.is_rolled_back &= !is_blank;
@@ -272,7 +283,7 @@ where
             leader: None,
             retry_interval: settings.raft.election_timeout_min().saturating_div(4),
             retry_at: None,
-            doubt_until: None,
+            may_be_superseded_until: None,
             remind_at: None,
         };
 
@@ -370,7 +381,8 @@ fn seal<'s, L: Link, const MEMBERS: usize, const FRAME: usize>(
     Ok(sealed)
 }
 
-/// Tells the handles when a start has ended, by an error or because its future was dropped.
+/// A guard that tells the handles when a start has ended, by an error or because its future was
+/// dropped.
 struct Running<'a, S: StateMachine>(Handle<'a, S>);
 
 impl<S: StateMachine> Drop for Running<'_, S> {

@@ -5,8 +5,11 @@
 //! the record that refers to it is stored together with it, so a power cut finds either the old
 //! snapshot with its log or the new one.
 //!
-//! The records are those of [`Flash`](crate::Flash), and one more: every rewrite starts with a
-//! [`StartRecord`].
+//! A *rewrite* replaces the whole journal. The records are those of [`Flash`](crate::Flash), and
+//! one more: every rewrite starts with a [`StartRecord`].
+//!
+//! During the *trial* of a firmware update, the bootloader can still revert to the previous
+//! firmware, so snapshots are *downgraded* to the format of that firmware.
 
 use core::cell::{Cell, RefCell};
 
@@ -14,7 +17,7 @@ use raft_core::{EntryId, Snapshot};
 
 use super::calls::{Maybe, Shared};
 use super::starts::StartRecord;
-use super::state::{Lent, downgrade, encode, install, is_readable};
+use super::state::{StateRef, downgrade, encode, install, is_readable};
 use super::storage::Records;
 use super::{Event, StateMachine};
 use crate::disk::low_half;
@@ -47,7 +50,8 @@ impl Bytes {
         encode(value, &mut self.buffer).map(|len| self.len = len)
     }
 
-    /// Replaces everything from `offset` on. Nothing changes unless `bytes` fit.
+    /// Replaces everything from `offset` on. Returns `None`, and changes nothing, unless `bytes`
+    /// fit.
     #[inline(never)]
     pub(super) fn put(&mut self, offset: usize, bytes: &[u8]) -> Option<()> {
         let buffer = self.buffer.get_mut(offset..)?.get_mut(..bytes.len())?;
@@ -61,7 +65,7 @@ impl Bytes {
 }
 
 /// The descriptor of a snapshot with these bytes: its last entry, size and checksum.
-fn name(last: EntryId, bytes: &[u8]) -> Snapshot {
+fn describe(last: EntryId, bytes: &[u8]) -> Snapshot {
     Snapshot {
         last,
         size: bytes.len() as u64,
@@ -78,12 +82,14 @@ pub(super) enum Job {
     Rewrite,
     /// A rewrite with only the start number, for a node that has nothing else.
     StartOnly,
+    /// No write is pending, and this is the result of the last one.
     Finished(Stored),
 }
 
 /// The write that is in flight.
 pub(super) struct Staged<'a> {
     pub(super) job: Cell<Job>,
+    /// The staged record, without its tag.
     pub(super) record: &'a RefCell<Bytes>,
     /// The snapshot that the log starts with. Every rewrite with a log stores it again.
     pub(super) base_snapshot: &'a RefCell<Bytes>,
@@ -146,7 +152,8 @@ pub(super) struct Staging<'a, S> {
 }
 
 impl<'a, S: StateMachine> Staging<'a, S> {
-    /// Returns `None` unless the replayed snapshot is the one to which the records refer.
+    /// Creates the disk after a replay. Returns `None` unless the replayed snapshot matches
+    /// `base_descriptor`, which comes from the records.
     pub(super) fn new(
         shared: &'a Shared<S>,
         staged: &'a Staged<'a>,
@@ -155,7 +162,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
     ) -> Option<Self> {
         let bytes = staged.base_snapshot.try_borrow().ok()?;
         let is_whole = base_descriptor.size == 0
-            || name(base_descriptor.last, bytes.as_slice()) == base_descriptor;
+            || describe(base_descriptor.last, bytes.as_slice()) == base_descriptor;
         is_whole.then_some(Self {
             shared,
             staged,
@@ -166,7 +173,11 @@ impl<'a, S: StateMachine> Staging<'a, S> {
     }
 
     /// Calls `look` with the bytes of this snapshot, if one of the buffers holds it.
-    fn with<R>(&self, descriptor: &Snapshot, look: impl FnOnce(&[u8]) -> Option<R>) -> Option<R> {
+    fn with_snapshot<R>(
+        &self,
+        descriptor: &Snapshot,
+        look: impl FnOnce(&[u8]) -> Option<R>,
+    ) -> Option<R> {
         let base = self.staged.base_snapshot.try_borrow().ok()?;
         look(match descriptor {
             _ if descriptor.size == 0 => &[],
@@ -176,10 +187,11 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         })
     }
 
-    /// Replaces the shared state with that of a snapshot.
-    pub(super) fn load(&mut self, descriptor: &Snapshot) -> Option<Lent<'a, S>> {
-        self.with(descriptor, |bytes| install(self.shared, bytes))?;
-        Some(Lent(Some(self.shared)))
+    /// Replaces the shared state with that of a snapshot, and returns the node's reference to it.
+    /// Returns `None` if the snapshot is missing or unreadable.
+    pub(super) fn load(&mut self, descriptor: &Snapshot) -> Option<StateRef<'a, S>> {
+        self.with_snapshot(descriptor, |bytes| install(self.shared, bytes))?;
+        Some(StateRef(Some(self.shared)))
     }
 
     /// Whether the bootloader can revert to firmware that cannot read this version.
@@ -214,6 +226,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
                 .ok()?
                 .put(0, bytes)?;
             self.base_descriptor = *descriptor;
+            // The first byte of a snapshot is its version.
             if bytes
                 .first()
                 .is_some_and(|version| self.breaks_revert(*version))
@@ -231,7 +244,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
     }
 }
 
-impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
+impl<'a, S: StateMachine> Disk<StateRef<'a, S>> for Staging<'a, S> {
     /// The only error is a failed downgrade during a firmware trial. The storage reports its own
     /// errors to the runner.
     type Error = ();
@@ -256,7 +269,7 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
         })
     }
 
-    fn save(&mut self, _: &Lent<'a, S>, last: EntryId) -> Result<Stored<Snapshot>, ()> {
+    fn save(&mut self, _: &StateRef<'a, S>, last: EntryId) -> Result<Stored<Snapshot>, ()> {
         self.fresh_descriptor = None;
         let state = self.shared.state.try_borrow();
         // A state that has skipped a command must never replace the log that holds the command.
@@ -267,15 +280,17 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
         match self.fresh.encode(&(S::VERSION, state)) {
             Ok(()) => {}
             Err(postcard::Error::SerializeBufferFull) => return Ok(Stored::Full),
-            // No buffer matches this descriptor, so reading the snapshot back fails.
-            Err(_) => return Ok(Stored::Done(name(last, &[S::VERSION]))),
+            // Postcard cannot encode the state. No buffer matches the descriptor that is returned
+            // here, so the node fails to read the snapshot back, and stops.
+            Err(_) => return Ok(Stored::Done(describe(last, &[S::VERSION]))),
         }
 
         // Keep the previous firmware's format until all members are updated. But once a node has
         // stored the new format, it never returns to the old one.
         if S::VERSION > 0
             && !self.shared.is_group_updated.get()
-            && self.with(&self.base_descriptor, |bytes| bytes.first().copied()) != Some(S::VERSION)
+            && self.with_snapshot(&self.base_descriptor, |bytes| bytes.first().copied())
+                != Some(S::VERSION)
         {
             let version = downgrade(state, self.fresh).unwrap_or(S::VERSION);
             if self.breaks_revert(version) {
@@ -283,7 +298,7 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
             }
         }
 
-        let descriptor = name(last, self.fresh.as_slice());
+        let descriptor = describe(last, self.fresh.as_slice());
         self.complete(descriptor);
         Ok(Stored::Done(descriptor))
     }
@@ -305,7 +320,7 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
     }
 
     fn read(&mut self, descriptor: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, ()> {
-        let copied = self.with(descriptor, |bytes| {
+        let copied = self.with_snapshot(descriptor, |bytes| {
             let bytes = bytes
                 .get(usize::try_from(offset).ok()?..)?
                 .get(..into.len())?;

@@ -1,4 +1,5 @@
-//! The start number of the sealed link, and the mark of a storage that was rolled back.
+//! The start number of the sealed (encrypted) link, and the mark of a storage that was rolled back
+//! to an older copy. A *start* is one run of the node, from its storage until it fails or restarts.
 //!
 //! The link's nonces contain the start number, so each start needs a higher number than all earlier
 //! ones. Peers remember the highest number that they have seen, and object to a lower one.
@@ -6,7 +7,8 @@
 //! Every rewrite of the journal begins with a record of five bytes: `n` and the number, little
 //! endian. Once a peer has proved that the journal is an older copy, the tag is `x`. Without that
 //! mark each restart would raise the number, until no peer objected to the old votes and log. A
-//! superseded incarnation gets the same mark, so that it stays silent.
+//! node whose id another board (microcontroller) has taken gets the same mark, so that it stays
+//! silent.
 
 use core::num::NonZeroU32;
 
@@ -15,7 +17,9 @@ use quorum::NodeId;
 
 use crate::state::fnv1a;
 
+/// The first byte of an ordinary start record.
 const CURRENT: u8 = b'n';
+/// The first byte of a start record with the rollback mark.
 const ROLLED_BACK: u8 = b'x';
 
 /// The journal record that holds the start number and the rollback mark.
@@ -27,7 +31,7 @@ pub(super) struct StartRecord {
 }
 
 impl StartRecord {
-    /// Returns `None` for any other kind of record.
+    /// Decodes a start record. Returns `None` for any other kind of record.
     pub(super) fn decode(record: &[u8]) -> Option<Self> {
         let [tag @ (CURRENT | ROLLED_BACK), a, b, c, d] = *record else {
             return None;
@@ -50,6 +54,7 @@ impl StartRecord {
 
 /// A runner's knowledge of start numbers. It is kept in RAM, so it survives changes to the storage.
 pub(super) struct Starts {
+    /// The state of the generator behind `draw`.
     entropy: u64,
     /// The number of the latest start.
     pub(super) number: u32,
@@ -81,8 +86,9 @@ impl Starts {
         self.entropy
     }
 
-    /// Chooses the start after the stored one, and returns it with the record that must be durable
-    /// before it is used. Returns `None` if the numbers are used up.
+    /// Chooses the start after the number `stored`, and returns it with the record that must be
+    /// durable before it is used. `micros` is the current time, as a salt. Returns `None` if the
+    /// numbers are used up.
     #[inline(never)]
     pub(super) fn next(&mut self, stored: u32, micros: u64) -> Option<(Start, StartRecord)> {
         let start = Start::next(stored, self.start_min, self.draw(micros))?;

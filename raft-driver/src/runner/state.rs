@@ -1,4 +1,9 @@
 //! The user's typed state, and its adapter for the node.
+//!
+//! The application implements [`StateMachine`]. The node inside the runner works on bytes, so
+//! [`StateRef`] decodes each command and applies it to the state, which the handles can read. A
+//! snapshot is one byte for the version, and then the state in postcard's format. `SNAPSHOT` is the
+//! size of its buffer in the `Resources`.
 
 use postcard::ser_flavors::{Size, Slice};
 use raft_core::Entry;
@@ -48,9 +53,9 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
     ///
     /// Snapshots keep that format until [all members are updated](super::Handle::is_group_updated),
     /// so that old members can read them and a bootloader can revert. The new format is written
-    /// earlier only if this returns `None`, or `upgrade` would not give the same state back. On
-    /// trial, the first case stops the node instead, and the second case is
-    /// [reported](super::Event::CannotRevert).
+    /// earlier only if this returns `None`, or `upgrade` would not give the same state back. While
+    /// the firmware [is on trial](super::Settings::on_trial), `None` stops the node instead, and a
+    /// lossy conversion is [reported](super::Event::CannotRevert).
     fn downgrade(&self) -> Option<(u8, impl Serialize)> {
         None::<(u8, ())>
     }
@@ -89,6 +94,7 @@ pub(super) fn downgrade<S: StateMachine>(state: &S, snapshot: &mut Bytes) -> Opt
     } else {
         snapshot.encode(&(S::VERSION, state)).ok()?;
     }
+    // `previous` is the old version and the state in its format.
     round_trip.map(|_| previous.0)
 }
 
@@ -134,16 +140,17 @@ pub(super) fn install<S: StateMachine>(shared: &Shared<S>, snapshot: &[u8]) -> O
 /// The [`State`] that the node sees: a reference to the user's state, which the handles share.
 ///
 /// Postcard needs a snapshot in one slice, so [`Staging`](super::staging::Staging) encodes and
-/// validates snapshots. `load` only checks that `Staging` provides the snapshot.
-pub(super) struct Lent<'a, S: StateMachine>(pub(super) Option<&'a Shared<S>>);
+/// validates snapshots. `load` only checks that `Staging` provides the snapshot. The reference is
+/// `None` in the values that `default` and `load` return, which the node never applies commands to.
+pub(super) struct StateRef<'a, S: StateMachine>(pub(super) Option<&'a Shared<S>>);
 
-impl<S: StateMachine> Default for Lent<'_, S> {
+impl<S: StateMachine> Default for StateRef<'_, S> {
     fn default() -> Self {
         Self(None)
     }
 }
 
-impl<S: StateMachine> State for Lent<'_, S> {
+impl<S: StateMachine> State for StateRef<'_, S> {
     /// `None` for the first command that could not be applied, and for all later ones.
     type Answer = Option<S::Answer>;
 
@@ -163,6 +170,7 @@ impl<S: StateMachine> State for Lent<'_, S> {
         Some(state.apply(command))
     }
 
+    /// Does nothing, because `Staging` encodes the state itself.
     fn save(&self, _: &mut Sink<'_>) {}
 
     fn load(from: &mut Source<'_>) -> Option<Self> {

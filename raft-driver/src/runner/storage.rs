@@ -1,4 +1,4 @@
-//! The storage in which a runner keeps its journal.
+//! The storage in which a runner keeps its journal, which holds its log and its snapshot.
 //!
 //! [`Storage`] is a sealed trait. Its private part opens a journal, which can append a record or
 //! replace all records atomically. This module implements it for NOR flash with an async or a
@@ -36,8 +36,8 @@ mod sealed {
         /// Whether this storage has to remember the retirement of an old key.
         const HAS_OLD_KEY: bool = false;
 
-        /// If this storage has less than this many bytes free, returns the range length that it
-        /// would need.
+        /// Returns the length that the flash range needs in order to hold this many bytes of
+        /// records, or `None` if the range is long enough.
         fn larger_range_needed(&self, _free: usize) -> Option<usize> {
             None
         }
@@ -56,7 +56,8 @@ mod sealed {
         ) -> Result<Self::Journal<'_>, E>;
     }
 
-    /// An open journal. Each write is atomic, and durable when it returns.
+    /// An open journal. Each write is atomic, and durable when it returns `Stored::Done`. It
+    /// returns `Stored::Full` if there is no room.
     pub trait Records<E> {
         /// Appends one record, which is the concatenation of `parts`.
         async fn append(&mut self, parts: &[&[u8]]) -> Result<Stored, E>;
@@ -64,6 +65,7 @@ mod sealed {
         /// Replaces all records with these, each of which is given in parts.
         async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, E>;
 
+        /// The erases and the bad pages of the flash, or `None` for other storage.
         fn wear(&self) -> Option<Wear> {
             None
         }
@@ -79,8 +81,8 @@ fn outcome<E>(result: Result<(), flashlog::Error<E>>) -> Result<Stored, OpenErro
     }
 }
 
-/// A range of two or more whole pages of a flash with an async driver. The node goes on sending and
-/// receiving while the driver writes or erases.
+/// A flash with an async driver, and the byte range of the two or more whole pages that the node
+/// may use. The node goes on sending and receiving while the driver writes or erases.
 ///
 /// Half of the good pages must hold `WINDOW + SNAPSHOT` and about 300 bytes, so add two pages as
 /// spares. The range never changes; [`flashlog`] has the other rules.

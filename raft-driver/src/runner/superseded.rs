@@ -1,10 +1,11 @@
-//! Tells an old incarnation that another board has taken its id.
+//! Tells an old incarnation that another board has taken its id. A *board* is a microcontroller,
+//! and each board that joins with empty storage is a new *incarnation* of its id.
 //!
 //! Links address nodes by id, so a board that returns after a spare has replaced it gets the frames
 //! that are meant for the spare. Raft ignores its replies, so it would follow the leader for ever
 //! without receiving an entry. So when a frame's incarnation differs from the one in a member's
 //! committed configuration, the member replies with the configured incarnation and its commit
-//! index:
+//! index. After the first byte, each field is followed by its size in bytes:
 //!
 //! ```text
 //! 10  group 8  incarnation 4  commit 8      little endian
@@ -19,10 +20,11 @@ use raft_core::{Body, GroupId, Incarnation, LogIndex, wire};
 use super::membership::{Raft, incarnation};
 use super::outbox::Outbox;
 
+/// The first byte of the message.
 const SUPERSEDED: u8 = 10;
 
 /// Replies to a frame whose sender is not the incarnation that the configuration has for its id.
-/// Returns the sender's incarnation.
+/// Returns the sender's incarnation for every Raft frame, and `None` for other messages.
 #[inline(never)]
 pub(super) fn answer<const MEMBERS: usize>(
     raft: &Raft<'_, MEMBERS>,
@@ -42,7 +44,10 @@ pub(super) fn answer<const MEMBERS: usize>(
 
 /// Whether a message proves that this incarnation was replaced. The result is valid only once this
 /// incarnation has joined.
-pub(super) fn is_proved<const MEMBERS: usize>(raft: &Raft<'_, MEMBERS>, message: &[u8]) -> bool {
+pub(super) fn proves_replacement<const MEMBERS: usize>(
+    raft: &Raft<'_, MEMBERS>,
+    message: &[u8],
+) -> bool {
     decode(message).is_some_and(|(group, member, commit)| {
         group == raft.group()
             && member != raft.identity().incarnation
@@ -66,6 +71,8 @@ fn encode(group: GroupId, member: Incarnation, commit: LogIndex) -> [u8; 21] {
     message
 }
 
+/// Returns the group, the configured incarnation and the commit index, or `None` for any other
+/// message.
 fn decode(message: &[u8]) -> Option<(GroupId, Incarnation, LogIndex)> {
     let (group, rest) = message.strip_prefix(&[SUPERSEDED])?.split_first_chunk()?;
     let (member, rest) = rest.split_first_chunk()?;

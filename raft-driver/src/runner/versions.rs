@@ -1,15 +1,17 @@
 //! Detects when all members run this firmware's [`StateMachine::VERSION`].
 //!
-//! A node sends its version to each member, with exponential backoff, until that member echoes it:
+//! Only then may the application use new commands, and snapshots the new format. A node sends its
+//! version to each member, with exponential backoff, until that member echoes it. The message has
+//! four bytes:
 //!
 //! ```text
-//! 12  version 1  the receiver's version as heard 1  whether this is an answer 1
+//! 12 | the sender's version | the receiver's version as last heard | 1 in an answer, else 0
 //! ```
 //!
 //! A member's version is valid only until its link restarts, because it may come back with older
-//! firmware. Firmware with version 0 and commit 14c6d6c0 neither send nor answer the message.
-//! Raft's capability handshake is not enough: followers do not repeat it, and it cannot change when
-//! an update is confirmed.
+//! firmware. Firmware with version 0, and the release at commit 14c6d6c0, neither send nor answer
+//! the message. Raft's capability handshake is not enough: followers do not repeat it, and it
+//! cannot change when an update is confirmed.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -57,7 +59,8 @@ impl<S: StateMachine> Handle<'_, S> {
 /// The version that a member has announced.
 struct PeerVersion {
     node: NodeId,
-    /// The start number of the member's link at the time of the announcement.
+    /// The start number of the member's link at the time of the announcement. It changes when the
+    /// member restarts.
     start: u32,
     version: u8,
     /// This node's version, as the member has echoed it.
@@ -77,7 +80,8 @@ pub(super) struct Versions<const MEMBERS: usize> {
 }
 
 impl<const MEMBERS: usize> Versions<MEMBERS> {
-    /// Handles this turn's message, sends the announcements that are due, and publishes the result.
+    /// Handles this turn's message, sends the announcements that are due, and publishes whether
+    /// all members are updated.
     #[inline(never)]
     pub(super) fn turn<S: StateMachine>(
         &mut self,
@@ -114,6 +118,7 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
         }
 
         // Announce the version to each member that has not echoed it.
+        // A quiescent group must stay silent, so its nodes give up after the longest pause.
         let has_given_up = self.doublings > DOUBLINGS_MAX && raft.is_quiet();
         let is_due =
             self.announce_at.take_if(|at| *at <= now).is_some() || self.announce_at.is_none();
@@ -132,6 +137,7 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
             }
         }
 
+        // Schedule the next announcement.
         if have_all_echoed {
             self.doublings = 0;
             self.announce_at = None;

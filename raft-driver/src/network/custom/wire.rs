@@ -1,4 +1,9 @@
-//! The messages on a transport of the application. Numbers are little endian.
+//! The messages on a transport of the application.
+//!
+//! A *session* emulates a connection, and carries its handshake and pings in *session messages*,
+//! which are split into *parts*. The node's frames travel outside the session. Below, a number
+//! after a field is its size in bytes, `^` is XOR, `!` is the complement, and `ff` is the byte
+//! 0xff. Integers are little endian.
 //!
 //! ```text
 //! frame:           tag ^ mark | the node's frame
@@ -13,8 +18,8 @@
 //! and ties a frame to its session without making it longer.
 //!
 //! Releases up to commit 639d299d have only the last two messages. An announcement precedes their
-//! frames at most once a second, so that a node that joins or has moved can be answered. They take
-//! a part for an announcement that is no text, and ignore it.
+//! frames at most once a second, so that a node that joins or has moved can be answered. To those
+//! releases a part looks like an announcement that is not valid UTF-8, so they ignore it.
 
 use std::boxed::Box;
 use std::collections::BTreeMap;
@@ -34,7 +39,8 @@ use crate::network::lock;
 
 /// The first byte of a part. No UTF-8 text has it.
 const PART: u8 = 0xff;
-/// The bytes of a session message in one part. With more, earlier releases would log a warning.
+/// The bytes of a session message in one part. With its header of five bytes, a part is as long as
+/// the longest announcement. Earlier releases would log a warning for a longer one.
 const PART_BYTES: usize = ADDRESS_BYTES_MAX - 5;
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The most nodes for which an announcement or an unfinished message is remembered.
@@ -49,26 +55,34 @@ pub(super) enum Remote {
     Address(String),
 }
 
+/// The kind of a received message.
 pub(super) enum Message<'a> {
     /// A frame with this mark.
     Frame(u32),
+    /// A part of a session message, from its mark on.
     Part(&'a [u8]),
+    /// A frame from an earlier release, which has no sessions.
     LegacyFrame,
+    /// The address of a sender that runs an earlier release.
     Announcement(&'a str),
 }
 
+/// The hash of the program's name, which tells this cluster's messages from those of others.
 #[derive(Clone, Copy)]
 pub(super) struct Tag(u32);
 
 impl Tag {
+    /// Hashes the name with the 32-bit FNV-1a, whose prime and offset basis these constants are.
     pub(super) fn of(program: &str) -> Self {
         let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
         Tag(program.bytes().fold(0x811c_9dc5, step))
     }
 
-    /// Returns `None` for a message that is damaged, or of a cluster with another name.
+    /// Classifies a message. Returns `None` if it is damaged, or of a cluster with another name.
     pub(super) fn read(self, message: &[u8]) -> Option<Message<'_>> {
         let (tag, rest) = message.split_first_chunk::<TAG_BYTES>()?;
+        // XOR with the own tag leaves zero for `tag`, the mark for `tag ^ mark`, and all ones for
+        // `!tag`.
         match (u32::from_le_bytes(*tag) ^ self.0, rest) {
             (0, _) => Some(Message::LegacyFrame),
             (mark @ ..=0xffff, _) => Some(Message::Frame(mark)),
@@ -80,7 +94,7 @@ impl Tag {
     }
 }
 
-/// The mark of the frames of a session.
+/// The mark of the frames of a session: 1 to 65,535.
 pub(super) fn mark(session: u64) -> u32 {
     low_half(session % 0xffff) + 1
 }
@@ -102,20 +116,23 @@ pub(super) fn split(message: &[u8]) -> Option<(Header, Option<&str>, &[u8])> {
 pub(super) struct Parts(BTreeMap<(NodeId, [u8; 2]), BTreeMap<u8, Vec<u8>>>);
 
 impl Parts {
-    /// Returns the message that this part completes.
+    /// Adds a part. Returns the whole message if this was its last missing part.
     pub(super) fn join(&mut self, from: NodeId, part: &[u8]) -> Option<Vec<u8>> {
         let (&[mark @ .., number, count], bytes) = part.split_first_chunk::<4>()?;
         if count == 1 {
             return Some(bytes.to_vec());
         }
 
+        // Dropping unfinished messages bounds the memory, and their senders repeat them.
         if self.0.len() >= NODES_MAX {
             self.0.clear();
         }
         let key = (from, mark);
         let parts = self.0.entry(key).or_default();
         parts.insert(number, bytes.to_vec());
-        parts.keys().copied().eq(0..count).then_some(())?;
+        if !parts.keys().copied().eq(0..count) {
+            return None;
+        }
         Some(self.0.remove(&key)?.into_values().flatten().collect())
     }
 }
@@ -150,6 +167,7 @@ impl Wire {
         }
     }
 
+    /// Sends one message, which is `tag`, `head` and `bytes` in that order.
     fn send(&mut self, remote: &Remote, tag: u32, head: &[u8], bytes: &[u8]) {
         self.message.clear();
         self.message.extend(tag.to_le_bytes());
@@ -192,7 +210,8 @@ impl Port for Wire {
     }
 
     fn send_in_session(&mut self, remote: &Remote, kind: u8, number: u64, bytes: &[u8]) {
-        // The start has checked the length of the address, and a handshake has at most 16 KiB.
+        // All counts fit into a byte: `Custom::check` limits the length of the address, and a
+        // handshake has at most 16 KiB.
         let byte = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         let address = self.announce.as_bytes();
         let session = number.to_le_bytes();

@@ -1,4 +1,8 @@
 //! The event loop's checks of each message for signs that a board was replaced or erased.
+//!
+//! A *board* is a microcontroller that runs one node. A board that joins with empty storage is a
+//! new *incarnation* of its id, and the earlier incarnation is then *superseded*. `superseded.rs`
+//! has the message that tells it so.
 
 use links::sealed::Sealed;
 use links::{Link, Timer};
@@ -23,14 +27,16 @@ impl<S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             if let Some(sender) = superseded::answer(raft, message, &mut self.outbox) {
                 link.note_incarnation(message.0, sender.value());
             }
-            superseded::is_proved(raft, message.1) && !self.node.is_joining()
+            // A node that is still joining is the new incarnation, and is not yet configured.
+            superseded::proves_replacement(raft, message.1) && !self.node.is_joining()
         })
     }
 
     /// Handles a leader's message after this board was erased. A node without a group asks that
-    /// leader for admission. A sole seed has already bootstrapped a second group, and must stop.
+    /// leader for admission. A sole seed (the only initial member) has already bootstrapped a
+    /// second group, so it stops with [`Failure::Amnesia`].
     #[inline(never)]
-    pub(super) fn notice_old_group(
+    pub(super) fn handle_old_group(
         &mut self,
         (from, message): (NodeId, &[u8]),
         seeds: &[NodeId],
